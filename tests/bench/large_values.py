@@ -41,13 +41,15 @@ def measure(load: list[object], seconds: float, group: Group) -> Round:
     from_kb, lost = written_kb(group), unrecorded(group)
     found = group.bench("set", *load, "--kept", "--warmup", 0, "--seconds", seconds)
     compare_rows.settle([group])
+    # Each client has one more write in flight when the time is up.
+    found["sent"] = found["done"] + found["connections"]
     return {**found, "p99_ms": found["latency_us"]["p99"] / 1000, "from_kb": from_kb, "to_kb": written_kb(group),
             "unrecorded": (unrecorded(group) - lost) / len(group.servers)}
 
 
 def kb_per_write(rounds: list[Round]) -> list[float]:
     """One figure for all rounds, since a server also writes between them."""
-    return [(rounds[-1]["to_kb"] - rounds[0]["from_kb"]) / sum(one["done"] for one in rounds)] if rounds else []
+    return [(rounds[-1]["to_kb"] - rounds[0]["from_kb"]) / sum(one["sent"] for one in rounds)] if rounds else []
 
 
 def table(run: figures.Run, options: argparse.Namespace, groups: dict[str, Group], values: str) -> list[str]:
@@ -75,9 +77,9 @@ def main() -> None:
         groups["zookeeper"].bench("set", "--in-flight", 1, "--seconds", WARMUP_ROUNDS * options.seconds)
         lines = [line for values in TITLES for line in table(run, options, groups, values)]
     ours = [one for name, rounds in run.found.items() if name.endswith("pando") for one in rounds]
-    lost, done = (sum(one[key] for one in ours) for key in ("unrecorded", "done"))
+    lost, sent = (sum(one[key] for one in ours) for key in ("unrecorded", "sent"))
     run.finish([*lines, f"{options.rounds} rounds of {options.seconds:g} s. "
-                        f"A member's history folded or dropped {lost:,.0f} of {done:,} writes as they arrived."])
+                        f"A member's history folded or dropped {lost:,.0f} of {sent:,} writes as they arrived."])
 
 
 if __name__ == "__main__":
