@@ -129,6 +129,10 @@ endif
 if with_etcd
   test('undo-model', debian_python, args: files('test_undo_model.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
+  foreach name, args : {'attached': [], 'attached-long': ['--long']}
+    test(name, debian_python, args: [files('test_attached.py'), args], env: tool_env, depends: [pandod_exe, pando_exe],
+      suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 1800)
+  endforeach
   test('key-safety', debian_python, args: files('test_key_safety.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
   test('keyspace-commands', debian_python, args: files('test_keyspace_commands.py'), env: tool_env,

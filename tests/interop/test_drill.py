@@ -9,7 +9,6 @@ import contextlib
 import json
 import os
 import pathlib
-import signal
 import subprocess
 import sys
 import tempfile
@@ -18,6 +17,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(HERE.parent / "lib/python")]
 
+import attached  # noqa: E402
 import drill  # noqa: E402
 import etcd_cluster  # noqa: E402
 import golang  # noqa: E402
@@ -107,32 +107,6 @@ class Clients:
             pair.reverse()
         return check
 
-    def etcdctl_watch(self):
-        """It requires a leader, so etcd too ends it when there is none. etcd may also do so in a restart."""
-        command = etcd_cluster.etcdctl_command(self.site.cluster, "watch", "/flag")
-        runs = [self._start(command)]
-
-        def check(word):
-            may_end = word == "no-quorum" or isinstance(self.site, drill.Etcd)
-            if may_end and "etcdserver: no leader" in runs[-1].output.text():
-                runs.append(self._start(command))
-            self._show("/flag", word, runs[-1:])
-        return check
-
-    def etcdctl_lock(self):
-        command = etcd_cluster.etcdctl_command(self.site.cluster, "lock", "--ttl", 120, "/held")
-        line = [self._start(command)]
-        line[0].wait_for("/held/")
-        line.append(self._start(command))
-
-        def check(word):
-            assert [program.count("/held/") for program in line] == [1, 0], "the lock has two holders"
-            line.pop(0).process.send_signal(signal.SIGINT)
-            line[0].wait_for("/held/")
-            line.append(self._start(command))
-            self._wait_queued("/held")
-        return check
-
     def zkcli(self):
         shell = self._start(jvm.zkcli("-server", self.site.cluster.hosts, "-timeout", 120000))
 
@@ -151,9 +125,7 @@ class Clients:
 
 
 def zookeeper_checks(clients, cluster, folder):
-    return {"kazoo": clients.contenders("/kazoo", [*PYTHON, "kazoo", cluster.hosts]),
-            "Curator": clients.contenders("/curator", jvm.command(HERE / "drill/Contender.java", cluster.hosts)),
-            "go-zookeeper": clients.contenders(
+    return {"go-zookeeper": clients.contenders(
                 "/go", [golang.build(HERE / "drill/go_zookeeper.go", folder), cluster.hosts]),
             "libzookeeper_mt": clients.watcher("/c", [os.environ["PANDO_ZK_WATCHER"], cluster.hosts]),
             "zkCli": clients.zkcli()}
@@ -162,8 +134,6 @@ def zookeeper_checks(clients, cluster, folder):
 def etcd_checks(clients, cluster, folder):
     return {"clientv3": clients.contenders(
                 "/clientv3", [golang.build(HERE / "drill/clientv3.go", folder), cluster.endpoints]),
-            "etcdctl watch": clients.etcdctl_watch(),
-            "etcdctl lock": clients.etcdctl_lock(),
             **{"python3-etcd3 at member %d" % n: clients.watcher("/py%d" % n, [*PYTHON, "etcd3", member.endpoint])
                for n, member in enumerate(cluster, 1)}}
 
@@ -174,16 +144,31 @@ def consul_checks(clients, cluster, folder):
             for n, member in enumerate(cluster, 1)}
 
 
+def attached_checks(site, stack):
+    target = attached.Target(site.cluster.hosts if site.speaks("zookeeper") else None,
+                             site.cluster.endpoints if site.speaks("etcd") else None, timeout_s=120)
+    if not target.servers and not target.etcd:
+        return {}
+    apps = stack.enter_context(attached.Applications(target))
+
+    def check(word):
+        apps.check(word)
+        # etcd also ends the watch in a restart.
+        assert word == "no-quorum" or isinstance(site, drill.Etcd) or not apps.watch_restarts(), "etcdctl watch ended"
+        apps.hand_over(word)
+    return {"the attached applications": check}
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
-    etcd_cluster.need(etcdctl="etcd-client")
+    attached.need()
     golang.need("go.etcd.io/etcd/clientv3", "golang-etcd-server-dev")
     golang.need("github.com/samuel/go-zookeeper", "golang-github-samuel-go-zookeeper-dev")
-    if jvm.missing("curator") or "PANDO_ZK_WATCHER" not in os.environ:
-        pandotest.skip("the drill needs the packages libcurator-recipes-java and libzookeeper-mt-dev")
+    if "PANDO_ZK_WATCHER" not in os.environ:
+        pandotest.skip("the drill needs the package libzookeeper-mt-dev")
     makers = {"zookeeper": zookeeper_checks, "etcd": etcd_checks, "consul": consul_checks}
     with drill.start(t) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        checks = {}
+        checks = attached_checks(site, stack)
         for protocol in site.protocols:
             checks.update(makers[protocol](Clients(site, stack, protocol), site.cluster, folder))
         drill.run(t, site, checks)

@@ -20,16 +20,6 @@ def contend(acquire, release):
         release()
 
 
-def use_kazoo(hosts, key, path):
-    from kazoo.client import KazooClient
-    retry = {"max_tries": -1, "max_delay": 1}
-    client = KazooClient(hosts, timeout=120, connection_retry=retry, command_retry=retry)
-    client.start(120)
-    client.DataWatch(key, lambda data, stat: say("saw", data.decode()))
-    lock = client.Lock(path)
-    contend(lock.acquire, lock.release)
-
-
 def use_etcd3(endpoint, key):
     import etcd3
     import grpc
@@ -73,4 +63,4 @@ def use_consul(address, key, path):
 
 
 if __name__ == "__main__":
-    {"kazoo": use_kazoo, "etcd3": use_etcd3, "consul": use_consul}[sys.argv[1]](*sys.argv[2:])
+    {"etcd3": use_etcd3, "consul": use_consul}[sys.argv[1]](*sys.argv[2:])

@@ -50,8 +50,8 @@ def need():
 class Target:
     """How the applications reach an ensemble."""
 
-    # Both are HOST:PORT,... Without `etcd`, etcd's clients are left out.
-    servers: str
+    # Both are HOST:PORT,... With None, that protocol's clients are left out.
+    servers: str | None
     etcd: str | None = None
     # PEM files. A CA turns TLS on, for both ports.
     ca: pathlib.Path | str | None = None
@@ -159,25 +159,27 @@ class Writer(Application):
     def children(self, name):
         return self.programs[0].ask(name)
 
-    def pause_and_check(self, back_to):
-        """The numbers that the ensemble has."""
-        self.programs[0].tell("pause")
-        stored = set(map(int, self.children("data")))
-        if back_to is not None:
-            self.rolled_back |= set(self.acknowledged()[back_to:-1]) - stored
-        lost = set(self.acknowledged()) - stored - self.rolled_back
-        assert not lost, f"{len(lost)} acknowledged writes are missing, from {min(lost)} on"
-        return stored
-
-    def resume(self):
-        self.programs[0].tell("resume")
+    @contextlib.contextmanager
+    def paused(self, step, back_to):
+        """Checks the writes, and yields the numbers that the ensemble has."""
+        with self.blamed(step):
+            self.programs[0].tell("pause")
+            stored = set(map(int, self.children("data")))
+            if back_to is not None:
+                self.rolled_back |= set(self.acknowledged()[back_to:-1]) - stored
+            lost = set(self.acknowledged()) - stored - self.rolled_back
+            assert not lost, f"{len(lost)} acknowledged writes are missing, from {min(lost)} on"
+        try:
+            yield stored
+        finally:
+            self.programs[0].tell("resume")
 
 
 class Election(Application):
     """A leader and a standby, which print "NAME leads" and "NAME stops". Its name is also that of its node."""
 
-    def __init__(self, name, writer, *commands):
-        super().__init__(name, writer.target, *commands)
+    def __init__(self, name, target, *commands, writer=None):
+        super().__init__(name, target, *commands)
         self.writer = writer
         # What the last check found: the events so far, and the leader's node.
         self.known = None
@@ -245,7 +247,7 @@ class Elect(Election):
         path = target.root + "/elect"
         words = [command.TOOL, "--session", f"{target.timeout_s}s", "elect", path, "--",
                  "bash", "-c", self.JOB, command.TOOL, path]
-        super().__init__("elect", writer, words, words)
+        super().__init__("elect", target, words, words, writer=writer)
         self.fence = 0
 
     def leaders(self):
@@ -281,10 +283,10 @@ def _etcdctl(target, *words):
 class EtcdLock(Election):
     """`etcdctl lock`, which prints its key when it holds the lock, and exits when it has lost it."""
 
-    def __init__(self, writer):
-        self.path = writer.target.root + "/lock"
-        words = writer.target.etcdctl("lock", "--ttl", writer.target.timeout_s, self.path)
-        super().__init__("etcdctl lock", writer, words, words)
+    def __init__(self, target):
+        self.path, self.keys = target.root + "/lock", []
+        words = target.etcdctl("lock", "--ttl", target.timeout_s, self.path)
+        super().__init__("etcdctl lock", target, words, words)
 
     def events(self):
         return [key for one in self.programs for key in one.said(self.path)]
@@ -309,7 +311,7 @@ class EtcdWatch(Application):
 
     def __init__(self, target):
         super().__init__("etcdctl watch", target)
-        self.key = target.root + "/flag"
+        self.key, self.restarts = target.root + "/flag", 0
 
     def check(self, stored, sessions_end, deadline):
         value = f"value-{time.monotonic_ns()}"
@@ -318,6 +320,7 @@ class EtcdWatch(Application):
             if all(one.output.ended for one in self.programs):
                 assert sessions_end or "etcdserver: no leader" in self.programs[0].output.text(), "it has exited"
                 self.close()
+                self.restarts += len(self.programs)
                 self.programs = [Program(self.target, self.target.etcdctl("watch", "--rev", revision, self.key))]
             assert time.monotonic() < deadline, "it has missed a write"
             time.sleep(0.01)
@@ -329,6 +332,8 @@ class Applications(contextlib.ExitStack):
     def __init__(self, target):
         super().__init__()
         self.target = target
+        self.writer = self.curator = None
+        self.elections, self.watches = [], []
 
     def __enter__(self):
         target = self.target
@@ -336,17 +341,27 @@ class Applications(contextlib.ExitStack):
             def keep(application):
                 return stack.enter_context(contextlib.closing(application))
 
-            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
-            self.writer = writer = keep(Writer(target))
-            with writer.blamed("the start"):
-                writer.children("data")
-            self.curator = keep(Library("curator", writer, target.curator(directory)))
-            self.elections = [self.curator, keep(Library("kazoo", writer, target.kazoo("contenders"))),
-                              keep(Elect(writer)), *([keep(EtcdLock(writer))] if target.etcd else [])]
-            self.watches = [keep(EtcdWatch(target))] if target.etcd else []
+            if target.servers:
+                directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
+                self.writer = writer = keep(Writer(target))
+                with writer.blamed("the start"):
+                    writer.children("data")
+                self.curator = keep(Library("curator", target, target.curator(directory), writer=writer))
+                kazoo = keep(Library("kazoo", target, target.kazoo("contenders"), writer=writer))
+                self.elections += [self.curator, kazoo, keep(Elect(writer))]
+            if target.etcd:
+                self.elections.append(keep(EtcdLock(target)))
+                self.watches.append(keep(EtcdWatch(target)))
             self._check("the start", True, None, PATIENCE)
             self.push(stack.pop_all())
         return self
+
+    def curators_servers(self):
+        """Curator replaces its connection string with the client addresses in /zookeeper/config."""
+        return sorted(self.curator.programs[0].ask("servers").split(","))
+
+    def watch_restarts(self):
+        return sum(watch.restarts for watch in self.watches)
 
     def mark(self):
         """Stands for the writes that have been acknowledged so far."""
@@ -360,15 +375,11 @@ class Applications(contextlib.ExitStack):
         self._check(step, sessions_end, back_to, RECOVERY_S if sessions_end else PATIENCE)
 
     def _check(self, step, sessions_end, back_to, patience):
-        with self.writer.blamed(step):
-            stored = self.writer.pause_and_check(back_to)
-        deadline = time.monotonic() + patience
-        try:
+        with self.writer.paused(step, back_to) if self.writer else contextlib.nullcontext() as stored:
+            deadline = time.monotonic() + patience
             for application in self.elections + self.watches:
                 with application.blamed(step):
                     application.check(stored, sessions_end, deadline)
-        finally:
-            self.writer.resume()
 
     def hand_over(self, step="the last step"):
         """Has each leader resign, which shows that its standby was still waiting."""

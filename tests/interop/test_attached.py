@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""Administers an ensemble from `pando setup` while the applications of tests/lib/python/attached.py use it."""
+
+import pathlib
+import re
+import shlex
+import sys
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(HERE.parent / "lib/python")]
+
+import attached  # noqa: E402
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
+
+
+def read_steps():
+    """Pairs of a script and its exit statuses, by section."""
+    sections = {}
+    for line in (HERE / "commands.txt").read_text().splitlines():
+        if line.startswith("["):
+            steps = sections[line.strip("[]")] = []
+        elif line and not line.startswith("#"):
+            *statuses, script = re.fullmatch(r"(?:(\d+) (\d+) )?(.*)", line).groups("0")
+            steps.append((script, [int(status) for status in statuses]))
+    return sections
+
+
+def no_command_is_left_out(t):
+    names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
+    t.ok({"ls", "user passwd", "version"} < set(names), f"the command table: {names}")
+    scripts = "\n".join(script for steps in read_steps().values() for script, _ in steps)
+    t.eq([name for name in names if not re.search(rf"pando (--\S+ \S+ )?{name}\b", scripts)], [],
+         "commands without a line in tests/interop/commands.txt")
+
+
+def run_twice(t, d, apps, steps):
+    with d[1].client() as client:
+        start = client.call("set", "/", b"").zxid
+        client.close_session()
+    variables = (f"START={start} DATA={shlex.quote(d[1].data)}\nexport no_proxy='*' NO_PROXY='*' "
+                 f"ETCDCTL_ENDPOINTS=https://{d[1].host}:2379 ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s "
+                 "ETCDCTL_CACERT=prod/ca.crt ETCDCTL_CERT=prod/admin.crt ETCDCTL_KEY=prod/admin.key\n")
+    for script, statuses in steps:
+        for run, wanted in enumerate(statuses, 1):
+            status, text = d.shell(variables + script)
+            t.eq(status, wanted, f"run {run} of `{script}`, which said {text[-400:]!r}")
+            apps.check(f"run {run} of `{script}`")
+
+
+def standbys_take_over(t, d, apps):
+    if t.options.long:  # a lease that can no longer be renewed still lasts for its TTL
+        time.sleep(apps.target.timeout_s)
+    apps.check("all commands")
+    t.eq(apps.watch_restarts(), 0, "restarts of etcdctl watch")
+    apps.hand_over()
+
+
+def add_with_a_client_port(t, d, apps):
+    servers = apps.curators_servers()
+    d.run(f"pando setup prod {d[4].host}")
+    d[4].install().start()
+    for _ in range(2):
+        d.until(f"pando members --add 'server.4={d[4].host}:2888:3888;2181'")
+        apps.check("members --add")
+    t.eq(apps.curators_servers(), servers, "Curator's servers")
+    d[4].kill9()
+    apps.check("the loss of the new member")
+    for _ in range(2):
+        d.until("pando members --remove 4")
+        apps.check("members --remove")
+
+
+def notices_harm(t, d, apps):
+    """The fixture's own test."""
+    for script, complaint in (
+            ("pando revoke /shop/elect; while pando check $node; do sleep 0.1; done", "elect: "),
+            ("pando sessions --now --end $(pando ephemerals /shop/curator | grep $latch | grep -o '0x[0-9a-f]*')",
+             "curator: the leader has changed"),
+            (f"pando delete /shop/data/{apps.writer.acknowledged()[0]}", "1 acknowledged writes are missing")):
+        d.run("node=/shop/elect/$(pando ls --by-sequence --limit 1 /shop/elect)\n"
+              f"latch={apps.curator.queue()[0]}\n{script}")
+        try:
+            apps.check("the harm")
+            t.fail(f"`{script}` went unnoticed")
+        except AssertionError as error:
+            t.ok(complaint in str(error), str(error))
+        apps.check(script, sessions_end=True, back_to=0)
+
+
+def recovers(t, recovery):
+    """All members stop, and the first begins a new ensemble."""
+    with attached.deployed(t) as (d, apps):
+        saved = apps.mark()
+        d.run(f"pando -s {d[1].host} sync /; pando -s {d[1].host} backup saved")
+        apps.check("a backup")
+        for host in d:
+            host.kill9()
+        for host in d:
+            d.run(f"data={host.data} pandod='pandod -c {host.folder}/pando.conf'\n" +
+                  (recovery if host is d[1] else "$pandod --set-aside $data"))
+        for host in d:
+            host.start()
+        pandotest.wait_until(d[1].mode, "the end of the wait", 300, pause=0.5)
+        apps.check(recovery, sessions_end=True, back_to=saved)
+        apps.hand_over()
+        t.eq(d.ended, [], "members that exited by themselves")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(
+        __doc__, lambda parser: parser.add_argument("--long", action="store_true", help="also what takes minutes")))
+    attached.need()
+    ensemble.enter()
+    if ensemble.uncuttable:
+        pandotest.skip(ensemble.uncuttable)
+    t.run("no command is left out", no_command_is_left_out)
+    settings = ["audit.enable=true", "audit.keyFile=/etc/pando/backup.key"]
+    tests = [*(("commands: " + name, run_twice, steps) for name, steps in read_steps().items()),
+             ("the standbys still take over", standbys_take_over),
+             ("a member is added with a client port, which the others lack", add_with_a_client_port),
+             ("harm is noticed, and the applications recover from it", notices_harm)]
+    tests = [test for test in tests if (t.options.only or "") in test[0]]
+    # They share an ensemble until one fails.
+    while tests:
+        failed = t.failed_tests
+        with attached.deployed(t, hosts=4, settings=settings) as (d, apps):
+            while tests and t.failed_tests == failed:
+                name, test, *more = tests.pop(0)
+                t.run(name, test, d, apps, *more)
+    if t.options.long:
+        t.run("somebody leads after a restore", recovers, "$pandod --set-aside $data; $pandod --restore saved")
+        t.run("somebody leads after a promotion", recovers, "$pandod --new-ensemble $data")
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
