@@ -10,6 +10,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 
 import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import free_port  # noqa: E402
 from zkwire import BADARGUMENTS, BADVERSION, NOAUTH, Closed  # noqa: E402
@@ -59,6 +60,10 @@ def syntax(t, e):
         t.eq(members(c.must("reconfig", None, "4, 5")[0].decode()), members(before), "both removed")
 
 
+def add(e, line):
+    return pando(e, "--auth", "digest:super:test", "members", "--add", line)
+
+
 def client_addresses(t, e):
     with superuser(e[1]) as c:
         def shown(*request):
@@ -70,6 +75,9 @@ def client_addresses(t, e):
         t.eq(shown(observer(4)), 0, "an observer alone has one")
         t.eq([shown(line) for line in lines], [0, 0, 4], "they are given one by one")
         c.must("reconfig", None, "4")
+    for line in lines[0].split(";")[0], lines[1]:
+        expect(t, add(e, line), 0, "Curator keeps the servers")
+    t.ok("Curator" not in expect(t, add(e, lines[0]), 0), "no warning once all have one")
 
 
 def client_addresses_in_files(t):
@@ -77,11 +85,12 @@ def client_addresses_in_files(t):
         with server.client() as c:
             return config(c).count(";")
 
-    with Ensemble(t.server_class, settings={"entryLevel": 8}, start=False) as e:
+    with Ensemble(t.server_class, settings={**SETTINGS, "entryLevel": 8}, start=False) as e:
         e[3].own.update(clientPort=e[3].port, clientPortAddress=e[3].host)
         for server in e:
             server.own["server.3"] = e[3].line().split(";")[0]
         e.mend()
+        expect(t, add(e, "server.1=" + e[1].line()), 0, "Curator will use only those", "entryLevel")
         del e.settings["entryLevel"]
         for server in e:
             t.eq(shown(server), 2, "the old rule holds until the last member is upgraded")

@@ -11,6 +11,7 @@
 #include "tools/pando/admin/top.h"
 #include "tools/pando/admin/voters.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/level.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/tree.h"
 #include "tools/pando/tree/walk.h"
@@ -300,6 +301,37 @@ static void print_members(struct app *a, struct rt_slice configured, bool change
 	rt_buf_done(&current);
 }
 
+static bool list_contains(const struct ask *k, const char *text)
+{
+	return k->reply != NULL && k->reply->data_len > 0 &&
+	       memmem(k->reply->data, k->reply->data_len, text, strlen(text)) != NULL;
+}
+
+/* Sends the change, and warns if Curator cannot learn all members from the resulting list. */
+static int change_members(struct app *a, const struct pando_members *m, struct ask *k)
+{
+	/* Replies come in order, so this one needs no wait of its own. */
+	struct ask *before = ask_new();
+	if (pando_config_async(a->main.client, NULL, 0, ask_done, before) != PANDO_OK)
+		before->answered = true;
+	int r = ask_wait(a, k, pando_reconfig_async(a->main.client, m, 0, ask_done, k),
+		"/zookeeper/config");
+	const char *lines = m->all ?: m->joining;
+	bool had_ports = list_contains(before, ";") || (lines != NULL && strchr(lines, ';') != NULL);
+	ask_free(before);
+	if (r != OK || !had_ports || !list_contains(k, ":participant\n"))
+		return r;
+	if (list_contains(k, ";"))
+		app_warn(a,
+			"only some lines have a client port, and Curator will use only those servers; "
+			"give one to all or to none, or " LEVEL_REMEDY);
+	else
+		app_warn(a,
+			"a participant has no client port, so none is shown, and Curator keeps the "
+			"servers that it has; update the clients' connection strings");
+	return r;
+}
+
 /* Who belongs to the ensemble; with options: who shall. */
 static int members(struct app *a, const struct call *c)
 {
@@ -329,10 +361,10 @@ static int members(struct app *a, const struct call *c)
 		change = true;
 	}
 	struct ask *k = ask_new();
-	int accepted = change ? pando_reconfig_async(a->main.client, &m, 0, ask_done, k)
-			      : pando_config_async(a->main.client, NULL, 0, ask_done, k);
 	k->quiet = true;
-	int r = ask_wait(a, k, accepted, "/zookeeper/config");
+	int r = change ? change_members(a, &m, k)
+		       : ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k),
+				 "/zookeeper/config");
 	if (leader != NULL &&
 		(k->result == PANDO_BAD_ARGUMENTS || k->result == PANDO_NEW_CONFIG_NO_QUORUM))
 		explain_transfer(a, r, k->result, leader);
