@@ -13,8 +13,8 @@
 #define TLS_FRACTION 8u                  /* three quarters of the clients' share */
 #define TLS_CONNECTION_BYTES (32u << 10) /* OpenSSL's state, with the client's certificate */
 
-/* The working space is this fraction of the tree's share, within these bounds. The lower one holds the largest reply,
- * and the upper one the default backlog. */
+/* The least working space is this fraction of the tree's share, within these bounds. The lower one holds the largest
+ * reply, and the upper one the default backlog. */
 #define WORK_FRACTION 12u
 #define WORK_MIN_BYTES ((uint64_t)LIMIT_REPLY_BYTES)
 #define WORK_MAX_BYTES (2 * (uint64_t)LIMIT_PENDING_LOG_BYTES)
@@ -90,8 +90,9 @@ struct budget budget_divide(const struct budget *wanted)
 	divide_rest(&b, total - buffers);
 
 	b.queue_bytes = max_u64(b.queue_bytes, QUEUE_MIN_BYTES);
-	b.pending_log_bytes = min_u64(b.pending_log_bytes, max_u64(b.work_bytes / 2, MIB));
-	b.pending_rows = min_u64(b.pending_rows, budget_backlog_changes(&b));
+	struct budget empty = budget_beside(&b, 0);
+	b.pending_log_bytes = empty.pending_log_bytes;
+	b.pending_rows = empty.pending_rows;
 	b.sessions = min_u64(b.sessions, max_u64(b.tree_bytes / 4 / SESSION_BYTES, SESSIONS_MIN));
 	return b;
 }
@@ -105,14 +106,31 @@ uint64_t budget_cache_bytes(const struct budget *b, uint64_t share_bytes, uint64
 	return share_bytes * kept_percent / 100;
 }
 
-uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
+/* What divide_rest has divided. */
+static uint64_t rest_bytes(const struct budget *b)
 {
-	return less(b->tree_bytes, tree_bytes + b->lent_bytes);
+	return b->tree_bytes + b->work_bytes - b->lent_bytes;
 }
 
-uint64_t budget_reply_bytes(const struct budget *b, uint64_t tree_bytes)
+uint64_t budget_work_bytes(const struct budget *b, uint64_t tree_bytes)
 {
-	return min_u64(b->tree_bytes, b->work_bytes + budget_unused_bytes(b, tree_bytes));
+	return max_u64(b->work_bytes, min_u64(rest_bytes(b) / 2, less(rest_bytes(b), tree_bytes)));
+}
+
+uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
+{
+	return less(rest_bytes(b), tree_bytes + budget_work_bytes(b, tree_bytes));
+}
+
+struct budget budget_beside(const struct budget *b, uint64_t tree_bytes)
+{
+	struct budget now = *b;
+	if (b->total_bytes == 0)
+		return now;
+	now.work_bytes = budget_work_bytes(b, tree_bytes);
+	now.pending_log_bytes = min_u64(b->pending_log_bytes, max_u64(now.work_bytes / 2, MIB));
+	now.pending_rows = min_u64(b->pending_rows, budget_backlog_changes(&now));
+	return now;
 }
 
 uint64_t budget_tls_connections(const struct budget *b)

@@ -1,9 +1,9 @@
 /* The memory budget (key memoryBudgetBytes): its default, and how it is divided. Pure arithmetic.
  *
- * Queues, caches and client buffers each get a share, unless their own key asks for less. A fixed working space holds
- * old versions of nodes on their way to the state file, the log that a restart replays, and the copies of a large write
- * or reply. The tree gets the rest, and as it fills that, it takes back most of the caches' shares too. A snapshot
- * needs no share, since the old tree is freed before it is loaded. */
+ * Queues, caches and client buffers each get a share, unless their own key asks for less. The tree and a working space
+ * divide the rest. The latter holds old versions of nodes on their way to the state file, the log that a restart
+ * replays, and the copies of a large write or reply. It starts with half, and gives way to the tree down to a fixed
+ * amount. Then the caches give way. A snapshot needs no share, since the old tree is freed before it is loaded. */
 #ifndef PANDO_NODE_BUDGET_H
 #define PANDO_NODE_BUDGET_H
 
@@ -19,7 +19,7 @@ uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes);
 struct budget {
 	uint64_t total_bytes; /* 0: there is no budget */
 	uint64_t tree_bytes;  /* the tree may grow to this; 0 without a budget */
-	/* The working space; 0 without a budget. */
+	/* The working space beside a full tree; 0 without a budget. */
 	uint64_t work_bytes;
 	/* The part of tree_bytes that the caches use until the tree needs it. */
 	uint64_t lent_bytes;
@@ -41,10 +41,12 @@ struct budget budget_divide(const struct budget *wanted);
 
 /* The size of the watch history, the key history or the entry cache beside a tree of that size, given its share. */
 uint64_t budget_cache_bytes(const struct budget *b, uint64_t share_bytes, uint64_t tree_bytes);
-/* What neither such a tree nor the caches use of the tree's share. */
+/* The working space beside such a tree; 0 without a budget. */
+uint64_t budget_work_bytes(const struct budget *b, uint64_t tree_bytes);
+/* What neither such a tree, nor the working space, nor the caches may use. */
 uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes);
-/* What one large reply may borrow beside such a tree; 0 without a budget. */
-uint64_t budget_reply_bytes(const struct budget *b, uint64_t tree_bytes);
+/* For flow control only: the budget with that working space, and with the limits on the backlog that fit it. */
+struct budget budget_beside(const struct budget *b, uint64_t tree_bytes);
 
 /* How many TLS connections clients may have. Their state comes out of the clients' share. */
 uint64_t budget_tls_connections(const struct budget *b);

@@ -2,6 +2,7 @@
  * comes back from both. */
 #include "daemon/disk/data/data_int.h"
 
+#include "daemon/base/minmax.h"
 #include "schema/runtime/rt_mem.h"
 
 #define BACKLOG_DELAY_MS 250 /* of a follower's acknowledgements: see delay_durable */
@@ -41,6 +42,9 @@ struct data_core {
 	bool withholds;               /* and does so until the flush ends */
 	uint64_t delayed_write;       /* that the node has not been told of; 0 for none */
 	int64_t delayed_until_ms;
+	/* The tree's largest size since the last checkpoint, and between that and the one before. A restart would pass
+	 * through those sizes again, with the backlog in memory. */
+	uint64_t peak_bytes, earlier_peak_bytes;
 };
 
 struct data_core *data_core_new(struct data *r)
@@ -197,8 +201,12 @@ void data_core_begin_turn(struct data_core *c)
 static void stored(struct data_core *c, const struct store_write *w)
 {
 	struct data *r = c->data;
-	flow_write_ends(&c->flow, w->checkpointed_index >= (uint64_t)store_cut_mark(w->cut)->zxid,
-		w->log_bytes, run_now_ms());
+	bool checkpointed = w->checkpointed_index >= (uint64_t)store_cut_mark(w->cut)->zxid;
+	flow_write_ends(&c->flow, checkpointed, w->log_bytes, run_now_ms());
+	if (checkpointed) {
+		c->earlier_peak_bytes = c->peak_bytes;
+		c->peak_bytes = 0;
+	}
 	r->stored_nodes = w->nodes;
 	store_cut_free(c->releasing); /* hardly ever is there anything left of it */
 	c->releasing = w->cut;
@@ -393,7 +401,7 @@ void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 		store_fold_add(r->fold, fb);
 		end_batch_early(c);
 		node_pause_apply(r->node,
-			budget_old_versions_overrun(&r->budget,
+			budget_old_versions_overrun(&c->flow.limits.budget,
 				atomic_load(&r->gauges.cut_bytes), store_fold_bytes(r->fold)));
 		return;
 	}
@@ -491,11 +499,20 @@ static void watch_room(struct data_core *c, const struct node_status *st)
 	c->disk_full = full;
 	if (full)
 		atomic_store(&r->gauges.flushable_index, flushable_index(c));
-	/* A small disk means earlier flushes. On a full one that is D3, and deletes must not stall. */
-	uint64_t most = full ? 0 : atomic_load(&r->gauges.pending_log_bytes_max);
-	c->flow.limits.pending_log_bytes =
-		most != 0 && most < r->limits.pending_log_bytes ? most : r->limits.pending_log_bytes;
 	atomic_store(&r->gauges.refuse_growth, st->refuse_growth);
+}
+
+/* A large tree or a small disk means earlier flushes. On a full disk that is D3, and deletes must not stall. */
+static void limit_backlog(struct data_core *c, uint64_t tree_bytes)
+{
+	struct data *r = c->data;
+	struct flow_limits *limits = &c->flow.limits;
+	c->peak_bytes = max_u64(c->peak_bytes, tree_bytes);
+	limits->budget = budget_beside(&r->budget, max_u64(c->peak_bytes, c->earlier_peak_bytes));
+	limits->pending_rows = limits->budget.pending_rows;
+	uint64_t on_disk = c->disk_full ? 0 : atomic_load(&r->gauges.pending_log_bytes_max);
+	limits->pending_log_bytes =
+		min_u64(limits->budget.pending_log_bytes, on_disk != 0 ? on_disk : UINT64_MAX);
 }
 
 static void log_stall(struct data_core *c, const struct flow_verdict *v,
@@ -522,7 +539,7 @@ static void watch_backlog(
 {
 	bool follows = st->role == NODE_FOLLOWER || st->role == NODE_OBSERVER;
 	c->delays = v->backlogged && follows && c->held == NULL;
-	c->withholds = budget_backlog_overruns(&c->data->budget, v->log_bytes, v->changes);
+	c->withholds = budget_backlog_overruns(&c->flow.limits.budget, v->log_bytes, v->changes);
 	if (v->backlogged != c->backlogged)
 		step(c->data, &(struct node_event){ .kind = NODE_BACKLOG, .number = v->backlogged });
 	c->backlogged = v->backlogged;
@@ -551,6 +568,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	atomic_store(&r->gauges.fold_rows, dirty.rows + r->recovered.rows);
 	atomic_store(&r->gauges.fold_bytes, dirty.bytes + r->recovered.bytes);
 	watch_room(c, st);
+	limit_backlog(c, st->memory.tree_bytes);
 	pin_log(r);
 	struct flow_verdict v = flow_judge(&c->flow, &dirty, st, now_ms);
 	watch_backlog(c, &v, st);

@@ -51,7 +51,7 @@ void data_shard_conditions(struct data *r, uint32_t shards, struct srv_condition
 	inout->throttle_writes = atomic_load(&r->gauges.hold_writes);
 	inout->refuse_growth = data_refuses_growth(r);
 	inout->memory = (struct srv_memory){ .full = atomic_load(&r->gauges.memory_full),
-		.reply_bytes = budget_reply_bytes(&r->budget, atomic_load(&r->gauges.tree_bytes)),
+		.reply_bytes = budget_work_bytes(&r->budget, atomic_load(&r->gauges.tree_bytes)),
 		.request_bytes = atomic_load(&r->gauges.request_bytes_max),
 		.in_flight_bytes = atomic_load(&r->gauges.in_flight_bytes_max) / shards };
 }

@@ -52,7 +52,7 @@ TEST(test_a_full_tree_and_all_buffers_fit)
 
 TEST(test_ample_memory_changes_no_other_limit)
 {
-	struct budget ample = divide(32768 * MIB), none = divide(0);
+	struct budget ample = divide(16384 * MIB), none = divide(0);
 	ck_assert_uint_eq(none.tree_bytes, 0);
 	ample.total_bytes = ample.tree_bytes = ample.work_bytes = ample.lent_bytes = 0;
 	ck_assert_mem_eq(&ample, &none, sizeof ample);
@@ -65,10 +65,12 @@ TEST(test_the_caches_give_way_to_a_tree_of_half_a_gibibyte)
 	ck_assert_uint_ge(b.tree_bytes, 512 * MIB);
 	ck_assert_uint_eq(caches_beside(&b, b.tree_bytes / 10 * 9), all);
 	ck_assert_uint_eq(caches_beside(&b, 2 * b.tree_bytes), all / 4);
-	ck_assert_uint_ge(budget_reply_bytes(&b, b.tree_bytes), LIMIT_REPLY_BYTES);
+	ck_assert_uint_ge(budget_work_bytes(&b, b.tree_bytes), LIMIT_REPLY_BYTES);
+	ck_assert_uint_ge(budget_work_bytes(&b, 256 * MIB), 256 * MIB);
 	for (uint64_t tree = 0; tree <= b.tree_bytes; tree += MIB)
-		ck_assert_uint_le(tree + caches_beside(&b, tree) + budget_unused_bytes(&b, tree),
-			b.tree_bytes + all / 4);
+		ck_assert_uint_le(tree + caches_beside(&b, tree) + budget_unused_bytes(&b, tree) +
+					  budget_work_bytes(&b, tree),
+			b.tree_bytes + b.work_bytes + all / 4);
 }
 
 TEST(test_a_process_above_its_ceiling_caps_the_tree)
@@ -112,7 +114,8 @@ TEST(test_a_slow_member_overshoots_by_little)
 
 TEST(test_a_backlog_must_fit_beside_the_tree)
 {
-	struct budget b = divide(256 * MIB), none = divide(0);
+	struct budget b = divide(896 * MIB), none = divide(0);
+	b = budget_beside(&b, b.tree_bytes);
 	ck_assert(!budget_backlog_too_large(&b, b.pending_log_bytes, b.pending_rows));
 	ck_assert(budget_backlog_too_large(&b, b.work_bytes + 1, 0));
 	ck_assert(!budget_backlog_overruns(&b, b.work_bytes + 1, 0));
