@@ -2,6 +2,7 @@
 """The memory budget with real processes: growth is refused before memory runs out, and everything else goes on."""
 
 import contextlib
+import errno
 import pathlib
 import subprocess
 import sys
@@ -10,10 +11,12 @@ import threading
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
 
+import disks  # noqa: E402
 import pandotest  # noqa: E402
 from command import TOOL  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
+from slow_links import SMALL_LOG, outgrow_log  # noqa: E402
 from zkwire import NONODE, OK  # noqa: E402
 
 SYSTEMERROR = -1
@@ -109,6 +112,36 @@ def under_rlimit(t):
         t.eq(e.ended, [], "members that exited")
 
 
+def failed_snapshot(t):
+    """Only after loading a snapshot does a member write to it, so that is where its disk fails, and then hangs."""
+    with Ensemble(t.server_class, settings=SMALL_LOG) as e:
+        follower = e.others(e.wait_whole())[0]
+        with follower.client() as client:
+            client.must("create", "/old")
+        nodes = pandotest.metric(follower, "zk_znode_count")
+        follower.terminate()
+        outgrow_log(e, follower, 3)
+
+        faults = disks.Faults(t, follower.folder)
+        faults.set(f"write state.part-wal {errno.ENOSPC}")
+        e.before = faults.prefix()
+        follower.start()
+        logs(follower, "requesting it again")
+        for server in e.others(follower):
+            server.kill9()
+        wait_until(lambda: follower.metric("zk_znode_count") == nodes, "the old tree to be back")
+
+        faults.set("write state.part-wal hang")
+        for server in e.others(follower):
+            server.start()
+        wait_until(lambda: 0 < (follower.metric("zk_znode_count") or 0) < nodes, "the old tree to be freed")
+        t.eq(follower.mode(), None, "it does not serve")
+
+        faults.set("")
+        e.wait_whole()
+        t.eq(pandotest.metric(follower, "zk_znode_count"), nodes + 3 * 16, "nodes after the next snapshot")
+
+
 def smallest_member(t):
     with Ensemble(t.server_class, settings={"memoryBudgetBytes": "1g"}, start=False) as e:
         e[3].own["memoryBudgetBytes"] = "32m"
@@ -193,10 +226,11 @@ def too_large_for_budget(t):
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__)
+    options, server_class = pandotest.arguments(__doc__, disks.add_option)
     runner = pandotest.Runner(options, server_class)
     if not pandotest.sanitized(server_class.path):  # their shadow memory is above any rlimit
         runner.run("under an rlimit: filling, restarting, catching up and deleting", under_rlimit)
+    runner.run("a member frees its tree for a snapshot, and reloads it after a failure", failed_snapshot)
     runner.run("the smallest member's budget is in force", smallest_member)
     runner.run("forwarded writes fit a small peer queue", forwarding_after_failover)
     runner.run("a server whose data exceed its budget starts", already_too_large)

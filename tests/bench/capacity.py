@@ -1,0 +1,49 @@
+#!/usr/bin/env python3
+"""capacity.py [--zookeeper] [--mib N] [--value BYTES]...: how many nodes one server holds in a memory cgroup.
+
+pandod has its default settings and only the client port, and is filled until it refuses. ZooKeeper has a heap of three
+quarters of the memory, and is filled until it fails. It needs the right to create cgroups."""
+
+import argparse
+import os
+import pathlib
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+
+import bulk  # noqa: E402
+import cgroups  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+
+
+def measure(server_class: type, mib: int, value_bytes: int) -> str:
+    with cgroups.container(mib << 20) as group, server_class(start=False) as server:
+        command = server.command
+        server.command = lambda: group.prefix + command()
+        if server.real:
+            server.memory, server.java = f"{mib * 3 // 4}m", ["-XX:+ExitOnOutOfMemoryError"]
+        server.start()
+        counts = [0]
+        try:
+            with server.client() as client:
+                counts.extend(bulk.fill(client, os.urandom(value_bytes)))
+        except (OSError, zkwire.Closed) as error:
+            return f"{counts[-1]:,}, then {'killed for memory' if group.kills() else error}"
+        return f"{counts[-1]:,}, then refused; at most {pandotest.peak_bytes(server) >> 20} MiB resident"
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--mib", type=int, default=1024, help="the cgroup's memory (default: 1024)")
+    parser.add_argument("--value", type=int, action="append", help="bytes of each node (default: 100 and 3000)")
+
+
+def main() -> None:
+    options, server_class = pandotest.arguments(__doc__, add_options)
+    for size in options.value or [100, 3000]:
+        print(f"nodes of {size} B in {options.mib} MiB: {measure(server_class, options.mib, size)}", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,43 @@
+"""Writes millions of nodes quickly: in multis, whose replies are hardly decoded."""
+
+import struct
+from collections.abc import Iterable, Iterator
+
+import zkwire
+
+SYSTEMERROR = -1
+BATCH_BYTES = 400000
+END = struct.pack(">i?i", -1, True, -1)
+
+
+def path_of(number: int, name_bytes: int = 8) -> str:
+    return f"/{number:0{name_bytes}}"
+
+
+def batches(numbers: range, node_bytes: int) -> Iterator[range]:
+    size = max(BATCH_BYTES // (node_bytes + 300), 1)
+    return (numbers[at:at + size] for at in range(0, len(numbers), size))
+
+
+def write(client: zkwire.Client, op: str, paths: Iterable[str], *args: object) -> bool:
+    """One multi with the same arguments for each path. False if the server is full."""
+    head = struct.pack(">i?i", zkwire.OPS[op], False, -1)
+    tail = zkwire.BODIES[op]("", *args)[4:]
+    body = b"".join(head + zkwire.text(path) + tail for path in paths)
+    client.send_frame(struct.pack(">ii", 1, zkwire.OPS["multi"]) + body + END)
+    reply = client.recv_frame()
+    if reply is None:
+        raise zkwire.Closed("closed during a multi")
+    error = struct.unpack_from(">i", reply, 12)[0]
+    if error == SYSTEMERROR:
+        return False
+    assert error == 0 and reply[16:20] == head[:4], reply[:40]
+    return True
+
+
+def fill(client: zkwire.Client, value: bytes, first: int = 0, name_bytes: int = 8) -> Iterator[int]:
+    """Creates numbered nodes until the server is full. Yields the next number after each batch."""
+    for batch in batches(range(first, 10**8), len(value) + name_bytes):
+        if not write(client, "create", (path_of(n, name_bytes) for n in batch), value):
+            return
+        yield batch.stop

@@ -1,0 +1,173 @@
+#!/usr/bin/env python3
+"""Members with a full tree in real memory cgroups: whatever happens to them, the kernel kills none."""
+
+import contextlib
+import os
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import bulk  # noqa: E402
+import cgroups  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+from command import TOOL  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+
+SESSION_MS = 1200000
+PATIENCE = 600
+SETTINGS = {"maxSessionTimeout": SESSION_MS, "logRetainBytes": 0, "logSegmentBytes": "16m", "electionTimeoutMs": 5000,
+            "backupFromLoopback": "true"}
+
+
+@contextlib.contextmanager
+def confined(t, count, threads, mib=None):
+    with contextlib.ExitStack() as stack:
+        groups = [stack.enter_context(cgroups.container((mib or t.options.mib) << 20)) for _ in range(count)]
+        stack.callback(lambda: t.eq([group.kills() for group in groups], [0] * count, "processes killed for memory"))
+        e = stack.enter_context(Ensemble(t.server_class, count, {**SETTINGS, "ioThreads": threads}, start=False))
+        # As many arenas as glibc allows on a large host.
+        e.prefix = lambda number: [*groups[number - 1].prefix, "env", "MALLOC_ARENA_MAX=128"]
+        start(e, e)
+        yield e
+        report(e, "at the end")
+        t.eq(e.ended, [], "members that exited")
+
+
+def start(e, servers):
+    for server in servers:
+        server.start()
+    wait_until(lambda: all(s.process.poll() is not None or s.mode() for s in e), "all to serve", PATIENCE, pause=0.3)
+
+
+def report(e, when):
+    print(f"# peak MiB {when}: {[pandotest.peak_bytes(server) >> 20 for server in e.running()]}", flush=True)
+
+
+def connect(server):
+    return server.client(timeout=SESSION_MS, patience=PATIENCE)
+
+
+def write_all(server, op, numbers, *value, name_bytes=8):
+    with connect(server) as client:
+        for batch in bulk.batches(numbers, name_bytes + (len(value[0]) if value else 10000)):
+            assert bulk.write(client, op, (bulk.path_of(n, name_bytes) for n in batch), *value), "refused"
+
+
+def watch(client, numbers, name_bytes):
+    for batch in bulk.batches(numbers, name_bytes):
+        client.must("set_watches2", 0, persistent=[bulk.path_of(n, name_bytes) for n in batch])
+
+
+def crowd(stack, server):
+    """Uses up the clients' share with watchers and readers, none of which reads."""
+    share = server.metric("zk_pando_memory_budget_bytes") // 6
+    for _ in range(4):
+        client = stack.enter_context(connect(server))
+        watch(client, range(share // 16 // 1000), 900)
+        client.must("add_watch", "/", 1)
+    for _ in range(share >> 20):
+        client = stack.enter_context(connect(server))
+        client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(12)))
+
+
+def full_tree(t, value_bytes, threads):
+    with confined(t, 3, threads) as e, contextlib.ExitStack() as stack:
+        leader = e.wait_leader()
+        with connect(leader) as client:
+            client.must("create", "/large", bytes(900000))
+            count = max(bulk.fill(client, os.urandom(value_bytes)))
+        t.ok(leader.metric("zk_pando_memory_tree_bytes") > (t.options.mib << 20) * 0.495, "the tree takes half")
+        # A tree that is quite full refuses setData too.
+        write_all(leader, "delete", range(count // 50))
+        nodes = range(count // 50, count)
+        report(e, f"with {count} nodes")
+        start(e, [])
+        for server in e:
+            crowd(stack, server)
+
+        follower = e.others(leader)[0]
+        follower.pause()
+        e.wait_missed(follower)
+        write_all(leader, "set", nodes, os.urandom(value_bytes))
+        installs = follower.stderr().count("installed a snapshot from")
+        follower.resume()
+        wait_until(lambda: follower.stderr().count("installed a snapshot from") > installs, "a resync", PATIENCE, 0.3)
+        start(e, [])
+        report(e, "after a rewrite and a resync")
+
+        crowd(stack, follower)
+        value = os.urandom(value_bytes)
+        with subprocess.Popen([TOOL, "-s", leader.hosts, "backup", f"{leader.folder}/backup"]) as backup:
+            write_all(leader, "set", nodes, value)
+        t.eq(backup.returncode, 0, "a backup during a rewrite")
+        report(e, "after a backup and another rewrite")
+        write_all(leader, "set", nodes[::4], value)
+        for server in e:
+            server.kill9()
+        start(e, e)
+        for server in e:
+            with connect(server) as client:
+                t.ok(client.must("get", bulk.path_of(nodes[-1]))[0] == value, "the last value after a restart")
+
+
+def returning_watcher(t):
+    """Each connection lands on another I/O thread, and small watchers pin what it leaves behind."""
+    with confined(t, 1, 8, mib=1260) as e, contextlib.ExitStack() as stack:
+        nodes = range(130000)
+        write_all(e[1], "create", nodes, bytes(500), name_bytes=720)
+        peaks = []
+        for _ in range(10):
+            with connect(e[1]) as client:
+                watch(client, nodes, 720)
+                for _ in range(2):
+                    watch(stack.enter_context(connect(e[1])), range(6), 720)
+                client.close_session()
+            peaks.append(pandotest.peak_bytes(e[1]) >> 20)
+        t.ok(peaks[-1] < peaks[0] * 1.5, f"the memory of its watches is reused: {peaks}")
+
+
+def fragmented_heap(t):
+    """Most nodes are replaced with ones that are too large for the gaps, again and again."""
+    with confined(t, 1, 1) as e:
+        first = 0
+        for value_bytes in (1000, 4000, 16000):
+            with connect(e[1]) as client:
+                end = max(bulk.fill(client, bytes(value_bytes), first), default=first)
+            for offset in range(3):
+                write_all(e[1], "delete", range(first + offset, end, 4))
+            first = end
+        t.ok("restart this server to defragment" in e[1].stderr(), "the log has the remedy")
+        write_all(e[1], "create", range(first, first + 1000), bytes(1000))
+
+
+def changed_acls(t):
+    """Each of these short requests copies a large value."""
+    with confined(t, 1, 1) as e, connect(e[1]) as client:
+        count = max(bulk.fill(client, bytes(500000)))
+        write_all(e[1], "delete", range(count // 40))
+        for _ in range(3):
+            client.send_bytes(b"".join(client.encode("set_acl", bulk.path_of(n)) for n in range(count // 40, count)))
+            t.eq({client.recv().err for _ in range(count // 40, count)}, {zkwire.OK}, "the replies")
+
+
+def main():
+    options, server_class = pandotest.arguments(
+        __doc__, lambda parser: parser.add_argument("--mib", type=int, default=1024, help="each member's memory"))
+    if pandotest.sanitized(server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+    runner = pandotest.Runner(options, server_class)
+    runner.run("a full tree of large nodes, with eight I/O threads", full_tree, 3000, 8)
+    runner.run("a full tree of small nodes, with one I/O thread", full_tree, 100, 1)
+    runner.run("a watcher of everything returns to each of eight I/O threads", returning_watcher)
+    runner.run("a fragmented heap ends in a refusal", fragmented_heap)
+    runner.run("old versions are bounded when ACLs change", changed_acls)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
