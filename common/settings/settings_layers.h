@@ -70,7 +70,7 @@ struct table {
 	struct table_secrets *secrets; /* borrowed; NULL leaves encrypted values as they are */
 	struct name_list names;
 	bool is_spring;
-	struct pairs spellings; /* see spring_merge */
+	struct pairs spellings, shadowed; /* see spring_merge */
 };
 void table_done(struct table *t);
 /* The nearest value, and which layer has it (ret_layer may be NULL). NULL: none has. */

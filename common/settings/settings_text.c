@@ -332,6 +332,7 @@ void table_done(struct table *t)
 	free(t->layers);
 	name_list_done(&t->names);
 	pairs_done(&t->spellings);
+	pairs_done(&t->shadowed);
 	*t = (struct table){ 0 };
 }
 
@@ -393,7 +394,7 @@ static bool put_key(struct expansion *e, const char *key, unsigned depth)
 {
 	size_t layer;
 	spend(&e->budget, e->table->is_spring ? e->table->count : 0); /* it may have many layers */
-	key = spring_spelling(e->table, key);
+	key = spring_referent(e->table, key);
 	const char *value = table_get(e->table, key, &layer);
 	if (value == NULL)
 		return false;
@@ -471,7 +472,8 @@ char *table_text(const struct table *t, const char *key, size_t *inout_budget)
 {
 	struct wiped_text stream;
 	errno = ENOENT;
-	if (table_get(t, spring_spelling(t, key), NULL) == NULL || !wiped_text_open(&stream))
+	key = spring_spelling(t, key);
+	if (table_get(t, key, NULL) == NULL || spring_is_shadowed(t, key) || !wiped_text_open(&stream))
 		return NULL;
 	size_t allowed = *inout_budget < TABLE_VALUE_BUDGET_BYTES ? *inout_budget
 								  : TABLE_VALUE_BUDGET_BYTES;
@@ -488,7 +490,7 @@ char *table_text(const struct table *t, const char *key, size_t *inout_budget)
 
 static int resolve_key(const struct table *t, const char *key, size_t *budget, struct pairs *out)
 {
-	if (pairs_get(out, key) != NULL)
+	if (pairs_get(out, key) != NULL || spring_is_shadowed(t, key))
 		return 0;
 	char *text = table_text(t, key, budget);
 	if (text == NULL && (errno == E2BIG || errno == EBADMSG))

@@ -21,13 +21,24 @@ static bool normalize(const char *key, char ret[NAME_BYTES])
 	return true;
 }
 
+static bool is_canonical(const char *name)
+{
+	for (bool in_brackets = false, begins = true; *name != '\0'; begins = *name++ == '.') {
+		in_brackets = *name == '[' || (in_brackets && *name != ']');
+		bool is_plain = (*name >= 'a' && *name <= 'z') || (*name >= '0' && *name <= '9');
+		if (!in_brackets && !is_plain && (begins || strchr("-.]", *name) == NULL))
+			return false;
+	}
+	return true;
+}
+
 /* Claims map each normalized key to its first spelling, and the name of each list to "". Only [0] shows a list:
  * errors[404] is in a mapping, whose keys may come from several layers. */
-static bool claim(struct pairs *claims, const struct pairs *layer)
+static bool claim(struct pairs *claims, const struct table *table, const struct pairs *layer)
 {
 	char name[NAME_BYTES];
 	for (size_t i = 0; i < layer->count; i++) {
-		if (!normalize(layer->v[i].key, name))
+		if (!normalize(layer->v[i].key, name) || spring_is_shadowed(table, layer->v[i].key))
 			continue;
 		if (pairs_get(claims, name) == NULL && !pairs_set(claims, name, layer->v[i].key))
 			return false;
@@ -57,12 +68,17 @@ static bool is_claimed(const char *key, const void *claims)
 }
 
 /* A key that is overridden under its own name stays, for `config explain`. */
+static bool is_replaced(const struct table *nearer, const char *key)
+{
+	return is_claimed(key, &nearer->spellings) && table_get(nearer, key, NULL) == NULL;
+}
+
 static bool is_unseen(const char *key, const void *arg)
 {
 	const struct table *nearer = arg;
 	return spring_is_note(key) ||
 	       strncmp(key, SPRING_ON_PROFILE, strlen(SPRING_ON_PROFILE)) == 0 ||
-	       (is_claimed(key, &nearer->spellings) && table_get(nearer, key, NULL) == NULL);
+	       (is_canonical(key) && is_replaced(nearer, key));
 }
 
 bool spring_merge(struct table *table)
@@ -71,19 +87,37 @@ bool spring_merge(struct table *table)
 		struct table nearer = *table;
 		nearer.count = i;
 		pairs_remove_if(&table->layers[i], is_unseen, &nearer);
-		if (!claim(&table->spellings, &table->layers[i]))
+		for (size_t k = 0; k < table->layers[i].count; k++) {
+			const char *key = table->layers[i].v[k].key;
+			if (!is_canonical(key) && is_replaced(&nearer, key) &&
+				!pairs_set(&table->shadowed, key, ""))
+				return false;
+		}
+		if (!claim(&table->spellings, table, &table->layers[i]))
 			return false;
 	}
 	return true;
 }
 
+bool spring_is_shadowed(const struct table *table, const char *key)
+{
+	return pairs_get(&table->shadowed, key) != NULL;
+}
+
 const char *spring_spelling(const struct table *table, const char *key)
 {
 	char name[NAME_BYTES];
-	if (!table->is_spring || table_get(table, key, NULL) != NULL || !normalize(key, name))
+	if (!table->is_spring ||
+		(table_get(table, key, NULL) != NULL && !spring_is_shadowed(table, key)) ||
+		!normalize(key, name))
 		return key;
 	const char *spelling = pairs_get(&table->spellings, name);
 	return spelling != NULL && *spelling != '\0' ? spelling : key;
+}
+
+const char *spring_referent(const struct table *table, const char *name)
+{
+	return is_canonical(name) ? spring_spelling(table, name) : name;
 }
 
 /* ---- Ordinary roots ----
@@ -111,7 +145,7 @@ bool spring_separate(const struct layer_view *view, struct table *table)
 		i++) { /* the last has no profile, and hides nothing */
 		struct pairs *layer = &table->layers[i];
 		if (!has_profile(table, i)) {
-			good = claim(&claims, layer);
+			good = claim(&claims, table, layer);
 			continue;
 		}
 		pairs_remove_if(layer, is_claimed, &claims);

@@ -6,10 +6,15 @@
 #include "common/settings/settings_view.h"
 
 /* Makes the table what a program sees on a Spring root: without notes, conditions, and the keys that a nearer layer
- * overrides under another name. False without memory. */
+ * overrides under another name. Such a key stays, as shadowed, if a reference can still reach it. False without
+ * memory. */
 bool spring_merge(struct table *table);
+bool spring_is_shadowed(const struct table *table, const char *key);
 /* The spelling that such a table has of a key; the key itself if it has that or none. */
 const char *spring_spelling(const struct table *table, const char *key);
+/* The key that ${name} refers to. Only a name in Spring's canonical form, such as max-rows, finds other spellings, so
+ * ${PORT} is not the key port. */
+const char *spring_referent(const struct table *table, const char *name);
 
 /* Makes the layers of an ordinary root into sources that give the table's values however Spring's client ranks them.
  * False without memory. */

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/settings/spring_search.h"
+
 #define PROFILE_BYTES_MAX 200u
 
 struct search {
@@ -12,6 +14,17 @@ struct search {
 	struct name_list *needed; /* also keeps the first error */
 	struct name_list base;    /* the documents that may choose profiles, the strongest first */
 	struct pairs none;
+	/* The label in the names of the branch's layers, and its `application`. */
+	const char *label;
+	const struct pairs *notes;
+	/* Borrows its lists. Its profiles are those of the request, without groups and includes. */
+	struct spring_search folders;
+};
+
+/* A file that a request sees in a folder. */
+struct found {
+	const char *folder;
+	size_t rank, file;
 };
 
 size_t spring_document_count(const struct pairs *first)
@@ -20,16 +33,22 @@ size_t spring_document_count(const struct pairs *first)
 	return count < 1 ? 1 : count > SPRING_DOCUMENTS_MAX ? SPRING_DOCUMENTS_MAX : count;
 }
 
-char *spring_layer_name(
-	const char *application, const char *profile, size_t document, const char *label)
+char *spring_layer_name(const char *folder, const char *file, size_t document, const char *label)
 {
-	char *name, number[24] = "";
+	size_t len = strcspn(folder, ",");
+	char *name, number[24] = "", *prefix = calloc(len + 2, strlen(SPRING_SLASH)), *to = prefix;
+	if (prefix == NULL)
+		return NULL;
+	for (size_t i = 0; len > 0 && i <= len; i++)
+		to = i == len || folder[i] == '/' ? stpcpy(to, SPRING_SLASH)
+						  : mempcpy(to, &folder[i], 1);
 	bool has_label = label != NULL && strcmp(label, SPRING_DEFAULT_BRANCH) != 0;
 	if (document > 0)
 		(void)snprintf(number, sizeof number, "#%zu", document);
-	int len = asprintf(&name, "%s%s%s%s%s%s", application, profile != NULL ? "-" : "",
-		profile ?: "", number, has_label ? "@" : "", has_label ? label : "");
-	return len < 0 ? NULL : name;
+	int printed = asprintf(&name, "%s%s%s%s%s", prefix, file, number, has_label ? "@" : "",
+		has_label ? label : "");
+	free(prefix);
+	return printed < 0 ? NULL : name;
 }
 
 static void note_error(struct search *s, int error)
@@ -52,10 +71,10 @@ static struct pairs *layer_called(struct search *s, const char *name)
 }
 
 /* Also adds its name to `out`, unless that is NULL. */
-static const struct pairs *document(struct search *s, const char *application, const char *profile,
+static const struct pairs *document(struct search *s, const char *folder, const char *file,
 	size_t number, struct name_list *out)
 {
-	char *name = spring_layer_name(application, profile, number, s->view->label);
+	char *name = spring_layer_name(folder, file, number, s->label);
 	if (name == NULL) {
 		note_error(s, ENOMEM);
 		return &s->none;
@@ -67,19 +86,121 @@ static const struct pairs *document(struct search *s, const char *application, c
 	return layer;
 }
 
-/* Adds the documents of the files for these profiles and for none, the strongest first. */
+/* ---- Branches ---- */
+
+static bool select_branch(struct search *s, const char *label)
+{
+	s->label = label;
+	s->notes = document(s, "", LAYER_SHARED, 0, NULL);
+	return pairs_get(s->notes, SPRING_BRANCH) != NULL;
+}
+
+static bool find_branch(struct search *s)
+{
+	const char *label = s->view->label ?: SPRING_DEFAULT_BRANCH;
+	/* Every reader needs this layer, for the root's mark. */
+	const char *checkout = pairs_get(layer_called(s, LAYER_SHARED), SPRING_CHECKOUT);
+	if (select_branch(s, label))
+		return true;
+	if (strcmp(label, SPRING_DEFAULT_BRANCH) == 0)
+		return select_branch(s, SPRING_FALLBACK_BRANCH);
+	return checkout != NULL && strcmp(checkout, label) == 0 && select_branch(s, NULL);
+}
+
+/* ---- Files ---- */
+
+static struct name_list default_profile(void)
+{
+	static char name[] = SPRING_DEFAULT_PROFILE, *names[] = { name, NULL };
+	return (struct name_list){ .v = names, .count = 1 };
+}
+
+static void prepare_folders(struct search *s)
+{
+	const struct name_list *all = &s->view->applications;
+	/* A request does not name the shared application, unless it names no other. */
+	size_t implied = all->count > 1;
+	s->folders =
+		(struct spring_search){ .paths = pairs_get(s->notes, SPRING_SEARCH_PATHS) ?: "",
+			.applications = { .v = all->v + implied, .count = all->count - implied },
+			.profiles = s->view->is_reply ? s->view->profiles : default_profile(),
+			.label = s->view->label ?: SPRING_DEFAULT_BRANCH,
+			.steps = SPRING_SEARCH_STEPS };
+	if (strlen(s->folders.paths) > SPRING_SEARCH_BYTES_MAX)
+		note_error(s, E2BIG);
+}
+
+static const char *folders_with(struct search *s, const char *file)
+{
+	char *key;
+	if (*s->folders.paths == '\0')
+		return "";
+	if (asprintf(&key, SPRING_FOLDERS "%s", file) < 0) {
+		note_error(s, ENOMEM);
+		return "";
+	}
+	const char *folders = pairs_get(s->notes, key) ?: "";
+	free(key);
+	return folders;
+}
+
+/* The folders that one wildcard matches are in the order of their paths. */
+static int weakest_first(const void *a, const void *b)
+{
+	const struct found *x = a, *y = b;
+	size_t x_len = strcspn(x->folder, ","), y_len = strcspn(y->folder, ",");
+	int order = (x->rank > y->rank) - (x->rank < y->rank);
+	order = order ?: memcmp(x->folder, y->folder, x_len < y_len ? x_len : y_len);
+	order = order ?: (x_len > y_len) - (x_len < y_len);
+	return order ?: (x->file > y->file) - (x->file < y->file);
+}
+
+/* Returns their number. */
+static size_t find_in_folders(
+	struct search *s, const struct name_list *files, struct found ret[NAME_LIST_MAX])
+{
+	size_t count = 0;
+	for (size_t i = 0; i < files->count; i++) {
+		const char *at = folders_with(s, files->v[i]);
+		while (*at != '\0' && s->needed->error == 0) {
+			size_t len = strcspn(at, ","), rank = spring_search_rank(&s->folders, at);
+			if (s->folders.steps == 0 || count == NAME_LIST_MAX ||
+				len > SPRING_SEARCH_BYTES_MAX)
+				note_error(s, E2BIG);
+			else if (rank != SPRING_NOT_SEARCHED)
+				ret[count++] = (struct found){ at, rank, i };
+			at += len + (at[len] == ',');
+		}
+	}
+	qsort(ret, count, sizeof *ret, weakest_first);
+	return count;
+}
+
+static void list_file(struct search *s, const char *folder, const char *file, struct name_list *out)
+{
+	if (s->needed->error != 0)
+		return;
+	for (size_t n = spring_document_count(document(s, folder, file, 0, NULL)); n > 0; n--)
+		(void)document(s, folder, file, n - 1, out);
+}
+
+/* Adds the documents of the files for these profiles and for none, the strongest first. The profile decides first,
+ * then the folder, of which the top is the weakest, and then the application. */
 static void list_documents(
 	struct search *s, const struct name_list *profiles, struct name_list *out)
 {
-	const struct name_list *applications = &s->view->applications;
-	for (size_t p = profiles->count + 1; p > 0; p--)
-		for (size_t a = applications->count; a > 0 && s->needed->error == 0; a--) {
-			const char *name = applications->v[a - 1],
-				   *profile = p > 1 ? profiles->v[p - 2] : NULL;
-			for (size_t n = spring_document_count(document(s, name, profile, 0, NULL));
-				n > 0; n--)
-				(void)document(s, name, profile, n - 1, out);
-		}
+	for (size_t p = profiles->count + 1; p > 0 && s->needed->error == 0; p--) {
+		struct name_list files = { 0 };
+		struct found found[NAME_LIST_MAX];
+		for (size_t a = 0; a < s->view->applications.count; a++)
+			name_list_add(&files, "%s%s%s", s->view->applications.v[a],
+				p > 1 ? "-" : "", p > 1 ? profiles->v[p - 2] : "");
+		for (size_t i = find_in_folders(s, &files, found); i > 0; i--)
+			list_file(s, found[i - 1].folder, files.v[found[i - 1].file], out);
+		for (size_t i = files.count; i > 0; i--)
+			list_file(s, "", files.v[i - 1], out);
+		finish(s, &files);
+	}
 }
 
 /* ---- Profiles ---- */
@@ -193,8 +314,8 @@ static void order_reply(struct search *s, struct name_list *out)
 
 static void expand_default(struct search *s, struct name_list *out)
 {
-	char name[] = SPRING_DEFAULT_PROFILE, *names[] = { name, NULL };
-	expand(s, &(struct name_list){ .v = names, .count = 1 }, out);
+	struct name_list profiles = default_profile();
+	expand(s, &profiles, out);
 }
 
 static void find_active_profiles(struct search *s, struct name_list *out)
@@ -218,6 +339,7 @@ static void order_application(struct search *s, struct name_list *out)
 	expand_included(s, &initial);
 	select_documents(s, &initial, &first);
 	find_active_profiles(s, &active);
+	s->folders.profiles = active;
 	select_documents(s, &active, &second);
 	for (size_t i = 0; i < second.count; i++)
 		if (!name_list_has(&first, second.v[i]))
@@ -235,9 +357,9 @@ bool spring_order(const struct layer_view *view, struct pairs *read, struct name
 	struct name_list *order)
 {
 	struct search s = { .view = view, .read = read, .needed = needed };
-	(void)layer_called(&s, LAYER_SHARED); /* for the mark */
-	if (pairs_get(document(&s, LAYER_SHARED, NULL, 0, NULL), SPRING_BRANCH) == NULL)
+	if (!find_branch(&s))
 		return false;
+	prepare_folders(&s);
 	select_documents(&s, &(struct name_list){ 0 }, &s.base);
 	if (view->is_reply)
 		order_reply(&s, order);

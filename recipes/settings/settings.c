@@ -81,7 +81,8 @@ static size_t differing(const struct table *from, const struct table *to, bool o
 			const char *key = from->layers[i].v[k].key;
 			size_t layer;
 			table_get(from, key, &layer);
-			if (layer != i || (only_new && table_get(to, key, NULL) != NULL))
+			if (layer != i || spring_is_shadowed(from, key) ||
+				(only_new && table_get(to, key, NULL) != NULL && !spring_is_shadowed(to, key)))
 				continue;
 			char *a = table_text(from, key, &budget), *b = table_text(to, key, &budget);
 			if (a == NULL || b == NULL || strcmp(a, b) != 0)
@@ -389,7 +390,7 @@ static size_t explain_key(
 			continue;
 		const struct pando_setting one = {
 			.layer = s->table.names.v[i], .key = key, .value = value,
-			.used = count == 0
+			.used = count == 0 && !spring_is_shadowed(&s->table, key)
 		};
 		if (fn != NULL)
 			fn(&one, arg);

@@ -1,9 +1,11 @@
 /* A file for `pando config import`, after a byte that selects its format. What is accepted must come
  * back unchanged from a layer's text, and from the YAML and properties that pando writes. */
+#include <fnmatch.h>
 #include <stdlib.h>
 
 #include "common/settings/settings_render.h"
 #include "common/settings/spring_root.h"
+#include "common/settings/spring_search.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tools/config_file/config_file.h"
@@ -97,10 +99,31 @@ static void check_view(const struct config_file *file, bool is_reply)
 	view_done(&view);
 }
 
+/* The first line as search paths, and the rest as a folder. Simple ones mean what they mean to fnmatch. */
+static void check_search(const uint8_t *data, size_t len)
+{
+	char *text = strndup(
+		(const char *)data, len < SPRING_SEARCH_BYTES_MAX ? len : SPRING_SEARCH_BYTES_MAX);
+	MUST(text != NULL);
+	bool is_simple = text[strspn(text, "abc*?/\n")] == '\0' && strstr(text, "**") == NULL;
+	char *folder = text;
+	struct spring_search search = {
+		.paths = strsep(&folder, "\n"), .label = "a(_)b", .steps = 1 << 16
+	};
+	if (folder != NULL && *folder != '\0' && *text != '\0') {
+		bool matches = spring_search_rank(&search, folder) != SPRING_NOT_SEARCHED;
+		if (is_simple && search.steps > 0 && text[strlen(text) - 1] != '/' &&
+			folder[strlen(folder) - 1] != '/')
+			ASSERT(matches == (fnmatch(text, folder, FNM_PATHNAME) == 0));
+	}
+	free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {
 	if (len == 0)
 		return 0;
+	check_search(data, len);
 	struct config_file file;
 	struct rt_err err;
 	if (config_file_parse("f", rt_slice_of(data + 1, len - 1),

@@ -14,7 +14,7 @@
 /* These bound the time for which one request can hold its thread. */
 enum { PROFILES_MAX = 16, LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
 enum { SCOPE_BYTES = 3072 }; /* which each layer's path repeats */
-enum { READS_MAX = 16 };     /* layers that do not change meanwhile take five at most */
+enum { READS_MAX = 16 };     /* layers that do not change meanwhile take eight at most */
 
 struct config_call {
 	struct call call;

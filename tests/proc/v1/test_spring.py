@@ -40,12 +40,12 @@ class Root:
     def must(self, *words):
         return expect(self.t, self.run(*words), 0)
 
-    def load(self, files, *options):
+    def load(self, files, *options, below=""):
         with tempfile.TemporaryDirectory() as directory:
             for name, text in files.items():
-                pathlib.Path(directory, name).parent.mkdir(exist_ok=True)
+                pathlib.Path(directory, name).parent.mkdir(parents=True, exist_ok=True)
                 pathlib.Path(directory, name).write_text(text, encoding="utf-8")
-            return self.run("import", "--spring", directory, *options)
+            return self.run("import", "--spring", directory + below, *options)
 
     def encrypt(self, layer, key, value):
         file = pathlib.Path(self.server.folder, "secret")
@@ -234,6 +234,94 @@ def refusals(t, root):
           root.run("get", "a", "-a", "mail")[0]), (401, 7), "a document that may not be read")
 
 
+def checkout(branch, value):
+    return {"mail.yml": f"k: {value}", ".git/HEAD": f"ref: refs/heads/{branch}\n" if branch else "1" * 40}
+
+
+def by_label(root):
+    replies = (root.get(f"/mail/default{label}?format=json") for label in ("", "/main", "/master", "/a(_)b"))
+    return [reply.json.get("k", reply.status) for reply in replies]
+
+
+def a_checkout_without_a_label(t, root):
+    expect(t, root.load(checkout("master", "one")), 0)
+    t.eq(by_label(root), ["one", "one", "one", 404], "with and without its label")
+    expect(t, root.load(checkout(None, "two")), 0)
+    feature = checkout("a/b", "new")
+    worktree = {"w/mail.yml": "k: new", "w/.git": "gitdir: ../g\n", "g/HEAD": feature[".git/HEAD"]}
+    for files, below in (feature, ""), (feature | {"sub/mail.yml": "k: new"}, "/sub"), (worktree, "/w"):
+        expect(t, root.load(files, below=below), 2, "get master", "--label")
+    expect(t, root.load(feature, "--label", "a/b"), 0)
+    t.eq(by_label(root), ["two", "two", "two", "new"], "a feature branch beside it")
+    t.eq(root.must("get", "k", "-a", "mail", "-l", "master"), "two\n", "the library")
+    expect(t, root.load(checkout("main", "three"), "--label", "main"), 0, "replaces the branch master")
+    expect(t, root.load(checkout("main", "three")), 0, "no change")
+    root.must("unset", "application", "$pando.checkout")
+    expect(t, root.load(feature), 0, "from now on", "with --label too")
+    expect(t, root.load(feature, "--label", "a/b"), 0, "without --label too")
+
+
+def master_by_its_label(t, root):
+    expect(t, root.load(checkout("master", "old"), "--label", "master"), 0)
+    expect(t, root.load(checkout("a/b", "new")), 2, "get master")
+    t.eq(by_label(root), ["old", "old", "old", 404], "it stands in for main")
+    t.eq(root.must("get", "k", "-a", "mail"), "old\n", "the library")
+    expect(t, root.load(checkout("main", "new"), "--label", "main"), 0)
+    t.eq(by_label(root), ["new", "new", "old", 404], "until there is one")
+
+
+def a_folder_for_each_service(t, root):
+    files = {"application.yml": "k: shared", "mail/application.yml": "k: mail\n---\nsecond: 2",
+             "mail/mail-prod.yml": "gone: 1", "shop/application.yml": "k: shop\nown: 1"}
+    option = "--search-paths", "{application}"
+    expect(t, root.load(files), 2, "mail/application.yml would not be served")
+    for wrong, status in ("{app}", 2), ("../x", 2), ("x" * 2000, 2), ("typo", 1):
+        expect(t, root.load(files, "--search-paths", wrong), status, "--search-paths")
+    expect(t, root.load(files, *option), 0)
+    application = root.start(PROD)
+    t.eq(application.values(), {"k": "mail", "second": "2", "gone": "1"}, "its own folder")
+    t.eq([root.render("-a", name)["k"] for name in ("shop", "other", "*")], ["shop", "shared", "shared"], "others")
+    del files["mail/mail-prod.yml"]
+    expect(t, root.load(files), 2, "--search-paths '{application}'")
+    expect(t, root.load(files, *option), 0)
+    expect(t, root.load(files, *option), 0, "no change")
+    root.encrypt("mail(_)application", "k", "secret")
+    application.refresh()
+    t.eq(application.values(), {"k": "secret", "second": "2"}, "after a refresh")
+    expect(t, root.load(files, "--search-paths", "/"), 0, "mail: skipped")
+    t.eq(root.start().values(), {"k": "shared"}, "the top alone")
+
+
+def the_order_of_folders(t, root):
+    """The expected orders follow from Spring's source; they were not recorded."""
+    names = ("mail", "application-prod", "mail/application", "mail/mail", "prod/mail", "eu/mail", "main/mail",
+             "teams/a/mail/mail-prod", "teams/b/application")
+    for paths, order in (
+            (" /{profile}/, ./{application}", "application-prod mail/mail mail/application prod/mail eu/mail mail"),
+            ("{label},e?", "application-prod eu/mail main/mail mail"),
+            ("main,ma*", "application-prod mail/mail mail/application main/mail mail"),
+            ("teams/**", "teams/a/mail/mail-prod application-prod teams/b/application mail"),
+            ("**/{application}", "teams/a/mail/mail-prod application-prod mail/mail mail/application mail"),
+            ("*", "application-prod prod/mail main/mail mail/mail mail/application eu/mail mail")):
+        expect(t, root.load({name + ".yml": f"k: {name}\n{name}: 1" for name in names}, "--search-paths", paths), 0)
+        t.eq([source["k"] for _, source in root.fetch("/mail/eu,prod") if source], order.split(), paths)
+        t.eq(list(root.render("-a", "mail", "-p", "eu,prod").items()),
+             list(root.start("--spring.profiles.active=eu,prod").bound().items()), "other readers, with " + paths)
+    root.must("set", "application", "$pando.search-paths=" + "*a" * 30 + "b", "$pando.folders.mail=" + "a" * 200)
+    t.eq(root.get("/mail/default").error(), (422, "bad_config"), "a pattern that would take too long")
+
+
+def references_to_variables(t, root):
+    expect(t, root.load({"application.yml": "HOST: far\nmyList: [1, 2]", "mail.properties": "\n".join((
+        "port=${PORT:8080}", "user=ann", "login=${USER:app}", "host=${HOST:none}:25", "maxRows=5", "my-list[0]=3",
+        "rows=${max-rows} ${maxRows} ${max_rows:no} ${MAXROWS}"))}), 0)
+    values = {"port": "8080", "user": "ann", "login": "app", "host": "far:25", "maxRows": "5", "my-list[0]": "3",
+              "rows": "5 5 no ${MAXROWS}"}
+    t.eq(root.must("get", *values, "HOST", "-a", "mail").splitlines(), [*values.values(), "far:25"], "config get")
+    t.eq((root.render("-a", "mail"), root.get("/mail/default?format=json").json), (values, values), "as files")
+    expect(t, root.run("get", "myList[1]", "-a", "mail"), 3)
+
+
 def main():
     t, port = pandotest.Runner(*pandotest.arguments(__doc__)), web.Port()
     with tempfile.TemporaryDirectory() as directory:
@@ -244,7 +332,8 @@ def main():
             server.http, server.ring = port, ring
             pandotest.wait_until(lambda: port.status("/v1/whoami") == 200, "the HTTP port")
             for case in (the_model, the_recorded_runs, ordinary_layers, ordinary_secrets, later_imports, a_watcher,
-                         a_large_repository, refusals):
+                         a_large_repository, refusals, a_checkout_without_a_label, master_by_its_label,
+                         a_folder_for_each_service, the_order_of_folders, references_to_variables):
                 t.run(case.__name__.replace("_", " "), case, Root(t, server, "/teams/" + case.__name__))
             t.run("an orderly stop", lambda t: t.eq(server.terminate(), 0, server.stderr()[-2000:]))
     t.finish()

@@ -22,7 +22,7 @@
 
 enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };
 enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER, OPT_SPRING_KEY, OPT_SPRING_SALT };
-enum { OPT_SPRING = OPT_SPRING_SALT + 1 };
+enum { OPT_SPRING = OPT_SPRING_SALT + 1, OPT_SEARCH_PATHS };
 
 static const char *root_of(const struct call *c)
 {
@@ -215,7 +215,8 @@ static int config_explain(struct app *a, const struct call *c)
 static void gather_key(const struct pando_setting *s, void *arg)
 {
 	struct table *table = arg;
-	if (!s->used)
+	/* A reference may need a key that is overridden only under another spelling. */
+	if (!s->used && table_get(table, s->key, NULL) != NULL)
 		return;
 	name_list_add(&table->names, "%s", s->layer);
 	MUST(table->names.error == 0);
@@ -513,7 +514,7 @@ static int import_repository(struct app *a, const struct call *c)
 		.who = who_of(c),
 		.why = call_value(c, 'm') ?: "import --spring",
 		.has_new_secrets = call_has(c, OPT_SPRING_KEY) };
-	int r = spring_repository_read(a, c->args[0], label, &repository);
+	int r = spring_repository_read(a, c->args[0], label, call_value(c, OPT_SEARCH_PATHS), &repository);
 	if (r == OK)
 		r = prepare_layers(a, c, repository.layers, repository.count, &import.ring);
 	if (r == OK && !call_has(c, 'n') && (r = threaded_open(a, &import.client)) == OK) {
@@ -532,6 +533,8 @@ static int config_import(struct app *a, const struct call *c)
 		return import_repository(a, c);
 	if (call_has(c, 'l'))
 		return app_fail(a, USAGE, "--label needs --spring; for one file, use --layer NAME@LABEL");
+	if (call_has(c, OPT_SEARCH_PATHS))
+		return app_fail(a, USAGE, "--search-paths needs --spring");
 	struct config_import import;
 	int r = config_import_read(
 		a, c->args[0], call_value(c, 'f'), call_value(c, OPT_LAYER), &import);
@@ -777,6 +780,7 @@ static const struct opt import_opts[] = {
 	{ OPT_REPLACE, "replace", NULL, "remove the keys that the file does not have" },
 	{ OPT_SPRING, "spring", NULL, "FILE is the directory of a Config Server's repository" },
 	{ 'l', "label", "NAME", "with --spring: the branch that it holds (main)" },
+	{ OPT_SEARCH_PATHS, "search-paths", "PATTERN[,...]", "with --spring: the folders to serve as well" },
 	{ OPT_SPRING_KEY, "spring-key-file", "FILE", "encrypt.key, to convert Spring's {cipher} values" },
 	{ OPT_SPRING_SALT, "spring-salt", "HEX", "encrypt.salt (deadbeef)" },
 	{ 'n', "dry-run", NULL, "print the file's keys and change nothing" },

@@ -20,6 +20,7 @@ struct plan {
 	struct spring_repository stored; /* the branch's layers, as they are */
 	struct step *steps;
 	size_t step_count, changes;
+	int read_error;
 };
 
 bool is_spring_root(const struct app *a, struct pando *client, const char *root)
@@ -72,6 +73,128 @@ static int read_stored(struct plan *p, bool is_marked)
 	pando_reply_free(reply);
 	free(path);
 	return status;
+}
+
+/* ---- The branch's notes ---- */
+
+static struct pairs *notes_of(struct spring_repository *repository, const char *label)
+{
+	char *name = spring_layer_name("", LAYER_SHARED, 0, label);
+	MUST(name != NULL);
+	struct pairs *notes = spring_repository_layer(repository, name);
+	free(name);
+	return notes;
+}
+
+/* Reads a branch's `application`. False if there is no such branch, or with p->read_error set. */
+static bool read_notes(struct plan *p, const char *label, struct pairs *out)
+{
+	char *name = spring_layer_name("", LAYER_SHARED, 0, label);
+	MUST(name != NULL);
+	pairs_done(out);
+	p->read_error = config_read_layer(p->app, p->import->client, p->import->root, name, out)
+				?: p->read_error;
+	free(name);
+	return pairs_get(out, SPRING_BRANCH) != NULL;
+}
+
+/* `served` has the notes of what a reader without a label gets; `last` is its branch in Git, or NULL. */
+static int check_checkout(
+	const struct plan *p, const char *checkout, const struct pairs *served, const char *last)
+{
+	if (p->import->label != NULL || checkout == NULL)
+		return OK;
+	if (last != NULL && strcmp(last, checkout) != 0)
+		return app_fail(p->app, USAGE,
+			"the branch %s is checked out, but applications without a label get %s from %s; "
+			"check that out, or add --label to import this branch beside it",
+			checkout, last, p->import->root);
+	if (last == NULL && pairs_get(served, SPRING_BRANCH) != NULL &&
+		strcmp(checkout, SPRING_DEFAULT_BRANCH) != 0)
+		app_warn(p->app,
+			"from now on, applications without a label get the branch %s from %s; "
+			"if that is a mistake, use `config rollback`",
+			checkout, p->import->root);
+	return OK;
+}
+
+/* A branch can be stored with and without a label, and an import renews only one of the two. */
+static void warn_of_other_readers(struct plan *p, const char *checkout, const char *last)
+{
+	const char *label = p->import->label, *branch = label ?: checkout ?: last;
+	struct pairs notes = { 0 };
+	if (branch == NULL)
+		return;
+	bool is_main = strcmp(branch, SPRING_DEFAULT_BRANCH) == 0,
+	     is_last = last != NULL && strcmp(branch, last) == 0;
+	if (is_main && last != NULL && !is_last && !read_notes(p, last, &notes))
+		app_warn(p->app,
+			"this replaces the branch %s; if applications name it, import it with --label",
+			last);
+	else if (!is_main && (label != NULL ? is_last : read_notes(p, branch, &notes)))
+		app_warn(p->app, "%s has a second copy of the branch %s; import it %s --label too",
+			p->import->root, branch, label != NULL ? "without" : "with");
+	pairs_done(&notes);
+}
+
+/* Without its search paths, a service would get only the shared files. A root that has never had any goes on so. */
+static int check_search_paths(const struct plan *p, const struct spring_repository *repository,
+	const struct pairs *notes, bool is_marked)
+{
+	const char *paths = pairs_get(notes, SPRING_SEARCH_PATHS);
+	if (paths != NULL && !repository->has_search_paths)
+		return app_fail(p->app, USAGE,
+			"%s was imported with --search-paths '%s'; give that again, or / for the top alone",
+			p->import->root, paths);
+	if (!is_marked && repository->service_file != NULL)
+		return app_fail(p->app, USAGE,
+			"%s would not be served; add the Config Server's --search-paths, such as '{application}', "
+			"or / for the top alone",
+			repository->service_file);
+	return OK;
+}
+
+static int check_import(struct plan *p, const struct spring_repository *repository, bool is_marked)
+{
+	struct pairs served = { 0 };
+	bool falls_back = !read_notes(p, NULL, &served) &&
+			  read_notes(p, SPRING_FALLBACK_BRANCH, &served);
+	const struct pairs *own = notes_of(&p->stored, p->import->label);
+	const char *last = pairs_get(&served, SPRING_CHECKOUT);
+	int status = p->import->label == NULL && p->read_error != PANDO_OK
+			     ? app_refused(p->app, p->read_error, p->import->root)
+			     : OK;
+	status = status
+			 ?: check_checkout(p, repository->checkout, &served,
+				    falls_back ? SPRING_FALLBACK_BRANCH : last);
+	status = status
+			 ?: check_search_paths(p, repository,
+				    pairs_get(own, SPRING_BRANCH) != NULL ? own : &served,
+				    is_marked);
+	if (status == OK)
+		warn_of_other_readers(p, repository->checkout, last);
+	pairs_done(&served);
+	return status;
+}
+
+/* A file that is gone stays in the index, so that a refresh empties its source. */
+static void complete_notes(struct plan *p, struct spring_repository *repository)
+{
+	const char *label = p->import->label;
+	const struct pairs *before = notes_of(&p->stored, label);
+	struct pairs *after = notes_of(repository, label), *index = &repository->index;
+	if (is_in_branch(LAYER_SHARED, label))
+		MUST(pairs_set(after, SPRING_CHECKOUT, label ?: repository->checkout ?: pairs_get(before, SPRING_CHECKOUT)));
+	for (size_t i = 0; index->count > 0 && i < before->count; i++) {
+		const struct pair *note = &before->v[i];
+		if (strncmp(note->key, SPRING_FOLDERS, strlen(SPRING_FOLDERS)) != 0)
+			continue;
+		for (const char *at = note->value; strchr(at, ',') != NULL;
+			at = strchr(at, ',') + 1)
+			spring_note_folder(index, note->key, at);
+	}
+	for (size_t i = 0; i < index->count; i++)
+		MUST(pairs_set(after, index->v[i].key, index->v[i].value));
 }
 
 /* ---- What changes ---- */
@@ -222,8 +345,9 @@ int spring_import_store(
 {
 	struct plan p = { .app = a, .import = import };
 	bool is_marked = is_spring_root(a, import->client, import->root);
-	int status = read_stored(&p, is_marked);
+	int status = read_stored(&p, is_marked) ?: check_import(&p, repository, is_marked);
 	if (status == OK) {
+		complete_notes(&p, repository);
 		MUST(is_marked || pairs_set(spring_repository_layer(repository, LAYER_SHARED),
 					  SPRING_MARK, SPRING_RULES));
 		find_steps(&p, repository);

@@ -6,12 +6,18 @@
 #include <sys/stat.h>
 
 #include "common/settings/spring_root.h"
+#include "common/settings/spring_search.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_array.h"
+#include "tools/config_file/git_branch.h"
 #include "tools/pando/config/config_import.h"
 
 #define LAYERS_MAX 10000u
-#define GIT_BRANCH "ref: refs/heads/"
+#define FOLDERS_MAX 100000u
+#define DEPTH_MAX 16u
+/* How deep a forgotten --search-paths is noticed, as in services/mail. */
+#define SERVICE_DEPTH 2u
+#define BLANKS " \t\r\n"
 
 /* Of files with one name, the weakest first. */
 static const struct {
@@ -25,7 +31,17 @@ struct reading {
 	struct app *app;
 	const char *directory, *label;
 	struct spring_repository *out;
-	size_t files;
+	size_t files, folders;
+	/* As in spring_search.h, and the depth of the deepest folder that they can match. */
+	char search_paths[SPRING_SEARCH_BYTES_MAX + 1];
+	size_t depth;
+};
+
+struct folder {
+	/* From the top, for which it is empty. */
+	const char *path;
+	size_t depth;
+	bool is_searched;
 };
 
 char *spring_label_of(const char *branch)
@@ -34,7 +50,7 @@ char *spring_label_of(const char *branch)
 		return NULL;
 	char *label = rt_calloc(3 * strlen(branch) + 1, 1), *to = label;
 	for (; *branch != '\0'; branch++)
-		to = *branch == '/' ? mempcpy(to, "(_)", 3) : mempcpy(to, branch, 1);
+		to = *branch == '/' ? stpcpy(to, SPRING_SLASH) : mempcpy(to, branch, 1);
 	return label;
 }
 
@@ -58,11 +74,32 @@ void spring_repository_done(struct spring_repository *repository)
 		pairs_done(&repository->layers[i].values);
 	}
 	rt_free(repository->layers);
+	pairs_done(&repository->index);
+	rt_free(repository->checkout);
+	rt_free(repository->service_file);
 }
+
+void spring_note_folder(struct pairs *notes, const char *key, const char *folder)
+{
+	const char *list = pairs_get(notes, key) ?: "", *at = list;
+	char *item, *longer;
+	int len = asprintf(&item, "%.*s,", (int)strcspn(folder, ","), folder);
+	MUST(len > 0);
+	while (strchr(at, ',') != NULL && strncmp(at, item, (size_t)len) < 0)
+		at = strchr(at, ',') + 1;
+	if (strncmp(at, item, (size_t)len) != 0) {
+		MUST(asprintf(&longer, "%.*s%s%s", (int)(at - list), list, item, at) >= 0 &&
+			pairs_set(notes, key, longer));
+		free(longer);
+	}
+	free(item);
+}
+
+/* ---- Files ---- */
 
 static struct pairs *document(const struct reading *r, const char *stem, size_t number)
 {
-	char *name = spring_layer_name(stem, NULL, number, r->label);
+	char *name = spring_layer_name("", stem, number, r->label);
 	MUST(name != NULL);
 	struct pairs *layer = spring_repository_layer(r->out, name);
 	free(name);
@@ -97,7 +134,7 @@ static int read_documents(
 {
 	if (!stem_ok(stem))
 		return app_fail(r->app, FAILED,
-			"%s: a name must be UTF-8 without , @ # [ ] or control characters; rename the file",
+			"%s: a name must be UTF-8 without , @ # [ ] or control characters; rename the file or its folder",
 			path);
 	struct config_file file = { 0 };
 	int status = config_import_parse(r->app, path, format, CONFIG_AS_SPRING, &file);
@@ -121,23 +158,83 @@ static size_t kind_of(const char *name)
 	return kind;
 }
 
-static int read_entry(struct reading *r, const char *name)
+/* mail/mail-prod.yml or mail/application.yml, but not k8s/deployment.yml. */
+static bool looks_like_service(const char *folder, const char *stem)
+{
+	const char *name = strrchr(folder, '/') != NULL ? strrchr(folder, '/') + 1 : folder;
+	size_t len = strlen(name);
+	return rt_slice_is(rt_slice_of(stem, strcspn(stem, "-")), LAYER_SHARED) ||
+	       (strncmp(stem, name, len) == 0 && (stem[len] == '\0' || stem[len] == '-'));
+}
+
+static int read_config_file(
+	struct reading *r, const struct folder *in, const char *path, const char *name)
 {
 	size_t kind = kind_of(name);
-	char *path, *stem = strndup(name,
-			    strlen(name) - (kind < KINDS ? strlen(kinds[kind].extension) : 0));
-	MUST(stem != NULL && asprintf(&path, "%s/%s", r->directory, name) >= 0);
-	struct stat about;
+	char *key;
+	MUST(asprintf(&key, SPRING_FOLDERS "%.*s",
+		     (int)(strlen(name) - strlen(kinds[kind].extension)), name) >= 0);
+	const char *stem = key + strlen(SPRING_FOLDERS);
 	int status = OK;
-	if (kind < KINDS && (stat(path, &about) != 0 || S_ISREG(about.st_mode)))
-		status = read_documents(r, path, stem, kinds[kind].format);
-	else
-		app_warn(r->app,
-			"%s: skipped; only .yml, .yaml and .properties files at the top are imported",
-			path);
-	free(path);
-	free(stem);
+	if (in->is_searched) {
+		char *layer = spring_layer_name(in->path, stem, 0, NULL);
+		MUST(layer != NULL);
+		status = read_documents(r, path, layer, kinds[kind].format);
+		if (in->depth > 0)
+			spring_note_folder(&r->out->index, key, in->path);
+		free(layer);
+	} else if (!r->out->has_search_paths && looks_like_service(in->path, stem)) {
+		r->out->service_file = r->out->service_file ?: rt_strdup(path);
+	}
+	free(key);
 	return status;
+}
+
+/* ---- Folders ---- */
+
+static int read_folder(struct reading *r, const struct folder *folder, const char *path);
+
+static int read_subfolder(struct reading *r, const struct folder *in, const char *path)
+{
+	struct folder folder = { .path = path + strlen(r->directory) + 1, .depth = in->depth + 1 };
+	struct spring_search search = {
+		.paths = r->search_paths, .label = r->label, .steps = SPRING_SEARCH_STEPS
+	};
+	folder.is_searched = spring_search_rank(&search, folder.path) != SPRING_NOT_SEARCHED;
+	if (r->out->has_search_paths &&
+		(++r->folders > FOLDERS_MAX || folder.depth > DEPTH_MAX || search.steps == 0 ||
+			strlen(folder.path) > SPRING_SEARCH_BYTES_MAX)) {
+		/* Ends the walk, which a cycle of links would make endless. */
+		r->depth = 0;
+		return app_fail(r->app, FAILED,
+			"%s: the folders are too deep or too many; narrow --search-paths, or remove a cycle of links",
+			path);
+	}
+	if (folder.is_searched && strchr(folder.path, ',') != NULL)
+		return app_fail(
+			r->app, FAILED, "%s: a folder's name cannot have a comma; rename it", path);
+	return read_folder(r, &folder, path);
+}
+
+static int read_entry(
+	struct reading *r, const struct folder *in, const char *path, const char *name)
+{
+	struct stat about;
+	bool is_known = stat(path, &about) == 0;
+	if (is_known && S_ISDIR(about.st_mode)) {
+		size_t files = r->files;
+		int status = in->depth < r->depth ? read_subfolder(r, in, path) : OK;
+		if (status == OK && in->is_searched && r->files == files)
+			app_warn(r->app,
+				"%s: skipped; --search-paths selects no file in this folder", path);
+		return status;
+	}
+	if (kind_of(name) < KINDS && (!is_known || S_ISREG(about.st_mode)))
+		return read_config_file(r, in, path, name);
+	if (in->is_searched)
+		app_warn(r->app, "%s: skipped; only .yml, .yaml and .properties files are imported",
+			path);
+	return OK;
 }
 
 static int is_visible(const struct dirent *entry) { return entry->d_name[0] != '.'; }
@@ -148,59 +245,131 @@ static int weakest_first(const struct dirent **a, const struct dirent **b)
 		       ?: strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* The files are read as they are, so --label must not be taken for a way to select a branch in Git. */
-static int check_branch(const struct reading *r)
+static int read_folder(struct reading *r, const struct folder *folder, const char *path)
 {
-	char *path, head[1024] = "";
-	MUST(asprintf(&path, "%s/.git/HEAD", r->directory) >= 0);
-	FILE *file = fopen(path, "re");
-	free(path);
-	if (file == NULL)
+	struct dirent **entries;
+	int status = OK, count = scandir(path, &entries, is_visible, weakest_first);
+	if (count < 0 && !folder->is_searched &&
+		(!r->out->has_search_paths || folder->depth == r->depth))
 		return OK;
-	bool is_branch = fgets(head, sizeof head, file) != NULL &&
-			 strncmp(head, GIT_BRANCH, strlen(GIT_BRANCH)) == 0;
-	(void)fclose(file);
-	head[strcspn(head, "\r\n")] = '\0';
-	const char *branch = head + strlen(GIT_BRANCH);
-	char *label = spring_label_of(branch);
+	if (count < 0)
+		return app_fail(r->app, FAILED,
+			"%s: %s; --spring takes the readable directory of a repository", path,
+			strerror(errno));
+	for (int i = 0; i < count; i++) {
+		char *below;
+		MUST(asprintf(&below, "%s/%s", path, entries[i]->d_name) >= 0);
+		status = read_entry(r, folder, below, entries[i]->d_name) ?: status;
+		free(below);
+		free(entries[i]);
+	}
+	free(entries);
+	return status;
+}
+
+/* ---- The options ---- */
+
+static bool has_only_known_placeholders(const char *name)
+{
+	for (; (name = strchr(name, '{')) != NULL; name++) {
+		struct rt_slice word = rt_slice_of(name, strcspn(name, "}"));
+		if (name[word.len] != '}' ||
+			!(rt_slice_is(word, "{application") || rt_slice_is(word, "{profile") ||
+				rt_slice_is(word, "{label")))
+			return false;
+	}
+	return true;
+}
+
+/* Appends it without the blanks around it, and without needless slashes and dots, so it does not grow. */
+static int add_search_path(struct reading *r, char *pattern)
+{
+	char *to = strchr(r->search_paths, '\0');
+	size_t depth = 0;
+	pattern += strspn(pattern, BLANKS);
+	for (size_t len = strlen(pattern); len > 0 && strchr(BLANKS, pattern[len - 1]) != NULL;)
+		pattern[--len] = '\0';
+	for (const char *name; (name = strsep(&pattern, "/")) != NULL;) {
+		if (*name == '\0' || strcmp(name, ".") == 0)
+			continue;
+		if (*name == '.' || !stem_ok(name) || !has_only_known_placeholders(name))
+			return app_fail(r->app, USAGE,
+				"--search-paths: %s: expected the name of a folder that is not hidden, in which *, ?, "
+				"{application}, {profile} and {label} may occur",
+				name);
+		to = stpcpy(stpcpy(to, depth > 0 ? "/" : to > r->search_paths ? "," : ""), name);
+		bool is_deep = strcmp(name, "**") == 0 ||
+			       (strstr(name, "{label}") != NULL &&
+				       strstr(r->label ?: "", SPRING_SLASH) != NULL);
+		depth += is_deep ? DEPTH_MAX + 1 : 1;
+	}
+	r->depth = depth > r->depth ? depth : r->depth;
+	return OK;
+}
+
+static int take_search_paths(struct reading *r, const char *given)
+{
+	r->out->has_search_paths = given != NULL;
+	if (given == NULL) {
+		r->depth = SERVICE_DEPTH;
+		return OK;
+	}
+	if (strlen(given) > SPRING_SEARCH_BYTES_MAX)
+		return app_fail(r->app, USAGE, "--search-paths: more than %u bytes; use a wildcard",
+			SPRING_SEARCH_BYTES_MAX);
+	char *copy = rt_strdup(given);
 	int status = OK;
-	if (is_branch && strcmp(label, r->label) != 0)
+	for (char *rest = copy; status == OK && rest != NULL;)
+		status = add_search_path(r, strsep(&rest, ","));
+	rt_free(copy);
+	return status;
+}
+
+/* The files are read as they are, so --label must not be taken for a way to select a branch in Git. A directory within
+ * a checkout may hold an export of any branch, and there --label is believed. */
+static int take_branch(const struct reading *r)
+{
+	if (r->label != NULL && !stem_ok(r->label))
+		return app_fail(r->app, USAGE,
+			"--label: expected the name of a branch, without , @ # [ or ]");
+	char *branch = git_branch(r->directory, r->label == NULL);
+	r->out->checkout = spring_label_of(branch);
+	int status = OK;
+	if (branch != NULL && r->label != NULL && strcmp(r->out->checkout, r->label) != 0)
 		status = app_fail(r->app, USAGE,
 			"%s has the branch %s checked out; check out the one that --label names, or "
 			"detach HEAD to import these files under that label",
 			r->directory, branch);
-	rt_free(label);
+	rt_free(branch);
 	return status;
 }
 
-int spring_repository_read(
-	struct app *a, const char *directory, const char *label, struct spring_repository *out)
+static void add_notes(const struct reading *r)
+{
+	struct pairs *shared = document(r, LAYER_SHARED, 0);
+	MUST(pairs_set(shared, SPRING_MARK, SPRING_RULES) &&
+		pairs_set(shared, SPRING_BRANCH, r->label ?: SPRING_DEFAULT_BRANCH));
+	MUST(*r->search_paths == '\0' || pairs_set(shared, SPRING_SEARCH_PATHS, r->search_paths));
+}
+
+int spring_repository_read(struct app *a, const char *directory, const char *label,
+	const char *search_paths, struct spring_repository *out)
 {
 	struct reading r = { .app = a, .directory = directory, .label = label, .out = out };
-	if (label != NULL && !stem_ok(label))
-		return app_fail(
-			a, USAGE, "--label: expected the name of a branch, without , @ # [ or ]");
-	int status = label != NULL ? check_branch(&r) : OK;
+	int status = take_branch(&r) ?: take_search_paths(&r, search_paths);
 	if (status != OK)
 		return status;
-	struct dirent **entries;
-	int count = scandir(directory, &entries, is_visible, weakest_first);
-	if (count < 0)
-		return app_fail(a, FAILED, "%s: %s; --spring takes the directory of a repository",
-			directory, strerror(errno));
-	for (int i = 0; i < count; i++) {
-		status = read_entry(&r, entries[i]->d_name) ?: status;
-		free(entries[i]);
-	}
-	free(entries);
+	status = read_folder(&r, &(struct folder){ .path = "", .is_searched = true }, directory);
 	if (status != OK)
 		return app_fail(a, status, "nothing was changed");
+	if (*r.search_paths != '\0' && out->index.count == 0)
+		return app_fail(a, FAILED,
+			"--search-paths selects no file in the folders of %s; correct it, or give / for the top alone",
+			directory);
 	if (r.files == 0)
 		return app_fail(a, FAILED,
 			"%s has no .yml, .yaml or .properties file; nothing was changed",
 			directory);
-	struct pairs *shared = document(&r, LAYER_SHARED, 0);
-	MUST(pairs_set(shared, SPRING_MARK, SPRING_RULES) &&
-		pairs_set(shared, SPRING_BRANCH, label ?: SPRING_DEFAULT_BRANCH));
+	add_notes(&r);
 	return OK;
 }

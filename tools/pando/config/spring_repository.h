@@ -9,15 +9,24 @@
 struct spring_repository {
 	struct config_layer *layers;
 	size_t count;
+	/* The SPRING_FOLDERS notes, which are not in a layer yet. */
+	struct pairs index;
+	/* The label of the branch that is checked out, or NULL. */
+	char *checkout;
+	/* Whether the user gave any; if not, a skipped file that looks like a service's, or NULL. */
+	bool has_search_paths;
+	char *service_file;
 };
 
 /* A branch's name as Spring's client writes it, with (_) for each slash, for rt_free. NULL for NULL. */
 char *spring_label_of(const char *branch);
 
-/* Reads the files at the top of the directory, and prints the warnings and errors of all. label is from
- * spring_label_of. OK, or a status after a message. */
-int spring_repository_read(
-	struct app *a, const char *directory, const char *label, struct spring_repository *out);
+/* Reads the files at the top of the directory and in its search paths, and prints the warnings and errors of all.
+ * label is from spring_label_of; it and search_paths may be NULL. OK, or a status after a message. */
+int spring_repository_read(struct app *a, const char *directory, const char *label,
+	const char *search_paths, struct spring_repository *out);
+/* Adds a folder, whose path ends at a comma or NUL, to a SPRING_FOLDERS note, in sorted order and only once. */
+void spring_note_folder(struct pairs *notes, const char *key, const char *folder);
 /* The layer of that name, which is added without keys if need be. Valid until the next call. */
 struct pairs *spring_repository_layer(struct spring_repository *repository, const char *name);
 void spring_repository_done(struct spring_repository *repository);
