@@ -61,7 +61,7 @@ def lost(t, server):
 def revoked(t, server):
     holder = Command(server, "semaphore", "/revoked", "1", "--", "sh", "-c", "echo on; exec sleep 10000")
     t.eq(holder.line(), "on", "it runs")
-    Tool(t, server).must("revoke", "/revoked")
+    Tool(t, server).fails(0, "", "revoke", "/revoked")
     t.eq(holder.end(), 128 + signal.SIGTERM, "ended when somebody asks")
 
 

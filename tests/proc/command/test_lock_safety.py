@@ -100,7 +100,7 @@ def lost_lock_is_no_success(t, server):
         t.eq(holder.end(), NO_SERVER, kind)
     holder = Command(server, "lock", "/gone", *EXITS_ZERO)
     holder.line()
-    Tool(t, server).must("revoke", "/gone")
+    Tool(t, server).fails(0, "", "revoke", "/gone")
     t.eq(holder.end(), 0, "a revoked lock was held to the end")
 
 

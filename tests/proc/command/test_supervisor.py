@@ -232,7 +232,7 @@ def inherited_children_are_left_alone(t, server):
         with Holder(server, "lock", "/logged", "--", "sh", "-c", job, prefix=logged) as holder:
             command, = holder.pids()
             if cause == "revoke":
-                Tool(t, server).must("revoke", "/logged")
+                Tool(t, server).fails(0, "", "revoke", "/logged")
             else:
                 os.kill(supervisors(holder, command)[cause], signal.SIGKILL)
             t.eq(holder.rest(), ["cleaned", "logged"], cause)
@@ -243,7 +243,7 @@ def a_process_of_another_user_keeps_the_lock(t, server):
                 "setpriv --reuid 65534 sh -c 'echo $$ $PPID; exec sleep 10000'; true",
                 prefix=("setpriv", "--bounding-set", "-kill")) as holder:
         worker, command = holder.pids()
-        Tool(t, server).must("revoke", "/user")
+        Tool(t, server).fails(0, "has not been released", "revoke", "/user")
         holder.says(f"cannot signal process {worker} (")
         holder.says("Operation not permitted")
         until("the command's end", lambda: not alive(command))
@@ -270,7 +270,7 @@ def again(t, server):
     with Holder(server, "elect", "--again", "--lost-status", "75", "/again", "--", "sh", "-c",
                 "echo $PANDO_FENCE; read x; exit 3") as holder:
         fences = [int(holder.line())]
-        tool.must("revoke", "/again")
+        tool.fails(0, "", "revoke", "/again")
         fences.append(int(holder.line()))
         tool.must("acl", "set", "/again", "world:anyone:rda")
         lose(server, "/again")
@@ -345,7 +345,7 @@ def hidepid_keeps_sigterm_from_nobody(t, server):
                 prefix=["unshare", "-m", "sh", "-c", script, "-"]) as holder:
         for _ in range(4):
             holder.pids()
-        Tool(t, server).must("revoke", "/hidden")
+        Tool(t, server).fails(0, "", "revoke", "/hidden")
         t.eq(sorted(holder.rest()), ["command", "hidden", "hidden-child", "worker"], "who got SIGTERM")
 
 
