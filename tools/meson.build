@@ -82,6 +82,7 @@ pando_sources = files(
   'pando/config/cmd_key.c',
   'pando/config/cmd_settings.c',
   'pando/config/config_import.c',
+  'pando/config/git_branch.c',
   'pando/config/import_secrets.c',
   'pando/config/key_usage.c',
   'pando/config/keyring_file.c',

@@ -40,7 +40,7 @@ char *spring_layer_name(const char *folder, const char *file, size_t document, c
 	if (prefix == NULL)
 		return NULL;
 	for (size_t i = 0; len > 0 && i <= len; i++)
-		to = i == len || folder[i] == '/' ? stpcpy(to, SPRING_SLASH)
+		to = i == len || folder[i] == '/' ? mempcpy(to, SPRING_SLASH, strlen(SPRING_SLASH))
 						  : mempcpy(to, &folder[i], 1);
 	bool has_label = label != NULL && strcmp(label, SPRING_DEFAULT_BRANCH) != 0;
 	if (document > 0)

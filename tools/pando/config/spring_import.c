@@ -183,8 +183,9 @@ static void complete_notes(struct plan *p, struct spring_repository *repository)
 	const char *label = p->import->label;
 	const struct pairs *before = notes_of(&p->stored, label);
 	struct pairs *after = notes_of(repository, label), *index = &repository->index;
+	const char *checkout = repository->checkout ?: pairs_get(before, SPRING_CHECKOUT);
 	if (is_in_branch(LAYER_SHARED, label))
-		MUST(pairs_set(after, SPRING_CHECKOUT, label ?: repository->checkout ?: pairs_get(before, SPRING_CHECKOUT)));
+		MUST(pairs_set(after, SPRING_CHECKOUT, label ?: checkout));
 	for (size_t i = 0; index->count > 0 && i < before->count; i++) {
 		const struct pair *note = &before->v[i];
 		if (strncmp(note->key, SPRING_FOLDERS, strlen(SPRING_FOLDERS)) != 0)

@@ -9,8 +9,8 @@
 #include "common/settings/spring_search.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_array.h"
-#include "tools/config_file/git_branch.h"
 #include "tools/pando/config/config_import.h"
+#include "tools/pando/config/git_branch.h"
 
 #define LAYERS_MAX 10000u
 #define FOLDERS_MAX 100000u
@@ -134,7 +134,8 @@ static int read_documents(
 {
 	if (!stem_ok(stem))
 		return app_fail(r->app, FAILED,
-			"%s: a name must be UTF-8 without , @ # [ ] or control characters; rename the file or its folder",
+			"%s: a name must be UTF-8 without , @ # [ ] or control characters; "
+			"rename the file or its folder",
 			path);
 	struct config_file file = { 0 };
 	int status = config_import_parse(r->app, path, format, CONFIG_AS_SPRING, &file);

@@ -1,5 +1,6 @@
-#include "tools/config_file/git_branch.h"
+#include "tools/pando/config/git_branch.h"
 
+#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,8 +25,9 @@ static bool read_line(
 		return false;
 	bool is_read = fgets(ret, PATH_MAX, file) != NULL;
 	(void)fclose(file);
-	if (is_read)
-		ret[strcspn(ret, "\r\n")] = '\0';
+	for (size_t len = is_read ? strlen(ret) : 0;
+		len > 0 && isspace((unsigned char)ret[len - 1]);)
+		ret[--len] = '\0';
 	return is_read;
 }
 
