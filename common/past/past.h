@@ -205,9 +205,8 @@ enum past_action {
 	PAST_KEEP_LEASED,    /* it is a key with a lease that it did not have then */
 	PAST_SKIP_CONTENDER, /* it was a key that contended for a lock */
 	PAST_KEEP_VERSION, /* it was created again with its old value, and its version stays lower */
-	/* The conflicts. A plan that has one runs only if the user says to skip them. */
-	PAST_SKIP_HELD,      /* a session has locked the key */
-	PAST_SKIP_RECREATED, /* the key was deleted and created again */
+	/* A conflict: a session has locked the key. The plan runs only if the user says to skip it. */
+	PAST_SKIP_HELD,
 	PAST_ACTIONS
 };
 
@@ -246,6 +245,9 @@ struct past_plan {
 
 /* Whether the path is /zookeeper or below it. */
 bool past_is_system_node(const char *path);
+
+/* How many nodes the plan deletes for good, besides the directories of keys. */
+size_t past_plan_deletes(const struct past_plan *plan);
 
 /* Whether a restore of `path` by this plan is so sweeping that a mistyped point must not be enough to start it. */
 bool past_needs_force(const struct past_plan *plan, const char *path);

@@ -1,59 +1,71 @@
-/* Finding the last act in part of the tree: the changes that a person thinks of as one command, although they may be
- * thousands of entries of the log.
+/* Listing what was done in part of the tree, as acts that can each be undone by an id.
  *
- * An act ends with the newest request that changed data. It reaches back over the same author's entries, until a pause
- * or until one that wrote a node which the act writes too. So of two writes of one node, and of filling a subtree and
- * emptying it, only the second is the act. Clients without a session cannot be told apart if they share an address, so
- * their act also has only one kind of change. */
+ * An act is a recorded command, or else a run of one session's transactions. Those of a run make one kind of change to
+ * different nodes without a pause, or delete one subtree. Clients without a session cannot be told apart, so each of
+ * their transactions is an act. */
 #ifndef PANDO_PAST_ACT_H
 #define PANDO_PAST_ACT_H
 
 #include "common/past/past_survey.h"
 #include "common/past/past_undo.h"
 
-#define PAST_ACT_PAUSE_MS 5000
-
-/* Starts zeroed. */
+/* The lasting changes of one act, as far as they were seen. Starts zeroed. */
 struct past_act {
-	struct past_who who; /* its text is NULL while no act has been found */
-	int64_t after_zxid;  /* the act is the author's changes after this one */
-	int64_t first_ms, last_ms;
-	bool is_complete; /* older changes are not needed */
-	int64_t last_zxid;
-	int64_t later_zxid; /* of the act's entry after the oldest */
-	unsigned kinds;     /* a bit for each enum pando_change_kind of the last entry */
-	char *author;
-	void *written;              /* by path */
-	struct past_places parents; /* of the ephemeral nodes that were created after the act */
+	struct past_who who; /* with its id */
+	char *author;        /* from past_author_text */
+	char *client;        /* who.text */
+	char *verb;          /* NULL without a record */
+	uint32_t origin;
+	char *address; /* NULL if it is redacted */
+	struct pando_acl *identities;
+	char *top; /* the common ancestor of its nodes; NULL while it has none */
+	int64_t first_zxid, last_zxid, first_ms, last_ms;
+	size_t created, deleted, changed;
+	bool has_several_nodes;
+	/* It has done more than lead up to the newest act, as by creating the nodes that that one changes. */
+	bool stands_apart;
 };
 
-/* Whether changes of this time are still needed. */
-bool past_act_may_reach(const struct past_act *act, int64_t time_ms);
-/* Whether the change would begin the act, but may only be a client that makes a path which it needs. The caller then
- * leaves it out if past_recreates_parent says so. */
-bool past_act_doubts(const struct past_act *act, const struct pando_change *change);
-/* Given two successive changes of one node: whether the later only puts back a parent that another had deleted. */
-bool past_recreates_parent(const struct pando_change *earlier, const struct pando_change *later);
-/* Takes the changes newest first. Returns whether this one may be part of the act. */
-bool past_act_add(struct past_act *act, const struct pando_change *change);
+/* Whether a request has changed data. Locks and heartbeats do not count: they would hide every act. */
+bool past_is_lasting(const struct pando_change *change);
+
+/* Begins the act of this id and of the change's author. It does not count the change. */
+void past_act_init(struct past_act *act, struct past_id id, const struct pando_change *change);
+/* Takes its lasting changes, in any order. */
+void past_act_count(struct past_act *act, const struct pando_change *change);
+/* Appends "mv: created 2 and deleted 2 nodes in /app" or "changed /app/rate", unescaped. */
+void past_act_describe(struct rt_buf *out, const struct past_act *act);
 void past_act_done(struct past_act *act);
 
-#define PAST_RIVALS_MAX 3 /* of those that deleted, and again of those that overwrote */
-
-/* Earlier acts that a user may mean instead of the last one, if an application has written since the accident: each
- * author's last that deleted, and last that overwrote. Starts zeroed. */
-struct past_rivals {
-	struct past_rival {
-		struct past_act act;
-		char *path, *address; /* of its last change; the address may be NULL */
-		bool deletes;
-	} all[2 * PAST_RIVALS_MAX];
+/* Starts zeroed. */
+struct past_acts {
+	struct past_act **all; /* by their last changes, newest first */
 	size_t count;
+
+	/* Private. */
+	void *latest;            /* the act that was last met of each command and session */
+	struct past_act pending; /* the current transaction */
+	bool pending_is_foreign; /* it has the id of a later command, but another author */
+	struct rt_buf paths;     /* its changes: a byte for the kind, the path, and a zero */
+	struct past_places written, deleted; /* by the last zxid of the act */
+	struct past_places parents;          /* of ephemeral nodes, by their sessions */
 };
 
-/* Takes the changes that are no part of `last`, newest first. */
-void past_rivals_add(
-	struct past_rivals *rivals, const struct past_act *last, const struct pando_change *change);
-void past_rivals_done(struct past_rivals *rivals);
+/* Whether the change would be the newest act, but may only be a client that makes a path which it needs. The caller
+ * then leaves it out if past_recreates_parent says so. */
+bool past_acts_doubt(const struct past_acts *acts, const struct pando_change *change);
+/* Given two successive changes of one node: whether the later only puts back a parent that another had deleted. */
+bool past_recreates_parent(const struct pando_change *earlier, const struct pando_change *later);
+
+/* Takes the changes newest first. After the last one, past_acts_end completes the list. */
+void past_acts_add(struct past_acts *acts, const struct pando_change *change);
+void past_acts_end(struct past_acts *acts);
+void past_acts_done(struct past_acts *acts);
+
+/* Whether somebody who asks for an undo may mean this earlier act instead of the newest. */
+bool past_act_is_rival(const struct past_act *act, const struct past_act *newest);
+/* Whether a list has enough acts already that look like the same program's work, at the same place. */
+bool past_act_repeats(
+	const struct past_act *act, const struct past_act *const *listed, size_t count);
 
 #endif

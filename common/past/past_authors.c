@@ -18,33 +18,57 @@ bool past_parse_who(const char *text, struct past_who *ret)
 	}
 	if (session_id == 0 && (colon == NULL || colon == text || colon[1] == 0))
 		return false;
-	*ret = (struct past_who){ text, session_id, PAST_WHO_NAMED };
+	*ret = (struct past_who){ text, session_id, .kind = PAST_WHO_NAMED };
 	return true;
+}
+
+static char *text_of(void (*put)(struct rt_buf *, const struct pando_change *),
+	const struct pando_change *change)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	put(&text, change);
+	rt_buf_char(&text, 0);
+	return (char *)text.p;
 }
 
 char *past_author_text(const struct pando_change *change)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
-	past_put_author(&text, change);
-	rt_buf_char(&text, 0);
-	return (char *)text.p;
+	return text_of(past_put_author, change);
+}
+
+char *past_client_text(const struct pando_change *change)
+{
+	return change->redacted ? NULL : text_of(past_put_client, change);
+}
+
+static enum past_match match_id(const struct past_who *who, const struct pando_change *change)
+{
+	if (!past_id_covers(who->id, change))
+		return PAST_BY_OTHER;
+	if (change->zxid == who->zxid ||
+		(who->session_id != 0 && change->session_id == who->session_id))
+		return PAST_BY_AUTHOR;
+	if (!who->id.is_command)
+		return PAST_BY_OTHER;
+	char *text = who->text != NULL ? past_client_text(change) : NULL;
+	if (text == NULL)
+		return PAST_BY_REDACTED;
+	bool is_same = strcmp(text, who->text) == 0;
+	rt_free(text);
+	return is_same ? PAST_BY_AUTHOR : PAST_BY_OTHER;
 }
 
 enum past_match past_match_who(const struct past_who *who, const struct pando_change *change)
 {
 	if (change->cause != PANDO_CAUSE_REQUEST && change->cause != PANDO_CAUSE_LEASE_REVOKED)
 		return PAST_BY_OTHER;
+	if (who->kind == PAST_WHO_ID)
+		return match_id(who, change);
 	if (who->session_id != 0)
 		return change->session_id == who->session_id ? PAST_BY_AUTHOR : PAST_BY_OTHER;
 	if (who->kind == PAST_WHO_ANYBODY)
 		return PAST_BY_AUTHOR;
-	if (who->kind == PAST_WHO_CLIENT) {
-		char *text = past_author_text(change);
-		bool is_same = strcmp(text, who->text) == 0;
-		rt_free(text);
-		return is_same ? PAST_BY_AUTHOR : PAST_BY_OTHER;
-	}
 	if (change->redacted)
 		return PAST_BY_REDACTED;
 	if (change->address != NULL && strncmp(who->text, "ip:", 3) == 0 &&

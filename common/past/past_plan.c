@@ -127,10 +127,6 @@ static enum past_action reason_to_leave(const struct past_difference *d)
 		return PAST_SKIP_LEASED;
 	if (then == NODE_CONTENDER || now == NODE_CONTENDER)
 		return PAST_SKIP_CONTENDER;
-	/* Watchers would take the put for an update of the new object, which has another identity. */
-	if (was_key && is_key && differs && owner == 0 &&
-		d->from->stat->czxid != d->to->stat->czxid)
-		return PAST_SKIP_RECREATED;
 	return PAST_ACTIONS;
 }
 
@@ -149,6 +145,18 @@ static bool is_sequential(const char *path)
 bool past_is_system_node(const char *path)
 {
 	return path_is_within(rt_slice_str(path), rt_slice_str("/zookeeper"));
+}
+
+size_t past_plan_deletes(const struct past_plan *plan)
+{
+	size_t count = 0;
+	for (size_t i = 0; i < plan->write_count; i++) {
+		const struct past_step *step = &plan->steps[i];
+		count += step->action == PAST_DELETE &&
+			 (step->then == NULL || is_ephemeral(step->then)) &&
+			 !has_role(step->now, PANDO_ROLE_DIRECTORY);
+	}
+	return count;
 }
 
 bool past_needs_force(const struct past_plan *plan, const char *path)
@@ -481,9 +489,9 @@ const char *past_step_reason(const struct past_step *step)
 		[PAST_KEEP_VERSION] =
 			"it has its old value, but its version stays lower than it was",
 		[PAST_SKIP_HELD] = "conflict: a session has locked it",
-		[PAST_SKIP_RECREATED] =
-			"conflict: it was created again; to get the old one, delete it first",
 	};
+	if (step->action == PAST_KEEP_PARENT && step->then == NULL)
+		return "it has a descendant that stays";
 	if (step->action != PAST_KEEP_PARENT || step->then == NULL || step->now == NULL ||
 		is_ephemeral(step->then))
 		return reasons[step->action];
@@ -518,7 +526,6 @@ const char *past_action_name(enum past_action action)
 		[PAST_SKIP_CONTENDER] = "skip-contender",
 		[PAST_KEEP_VERSION] = "keep-version",
 		[PAST_SKIP_HELD] = "skip-held",
-		[PAST_SKIP_RECREATED] = "skip-recreated",
 	};
 	return names[action];
 }

@@ -66,6 +66,15 @@ static bool is_own(const struct past_restore *x, const struct pando_change *chan
 	       change->session_id == x->options.session_id;
 }
 
+/* A question about the current subtree. */
+static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool with_values)
+{
+	const struct past_extent *extent = x->options.extent;
+	return (struct past_read){ x->options.paths[x->at], x->options.at, zxid,
+		.is_one_node = extent != NULL && !extent->regions[x->at].is_subtree,
+		.with_values = with_values };
+}
+
 /* Among the writes that are still to be made. */
 static size_t count_lost_versions(struct past_restore *x)
 {
@@ -228,11 +237,28 @@ static void write_next(struct past_restore *x)
 
 /* ---- The whole plan ---- */
 
+/* Somebody who asks for an undo expects all of it. By id, that includes the nodes that others keep in place. */
+static bool is_conflict(const struct past_restore *x, const struct past_step *step)
+{
+	if (step->action >= PAST_SKIP_HELD)
+		return true;
+	/* A keyspace's directory belongs to whichever keys are in it. */
+	if (!x->options.is_undo || !node_is_durable(node_class_of(step->then)) ||
+		(step->then == NULL && step->now != NULL &&
+			step->now->key_role == PANDO_ROLE_DIRECTORY))
+		return false;
+	if (step->action == PAST_SKIP_CHANGED || x->options.extent == NULL)
+		return step->action == PAST_SKIP_CHANGED;
+	if (step->then == NULL)
+		return step->action == PAST_KEEP_PARENT;
+	return step->action == PAST_SKIP_BLOCKED ||
+	       (step->action == PAST_SKIP_UNKNOWN && step->then != step->now);
+}
+
 static void object_to_conflict(struct past_restore *x)
 {
 	const struct past_step *step = x->plan.steps;
-	while (step->action < PAST_SKIP_HELD &&
-		!(x->options.is_undo && step->action == PAST_SKIP_CHANGED))
+	while (!is_conflict(x, step))
 		step++;
 	x->failed_step = step;
 	object(x, x->attempt > 0 ? PAST_WRITTEN_MEANWHILE : PAST_HAS_CONFLICTS, step->path);
@@ -278,19 +304,17 @@ static void survey(struct past_restore *x)
 		review(x);
 		return;
 	}
-	x->read = (struct past_read){ o->paths[x->at], o->at, x->base, .is_survey = true };
+	x->read = read_of(x, x->base, false);
+	x->read.is_survey = true;
 	x->take = take_surveyed;
 	need(x, PAST_NEED_CHANGES, on_surveyed);
 }
 
 static void on_planned(struct past_restore *x)
 {
-	/* Who asks for an act to be undone expects all of it. */
-	for (size_t i = x->plan.write_count; x->options.is_undo && i < x->plan.step_count; i++) {
-		const struct past_step *step = &x->plan.steps[i];
-		x->plan.conflict_count += step->action == PAST_SKIP_CHANGED &&
-					  node_is_durable(node_class_of(step->then));
-	}
+	x->plan.conflict_count = 0;
+	for (size_t i = x->plan.write_count; i < x->plan.step_count; i++)
+		x->plan.conflict_count += is_conflict(x, &x->plan.steps[i]);
 	past_authors_init(&x->authors, &x->plan, x->options.by);
 	past_survey_init(&x->survey, &x->plan);
 	x->at = 0;
@@ -317,7 +341,15 @@ static void next_subtree(struct past_restore *x)
 /* A parent that may not be read is left for the write to find. */
 static void on_parent(struct past_restore *x)
 {
-	if (x->result == PANDO_NO_NODE) {
+	struct past_extent *extent = x->options.extent;
+	size_t region = x->at;
+	if (x->result == PANDO_NO_NODE && extent != NULL && past_extent_may_widen(extent, region)) {
+		/* The parent's history says whether it comes back too, as an emptied container does. */
+		drop_plan(x);
+		past_extent_widen(extent, region);
+		past_restore_aim(&x->options, extent);
+		need(x, PAST_NEED_PRESENT, read_subtree);
+	} else if (x->result == PANDO_NO_NODE) {
 		object(x, PAST_NO_PARENT, x->read.path);
 	} else if (x->result == PANDO_OK && x->parent_owner != 0) {
 		x->result = PANDO_NO_CHILDREN_FOR_EPHEMERALS;
@@ -365,27 +397,46 @@ static void read_undone(struct past_restore *x)
 {
 	past_undo_init(&x->subtrees[x->at].undo, *x->options.by, plan_flags(x));
 	x->subtrees[x->at].undo.last_zxid = x->options.base;
-	x->read = (struct past_read){ x->read.path, x->options.at, x->base, .with_values = true };
+	x->read = read_of(x, x->base, true);
 	x->take = take_undone;
 	need(x, PAST_NEED_CHANGES, plan_subtree);
 }
 
 static void read_now(struct past_restore *x)
 {
-	x->read = (struct past_read){ x->read.path, .zxid = x->base, .with_values = true,
-		.state = &x->subtrees[x->at].now };
+	x->read = read_of(x, x->base, true);
+	x->read.state = &x->subtrees[x->at].now;
 	need(x, PAST_NEED_STATE, x->options.by != NULL ? read_undone : plan_subtree);
 }
 
-/* An undo takes the old values from the changes. */
+/* An undo takes the old values from the changes. The old state only shows what is unknown, as an extent has done. */
 static void read_subtree(struct past_restore *x)
 {
-	x->read = (struct past_read){ x->options.paths[x->at], .zxid = x->options.at,
-		.with_values = x->options.by == NULL, .state = &x->subtrees[x->at].then };
+	if (x->options.extent != NULL) {
+		read_now(x);
+		return;
+	}
+	x->read = read_of(x, x->options.at, x->options.by == NULL);
+	x->read.state = &x->subtrees[x->at].then;
 	need(x, PAST_NEED_STATE, read_now);
 }
 
 /* ---- The interface ---- */
+
+void past_restore_aim(struct past_restore_options *options, struct past_extent *extent)
+{
+	ASSERT(extent->region_count > 0);
+	options->extent = extent;
+	options->paths = extent->paths;
+	options->path_count = extent->region_count;
+	options->at = extent->act.first_zxid - 1;
+	options->base = extent->base;
+	options->unchanged_since = -1;
+	options->by = &extent->act.who;
+	options->selects = extent->selects;
+	options->selects_arg = extent->selects_arg;
+	options->is_undo = options->force = true;
+}
 
 void past_restore_init(struct past_restore *x, const struct past_restore_options *options)
 {

@@ -9,6 +9,7 @@
 #ifndef PANDO_PAST_RESTORE_H
 #define PANDO_PAST_RESTORE_H
 
+#include "common/past/past_extent.h"
 #include "common/past/past_survey.h"
 #include "common/past/past_txn.h"
 #include "common/past/past_undo.h"
@@ -22,7 +23,8 @@ struct past_restore_options {
 	const struct past_who *by; /* whose changes are taken back; NULL for the whole state */
 	bool (*selects)(const void *arg, const char *path); /* which of those; NULL for all */
 	const void *selects_arg;
-	bool is_undo; /* a node that somebody else has changed since is a conflict */
+	bool is_undo;               /* a node that somebody else has changed since is a conflict */
+	struct past_extent *extent; /* of an undo by id; see past_restore_aim */
 	bool dry_run, force, atomic, skips_conflicts;
 	int64_t session_id; /* that makes the writes */
 	bool can_amend;     /* as far as the caller knows */
@@ -61,6 +63,7 @@ struct past_read {
 	const char *path;
 	int64_t after_zxid; /* of changes */
 	int64_t zxid;       /* of the state, or of the last change; -1 for an open end */
+	bool is_one_node;   /* without its descendants */
 	bool with_values;   /* data and ACLs */
 	/* Newest first, folds included, and as many as can be had. Otherwise oldest first, and the caller gives up
 	 * unless it can get them all. */
@@ -110,6 +113,8 @@ struct past_restore {
 	bool is_subtree_too_large; /* to compare */
 };
 
+/* Makes the options those of an undo of the extent, which is complete and has regions. */
+void past_restore_aim(struct past_restore_options *options, struct past_extent *extent);
 void past_restore_init(struct past_restore *x, const struct past_restore_options *options);
 /* After the need has been met. Sets the next one. */
 void past_restore_continue(struct past_restore *x);

@@ -32,6 +32,9 @@ struct past_track {
 	bool is_unrecorded;     /* for part of the time, with all below it */
 	struct version *before; /* the author's first change */
 	struct version *retyped;
+	/* What the author left, once another has changed it, and whether the author has then changed it again. */
+	struct version *left;
+	bool has_left, is_interleaved;
 	struct version *
 		deleted; /* by the author or the server, if that was the last change; may be `before` */
 };
@@ -123,10 +126,28 @@ void past_undo_done(struct past_undo *undo)
 		forget_deleted(undo, track);
 		version_free(undo, track->before);
 		version_free(undo, track->retyped);
+		version_free(undo, track->left);
 		rt_free(track);
 	}
 	rt_free(undo->tracks);
 	*undo = (struct past_undo){ 0 };
+}
+
+/* Whether the change is an undo that returns the node to what the author left. The changes in between then no longer
+ * conflict, so that several commands can be undone from the newest to the oldest. */
+static bool cancels_others(struct past_undo *undo, struct past_track *track,
+	const struct pando_change *change, bool by_author)
+{
+	track->is_interleaved |= by_author && track->has_left;
+	if (undo->who.kind != PAST_WHO_ID || by_author || !track->by_author ||
+		track->is_interleaved)
+		return false;
+	if (!track->has_left)
+		track->left = version_new(undo, track->path, change->before);
+	track->has_left = true;
+	const struct pando_past_node *left = node_of(track->left);
+	return change->command != NULL && strcmp(change->command->verb, "undo") == 0 &&
+	       (left == change->after || past_compare(left, change->after) == 0);
 }
 
 bool past_undo_add(struct past_undo *undo, const struct pando_change *change)
@@ -151,6 +172,10 @@ bool past_undo_add(struct past_undo *undo, const struct pando_change *change)
 	struct past_track *track = track_of(undo, change->path, by_author || by_server);
 	if (track == NULL)
 		return true;
+	if (cancels_others(undo, track, change, by_author)) {
+		track->by_other_since = track->is_recreated = track->by_other_recreated = false;
+		return true;
+	}
 	track->is_recreated = restorable(track->before) != NULL &&
 			      (past_is_bare_create(change) || (track->is_recreated && by_server));
 	if (track->is_recreated && !by_author) {

@@ -4,6 +4,7 @@
 #define PANDO_PAST_UNDO_H
 
 #include "common/past/past.h"
+#include "common/past/past_id.h"
 
 /* ---- past_authors.c ---- */
 
@@ -11,11 +12,11 @@
 struct past_who {
 	const char *text;
 	int64_t session_id; /* 0: the text is an identity */
-	enum {
-		PAST_WHO_NAMED,
-		PAST_WHO_CLIENT, /* the text is from past_author_text instead */
-		PAST_WHO_ANYBODY
-	} kind;
+	enum { PAST_WHO_NAMED, PAST_WHO_ID, PAST_WHO_ANYBODY } kind;
+	/* With PAST_WHO_ID, only the changes of this id. Anybody can claim a command's id, so they must also have the
+	 * author of its change at `zxid`: that session, or the same `text` from past_client_text. */
+	struct past_id id;
+	int64_t zxid;
 };
 
 /* Parses a session id such as 0x1f, or SCHEME:ID. The result points to the text. */
@@ -28,6 +29,9 @@ enum past_match past_match_who(const struct past_who *who, const struct pando_ch
 
 /* What past_put_author appends, for rt_free. */
 char *past_author_text(const struct pando_change *change);
+
+/* Likewise for past_put_client; NULL if the change is redacted. */
+char *past_client_text(const struct pando_change *change);
 
 /* A copy in one block, for rt_free; NULL for NULL. */
 struct pando_acl *past_copy_acl(const struct pando_acl *acl);

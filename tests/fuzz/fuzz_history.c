@@ -1,7 +1,7 @@
 /* A history reply, and everything that is derived from one; or a point in time. The first byte says which. */
 #include "common/past/past.h"
 #include "common/past/past_decode.h"
-#include "common/past/past_undo.h"
+#include "common/past/past_extent.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen.h"
 #include "tests/fuzz/fuzz.h"
@@ -44,11 +44,33 @@ static void use_nodes(const struct pando_history *h)
 	rt_free(nodes);
 }
 
+static void use_acts(const struct pando_history *h)
+{
+	static char root[] = "/";
+	struct past_acts acts = { 0 };
+	for (size_t i = h->change_count; i-- > 0;)
+		past_acts_add(&acts, h->changes[i]);
+	past_acts_end(&acts);
+	struct past_extent e = {
+		.base = INT64_MAX - 1, .tops = (char *[]){ root }, .top_count = 1
+	};
+	if (acts.count > 0)
+		e.id = acts.all[0]->who.id;
+	while (past_extent_next(&e))
+		for (size_t i = 0; i < h->change_count && past_extent_take(&e, h->changes[i]); i++)
+			continue;
+	past_extent_done(&e);
+	past_acts_done(&acts);
+}
+
 static void parse_point(const uint8_t *data, size_t size)
 {
 	char *text = memcpy(rt_calloc(size + 1, 1), data, size);
 	struct past_point point;
 	ASSERT(!past_parse_point(text, &point) || point.value >= 0);
+	struct past_id id, again;
+	ASSERT(!past_id_parse(text, &id) || (past_id_parse(past_id_format(id).text, &again) &&
+						    again.after_zxid == id.after_zxid));
 	rt_free(text);
 }
 
@@ -64,6 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			   rt_alloc, &h) == PANDO_OK) {
 		use_changes(h);
 		use_nodes(h);
+		use_acts(h);
 		rt_free(h);
 	}
 	return 0;

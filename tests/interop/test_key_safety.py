@@ -190,17 +190,15 @@ def a_held_key_is_not_overwritten(t, server):
         tool.must("multi", data=b"delete --force " + path.encode())
 
 
-def no_lock_or_earlier_life_comes_back(t, server):
+def a_key_comes_back_but_no_lock(t, server):
     lease = grant(server)
     etcdctl(server, "put", "/app/lock/" + lease.lstrip("0"), "", "--lease", lease)
     etcdctl(server, "put", "/app/pod", "first")
     at = zxid(server)
     etcdctl(server, "del", "--prefix", "/app/")
     etcdctl(server, "put", "/app/pod", "second")
-    expect(t, pando(server, "restore", "--at", at, "/etcd/app"), CONFLICT, "1 node is in conflict")
-    expect(t, pando(server, "restore", "--skip-conflicts", "--at", at, "/etcd/app"), 0, "skip-contender",
-           "skip-recreated")
-    t.eq(pairs(server, ""), {b"/app/pod": (b"second", 0)}, "the keys")
+    expect(t, pando(server, "restore", "--at", at, "/etcd/app"), 0, "skip-contender")
+    t.eq(pairs(server, ""), {b"/app/pod": (b"first", 0)}, "the keys")
 
 
 def locks_are_found(t, server):
@@ -319,7 +317,7 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     etcd_cluster.need(etcdctl="etcd-client")
     for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
-                 no_lock_or_earlier_life_comes_back, locks_are_found, spellings, more_spellings, a_trailing_slash,
+                 a_key_comes_back_but_no_lock, locks_are_found, spellings, more_spellings, a_trailing_slash,
                  a_set_of_a_leased_key_is_an_act, a_copy_is_checked_first, a_held_key_is_not_overwritten):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()

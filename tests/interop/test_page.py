@@ -506,6 +506,22 @@ def history(t, page, server):
     page.find("tr", "ended")
 
 
+def undo_beside_a_writer(t, page, server):
+    server.api.put("/nodes/undo/child?parents", b"v")
+    page.node("/undo/child")
+    page.click("button", "Delete")
+    page.click("dialog button", "Delete")
+    page.gone("dialog")
+    page.go("history/undo")
+    page.find(".commands tr", "delete: deleted /undo/child")
+    page.click(".commands button", "Undo")
+    page.find("dialog tr", "/undo/child")
+    server.api.put("/nodes/undo", b"beat")
+    page.click("dialog button", "Undo")
+    page.find(".commands tr", "undo: created /undo/child")
+    t.eq([data_of(server, path) for path in ("/undo", "/undo/child")], [b"beat", b"v"], "only the delete is undone")
+
+
 def history_filter(t, page, server):
     api = server.api
     api.put("/nodes/busy/config?parents", b"old")
@@ -814,6 +830,7 @@ def main():
             page.load(server.api.wait_ready().port)
             for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, secrets, large_numbers,
                          live, conflict, keyboard, themes, many_children, locks_and_sessions, history, history_filter,
+                         undo_beside_a_writer,
                          a_gap_without_times, acl_editor, export, phone, charts, lost_connection, logins):
                 t.run(case.__name__, checked, case, page, server)
         t.run("role limits", checked, role_limits, page)

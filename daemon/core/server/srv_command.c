@@ -1,5 +1,5 @@
-/* PANDO_COMMAND: a client names the command that its next writes belong to. Their entries carry it as a marker among the
- * identities, which apply ignores and every member's history records. */
+/* PANDO_COMMAND: a client names the command that its next writes belong to. Their entries carry it as a marker among
+ * the identities, which apply ignores and every member's history records. */
 #include "common/text/command_record.h"
 #include "daemon/core/server/srv_int.h"
 

@@ -1,4 +1,7 @@
 /* A call's life, and its connection: requests out, replies and events in. */
+#include <openssl/rand.h>
+
+#include "common/text/command_record.h"
 #include "daemon/front/v1/api_use.h"
 #include "schema/keys_gen.h"
 
@@ -7,7 +10,7 @@
 #define WRITE_ATTEMPTS 3
 #define ENVELOPE_BYTES 128 /* around a write's body, at most */
 
-enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
+enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP, XID_COMMAND };
 
 static void take_loss(struct port_conn *conn, int32_t err)
 {
@@ -56,6 +59,7 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	call->api = api;
 	call->req = req;
 	call->if_mzxid = -1;
+	call->verb = http_header(req, "Pando-Command");
 	rt_list_append(&api->calls, &call->link);
 	rt_buf_init(&call->body, SIZE_MAX);
 	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
@@ -66,6 +70,10 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 		call_refuse(call, "unknown query parameter \"%s\"", unknown);
 	else if (has_idle_condition(req))
 		call_refuse(call, "If-Match and If-None-Match apply only to /v1/nodes");
+	else if (call->verb != NULL &&
+		 !command_is_valid(&(struct wire_command){ .verb = rt_slice_str(call->verb) }))
+		call_refuse(call,
+			"Pando-Command must be a verb of up to 24 lower-case letters, blanks and hyphens");
 	else
 		return call;
 	return NULL;
@@ -273,12 +281,28 @@ void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn 
 	send_read(call, WIRE_OP_SET_WATCHES2, 0, take_watch_reply, next);
 }
 
+/* The reply does not matter: without a record, the write still has the id of its transaction. */
+static void send_command(struct call *call)
+{
+	uint32_t nonce;
+	if (call->verb == NULL || RAND_bytes((uint8_t *)&nonce, sizeof nonce) != 1)
+		return;
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	API_PUT(&body, command, .after_zxid = -1, .nonce = nonce & COMMAND_NONCE_MASK,
+		.verb = rt_slice_str(call->verb));
+	send_frame(call, XID_COMMAND, WIRE_OP_PANDO_COMMAND, &body);
+	rt_buf_done(&body);
+	call->verb = NULL;
+}
+
 void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
 {
 	if (!check_size(call) || !check_memory(call))
 		return;
 	begin_request(call, op, flags, take_write_reply, next);
 	call->write_attempts = 1;
+	send_command(call);
 	send_delegated(call);
 }
 
@@ -425,6 +449,8 @@ static void take_reply(
 {
 	struct call *call = call_of(conn, header);
 	struct reply reply = { header->err, header->zxid, call->op, body };
+	if (header->xid == XID_COMMAND)
+		return;
 	/* Nobody has asked to catch up, so a read-only member that refuses it still serves the request. */
 	if (header->xid == XID_CATCH_UP)
 		call->api->caught_up = reply.err == ZK_OK;

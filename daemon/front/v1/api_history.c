@@ -43,7 +43,8 @@ static struct page_call *page_new(struct http_request *req, void *arg, const cha
 
 static uint8_t flags_of(const struct page_call *page)
 {
-	return (uint8_t)(WIRE_HISTORY_FLAG_ACL | (page->with_data ? WIRE_HISTORY_FLAG_DATA : 0) |
+	return (uint8_t)(WIRE_HISTORY_FLAG_ACL | WIRE_HISTORY_FLAG_COMMANDS |
+			 (page->with_data ? WIRE_HISTORY_FLAG_DATA : 0) |
 			 (page->newest_first
 					 ? WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL
 					 : 0));

@@ -207,6 +207,12 @@ static void on_nodes(struct call *call, struct reply *reply)
 void history_read_state(
 	struct call *call, uint8_t scope, int64_t zxid, struct past_state *ret, call_step_fn *then)
 {
+	history_read_state_at(call, call->path, scope, zxid, ret, then);
+}
+
+void history_read_state_at(struct call *call, const char *path, uint8_t scope, int64_t zxid,
+	struct past_state *ret, call_step_fn *then)
+{
 	struct history_call *h = history_of(call);
 	ASSERT(ret->count == 0);
 	h->then = then;
@@ -215,7 +221,7 @@ void history_read_state(
 		.flags = WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL |
 			 WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS |
 			 (scope == WIRE_HISTORY_SCOPE_SUBTREE ? WIRE_HISTORY_FLAG_PARTIAL : 0),
-		.path = rt_slice_str(call->path),
+		.path = rt_slice_str(path),
 		.zxid = zxid,
 		.cursor = rt_slice_str("") };
 	ask_nodes(call);

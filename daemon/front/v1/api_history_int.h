@@ -5,6 +5,10 @@
 #include "common/past/past_undo.h"
 #include "daemon/front/v1/api_int.h"
 
+/* What common/past needs to know of each change. */
+#define HISTORY_PLAN_FLAGS                                                                         \
+	(WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS | WIRE_HISTORY_FLAG_COMMANDS)
+
 /* A query parameter that names a zxid or a time. */
 struct history_point {
 	bool given;
@@ -56,6 +60,9 @@ const struct pando_history *history_keep(struct call *call, const struct reply *
  * The handler frees ret->nodes with rt_free. */
 void history_read_state(
 	struct call *call, uint8_t scope, int64_t zxid, struct past_state *ret, call_step_fn *then);
+/* The same for another path, which must outlive the read. */
+void history_read_state_at(struct call *call, const char *path, uint8_t scope, int64_t zxid,
+	struct past_state *ret, call_step_fn *then);
 /* Answers that the node existed at neither point. */
 void history_fail_never_existed(struct call *call);
 /* Answers that the subtree is too large. */

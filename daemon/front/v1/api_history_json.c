@@ -119,6 +119,12 @@ json_t *history_json_summary(const struct pando_change *change)
 	if (change->path != NULL)
 		os_json_set(object, "path", os_json_text(rt_slice_str(change->path)));
 	set_author(object, change);
+	if (change->command != NULL) {
+		json_t *command = json_object();
+		os_json_set(command, "id", json_string(past_id_format(past_id_of(change)).text));
+		os_json_set(command, "verb", json_string(change->command->verb));
+		os_json_set(object, "command", command);
+	}
 	if (change->member >= 0)
 		os_json_set(object, "member", json_integer(change->member));
 	if (change->timeout_ms > 0)

@@ -1,16 +1,20 @@
-/* POST /v1/history/restore: runs a past_restore against a shard, in one transaction. */
+/* POST /v1/history/restore and /v1/history/undo: each runs a past_restore against a shard, in one transaction. */
 #include "common/past/past_restore.h"
 #include "daemon/front/v1/api_history_int.h"
 #include "schema/keys_gen.h"
 
 #define SCAN_PAGES_MAX 1000 /* of changes */
 #define SURVEY_PAGES_MAX 100
+#define TOPS_MAX 16
 
 struct restore_call {
 	struct history_call history;
 	struct past_who by;
 	struct past_restore_options options;
 	struct past_restore x;
+	/* Of an undo. The tops are the path and its ancestors; the highest readable one is searched. */
+	struct past_extent extent;
+	char *tops[TOPS_MAX];
 	int scan_pages, survey_pages;
 };
 
@@ -165,6 +169,11 @@ static void on_written(struct call *call, struct reply *reply)
 
 static void on_changes(struct call *call, struct reply *reply);
 
+static uint8_t scope_of(const struct past_read *read)
+{
+	return read->is_one_node ? WIRE_HISTORY_SCOPE_NODE : WIRE_HISTORY_SCOPE_SUBTREE;
+}
+
 /* `next` is where the last page ended, or NULL. */
 static void ask_changes(struct call *call, const struct pando_position *next)
 {
@@ -173,12 +182,12 @@ static void ask_changes(struct call *call, const struct pando_position *next)
 	if (next != NULL)
 		*(read->is_survey ? &to : &from) =
 			(struct wire_history_position){ next->zxid, next->index };
-	int flags = WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS |
+	int flags = HISTORY_PLAN_FLAGS |
 		    (read->with_values ? WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL : 0) |
 		    (read->is_survey ? WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL : 0);
 	struct rt_buf *body = call_body(call);
-	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE,
-		.flags = (uint8_t)flags, .path = rt_slice_str(read->path), .from = from, .to = to);
+	API_PUT(body, history_changes_request, .scope = scope_of(read), .flags = (uint8_t)flags,
+		.path = rt_slice_str(read->path), .from = from, .to = to);
 	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_changes);
 }
 
@@ -228,7 +237,8 @@ static void on_parent(struct call *call, struct reply *reply)
 static void ask_parent(struct call *call)
 {
 	struct rt_buf *body = call_body(call);
-	API_PUT(body, path_watch_request, path_parent(rt_slice_str(call->path)), false);
+	API_PUT(body, path_watch_request, path_parent(rt_slice_str(restore_of(call)->x.read.path)),
+		false);
 	call_read(call, WIRE_OP_EXISTS, 0, on_parent);
 }
 
@@ -288,7 +298,8 @@ static void answer_plan(struct call *call)
 	os_json_set(object, "at", json_integer(x->options.at));
 	os_json_set(object, "base", json_integer(x->base));
 	os_json_set(object, "dryRun", json_boolean(x->options.dry_run));
-	os_json_set(object, "needsForce", json_boolean(past_needs_force(&x->plan, call->path)));
+	os_json_set(object, "needsForce",
+		json_boolean(x->options.extent == NULL && past_needs_force(&x->plan, call->path)));
 	os_json_set(object, "steps", steps);
 	os_json_set(object, "writes", json_integer((json_int_t)x->plan.write_count));
 	if (x->zxid != 0)
@@ -297,7 +308,9 @@ static void answer_plan(struct call *call)
 	os_json_set(object, "lostVersions", json_integer((json_int_t)x->lost_versions));
 	os_json_set(object, "lostEphemerals", losses_json(&x->survey));
 	os_json_set(object, "unknown", json_integer((json_int_t)x->plan.unknown_count));
-	if (x->options.by != NULL)
+	if (x->options.extent != NULL)
+		os_json_set(object, "id", json_string(past_id_format(x->options.extent->id).text));
+	else if (x->options.by != NULL)
 		os_json_set(object, "by", os_json_text(rt_slice_str(x->options.by->text)));
 	if (x->options.dry_run)
 		history_json_set_authors(object, &x->authors);
@@ -397,8 +410,8 @@ static bool ask(struct call *call, struct past_restore *x)
 		history_resolve(call, on_present);
 		break;
 	case PAST_NEED_STATE:
-		history_read_state(
-			call, WIRE_HISTORY_SCOPE_SUBTREE, x->read.zxid, x->read.state, proceed);
+		history_read_state_at(call, x->read.path, scope_of(&x->read), x->read.zxid,
+			x->read.state, proceed);
 		break;
 	case PAST_NEED_CHANGES:
 		ask_changes(call, NULL);
@@ -444,33 +457,49 @@ static void on_resolved(struct call *call)
 static void clean(struct call *call)
 {
 	past_restore_done(&restore_of(call)->x);
+	past_extent_done(&restore_of(call)->extent);
+	for (size_t i = 0; i < TOPS_MAX; i++)
+		rt_free(restore_of(call)->tops[i]);
 	history_clean(call);
+}
+
+/* NULL if it has answered. */
+static struct restore_call *restore_new(
+	struct http_request *req, void *arg, const char *const *known, const char *verb)
+{
+	struct restore_call *s = history_new(arg, req, sizeof *s, known);
+	if (s == NULL || !call_take_path(&s->history.call, false))
+		return NULL;
+	struct call *call = &s->history.call;
+	call->clean = clean;
+	call->verb = verb;
+	call->sync = true;
+	s->options = (struct past_restore_options){ .paths = &call->path,
+		.path_count = 1,
+		.atomic = true,
+		.can_amend = true,
+		.transaction_bytes = SIZE_MAX,
+		.undo_bytes_max = API_PAGE_BYTES };
+	bool is_valid = call_flag(call, "dry-run", &s->options.dry_run) &&
+			call_flag(call, "skip-conflicts", &s->options.skips_conflicts);
+	return is_valid ? s : NULL;
 }
 
 void api_post_history_restore(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "at", "by", "dry-run", "force", "if-unchanged-since",
 		"skip-conflicts", NULL };
-	struct restore_call *s = history_new(arg, req, sizeof *s, known);
-	if (s == NULL || !call_take_path(&s->history.call, false))
+	struct restore_call *s = restore_new(req, arg, known, "restore");
+	if (s == NULL)
 		return;
 	struct call *call = &s->history.call;
 	const char *by = http_query(req, "by");
-	call->clean = clean;
-	s->options = (struct past_restore_options){ .paths = &call->path,
-		.path_count = 1,
-		.by = by != NULL ? &s->by : NULL,
-		.atomic = true,
-		.can_amend = true,
-		.transaction_bytes = SIZE_MAX,
-		.undo_bytes_max = API_PAGE_BYTES };
+	s->options.by = by != NULL ? &s->by : NULL;
 	if (past_is_system_node(call->path)) {
 		call_refuse(call, "/zookeeper cannot be restored");
 		return;
 	}
-	if (!call_flag(call, "dry-run", &s->options.dry_run) ||
-		!call_flag(call, "force", &s->options.force) ||
-		!call_flag(call, "skip-conflicts", &s->options.skips_conflicts) ||
+	if (!call_flag(call, "force", &s->options.force) ||
 		!history_take_point(call, "at", true, &s->history.from) ||
 		!history_take_point(call, "if-unchanged-since", false, &s->history.to))
 		return;
@@ -479,6 +508,91 @@ void api_post_history_restore(struct http_request *req, void *arg)
 			"?by must be a session id such as 0x1f, or an identity such as digest:ann");
 		return;
 	}
-	call->sync = true;
 	history_resolve(call, on_resolved);
+}
+
+/* ---- An undo by id ---- */
+
+static call_reply_fn on_extent_changes;
+
+static void ask_extent_changes(struct call *call, struct pando_position from)
+{
+	const struct past_extent *e = &restore_of(call)->extent;
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, history_changes_request,
+		.scope = e->id.is_command ? WIRE_HISTORY_SCOPE_COMMAND : WIRE_HISTORY_SCOPE_WRITER,
+		.flags = HISTORY_PLAN_FLAGS, .path = rt_slice_str(e->query.path),
+		.session_id = e->query.key, .from = { from.zxid, from.index },
+		.to = { e->query.last_zxid + 1, 0 });
+	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_extent_changes);
+}
+
+static void find_extent(struct call *call)
+{
+	struct restore_call *s = restore_of(call);
+	struct past_extent *e = &s->extent;
+	e->base = s->history.status->newest_zxid;
+	if (past_extent_next(e)) {
+		ask_extent_changes(call, (struct pando_position){ e->query.after_zxid + 1, 0 });
+	} else if (e->unseen_count > 0 || e->query.is_denied) {
+		fail(call, ZK_NO_AUTH,
+			"some of its changes are out of the caller's sight, so nothing was undone",
+			"use pando undo, which searches all of the caller's subtrees, and can undo a part");
+	} else if (e->system_count > 0) {
+		call_refuse(call, "it has changed /zookeeper, which cannot be restored");
+	} else if (e->region_count == 0) {
+		fail(call, ZK_NO_NODE, "no recorded change has this id",
+			"/v1/history/commands lists the ids");
+	} else {
+		past_restore_aim(&s->options, e);
+		past_restore_init(&s->x, &s->options);
+		meet_needs(call);
+	}
+}
+
+static void on_extent_changes(struct call *call, struct reply *reply)
+{
+	struct restore_call *s = restore_of(call);
+	struct past_extent *e = &s->extent;
+	e->query.is_denied = reply->err == ZK_NO_AUTH;
+	if (e->query.is_denied) {
+		find_extent(call);
+		return;
+	}
+	if (!call_expect_ok(call, reply))
+		return;
+	struct pando_history *page = history_decode(reply);
+	bool wants_more = true;
+	for (size_t i = 0; wants_more && i < page->change_count; i++)
+		wants_more = past_extent_take(e, page->changes[i]);
+	e->query.hidden_count += page->hidden_count;
+	call->held = e->bytes;
+	if (!wants_more || page->stop == PANDO_STOP_END)
+		find_extent(call);
+	else if (page->stop != PANDO_STOP_MORE)
+		call_fail_with(call, ZK_HISTORY_GAP);
+	else if (e->bytes > API_PAGE_BYTES || ++s->scan_pages == SCAN_PAGES_MAX)
+		history_fail_too_large(call);
+	else
+		ask_extent_changes(call, page->next);
+	rt_free(page);
+}
+
+void api_post_history_undo(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "id", "dry-run", "skip-conflicts", NULL };
+	struct restore_call *s = restore_new(req, arg, known, "undo");
+	if (s == NULL)
+		return;
+	struct call *call = &s->history.call;
+	struct past_extent *e = &s->extent;
+	*e = (struct past_extent){ .tops = s->tops, .has_system_nodes = true };
+	if (!past_id_parse(http_query(req, "id") ?: "", &e->id)) {
+		call_refuse(call, "?id must be an id from /v1/history/commands");
+		return;
+	}
+	for (size_t len = 1, end = strlen(call->path); len <= end && e->top_count < TOPS_MAX; len++)
+		if (len == 1 || len == end || call->path[len] == '/')
+			s->tops[e->top_count++] = memcpy(rt_calloc(1, len + 1), call->path, len);
+	history_resolve(call, find_extent);
 }

@@ -81,6 +81,8 @@ struct call {
 
 	struct api_token token;
 	int64_t if_mzxid; /* for setACL the czxid; -1 for no such condition */
+	const char *
+		verb; /* of the command that its writes are to be recorded as, until the first; or NULL */
 	bool has_key;
 	uint8_t key[2 * API_HASH_BYTES]; /* with and without the credential: see srv_internal.c */
 	uint8_t fingerprint[API_HASH_BYTES];
@@ -294,6 +296,6 @@ http_handler_fn api_terminate_session;
 http_handler_fn api_get_history, api_get_history_changes, api_get_history_session,
 	api_get_history_nodes;
 http_handler_fn api_get_history_diff, api_get_history_locks, api_get_history_events,
-	api_post_history_restore;
+	api_get_history_commands, api_post_history_restore, api_post_history_undo;
 
 #endif

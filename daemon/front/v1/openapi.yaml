@@ -381,11 +381,70 @@ paths:
         - name: skip-conflicts
           in: query
           schema: {type: boolean}
-          description: Leave keys that are locked or were created again. Otherwise they fail the restore with `changed`.
+          description: Leave keys that are locked. Otherwise they fail the restore with `changed`.
         - name: if-unchanged-since
           in: query
           schema: {$ref: "#/components/schemas/Point"}
           description: Fail with `changed` if a node of the subtree, other than an ephemeral one, was written later.
+      responses:
+        "200":
+          description: The steps.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Restored"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/commands/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: listCommands
+      summary: List the recent commands and other writes in a subtree
+      description: |
+        Newest first, from the last 10,000 changes. Of one client's similar writes, only three are listed. A write is
+        recorded as a command if its request has a header such as `Pando-Command: deploy`.
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 20}}
+        - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The list.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [commands, more]
+                properties:
+                  more: {type: boolean, description: Some are left out.}
+                  commands:
+                    type: array
+                    items:
+                      type: object
+                      required: [id, path, zxid, time, author, text]
+                      properties:
+                        id: {type: string}
+                        verb: {type: string, description: Absent if no command was recorded.}
+                        path: {type: string, description: The common ancestor of its nodes in the subtree.}
+                        zxid: {type: integer, description: Of its last change.}
+                        time: {type: integer}
+                        author: {type: string, description: For people.}
+                        text: {type: string, description: For people.}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/undo/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    post:
+      operationId: undo
+      summary: Reverse the writes that an id stands for, in one transaction
+      description: |
+        All of them are reversed, also those outside the path. The path only matters to a caller who may not read the
+        root: the writes must then lie below the highest of its ancestors that the caller may read.
+      parameters:
+        - {name: id, in: query, schema: {type: string, examples: ["5e-3fa9c1", "0x5f..0x7a"]}, description: Required.}
+        - {name: dry-run, in: query, schema: {type: boolean}, description: Only plan the steps.}
+        - name: skip-conflicts
+          in: query
+          schema: {type: boolean}
+          description: Leave the nodes that others have changed since. Otherwise they fail the undo with `changed`.
       responses:
         "200":
           description: The steps.
@@ -1105,6 +1164,10 @@ components:
         member: {type: integer, description: "That took the handshake, or last heard from an expired session."}
         timeoutMs: {type: integer}
         silenceMs: {type: integer}
+        command:
+          type: object
+          description: The recorded command that it is part of, as its author claims.
+          properties: {id: {type: string}, verb: {type: string}}
         fold:
           type: object
           description: |
@@ -1191,7 +1254,8 @@ components:
         needsForce: {type: boolean}
         writes: {type: integer, description: The steps after so many only tell what is left alone.}
         zxid: {type: integer, description: Of the transaction; absent if none was made.}
-        conflicts: {type: integer, description: Steps that are skip-held or skip-recreated.}
+        conflicts: {type: integer, description: Steps that need skip-conflicts.}
+        id: {type: string, description: Of an undo.}
         unknown: {type: integer, description: "Steps that are skip-unknown. Unless it is 0, the restore is incomplete."}
         by: {type: string}
         authors:

@@ -49,8 +49,8 @@ class Tool:
                               env=environment(self.server, **env), cwd=self.server.folder)
         return done.returncode, done.stdout, done.stderr
 
-    def answering(self, answer, *args, meanwhile=lambda: None):
-        """As pando(), at a terminal, where it types the answer to a question."""
+    def answering(self, answer, *args, meanwhile=lambda: None, choice=""):
+        """As pando(), at a terminal, where it types the answer to a question, and its choice from a list."""
         ours, theirs = os.openpty()
         text = b""
         with subprocess.Popen([TOOL, *args], stdin=theirs, stdout=theirs, stderr=theirs,
@@ -59,6 +59,8 @@ class Tool:
             with contextlib.suppress(OSError):  # the end of a terminal's output
                 while more := os.read(ours, 65536):
                     text += more
+                    if text.endswith(b"for none] "):
+                        os.write(ours, choice.encode() + b"\n")
                     if text.endswith(b"[y/N] "):
                         meanwhile()
                         os.write(ours, answer.encode() + b"\n")

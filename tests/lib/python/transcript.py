@@ -2,7 +2,7 @@
 
 import re
 
-NUMBER = r"0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?: ?(?:[kKMG]i?B|B|[mu]?s)\b)?"
+NUMBER = r"\b[0-9a-f]+-[0-9a-f]{6}\b|0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+(?:[.,]\d+)*(?: ?(?:[kKMG]i?B|B|[mu]?s)\b)?"
 
 
 def masked(text, varying):

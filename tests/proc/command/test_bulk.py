@@ -67,8 +67,9 @@ def copy_and_move(t, server, client):
         done, _, advice = interrupted(t, server, "multi", 1, *verb, "--split", "/a", target)
         t.eq((done, advice.split()[-1]), (size_of(client, target), "--resume"), "what is done")
         client.must("set", "/a/0", target.encode())
+        outcome = (CONFLICT, "written meanwhile", "--resume") if verb == ("mv",) else (0,)
         expect(t, beside(server, "multi", 2, lambda: client.must("set", "/a/7", b"y" * 400000),
-                         *verb, "--resume", "/a", target), CONFLICT, "written meanwhile", "--resume")
+                         *verb, "--resume", "/a", target), *outcome)
         client.must("set", target + "/1", b"theirs")
         expect(t, pando(server, *verb, "--resume", "/a", target), CONFLICT, target + "/1 differs")
         client.must("delete", target + "/1")
@@ -94,7 +95,7 @@ def undo_and_restore(t, server, client):
         expect(t, pando(server, "delete", "-r", "/a"), 0)
         done, total, advice = interrupted(t, server, "multi", 2, *words, "/a")
         t.eq((done, total), (size_of(client, "/a"), 9), "what is done")
-        expect(t, pando(server, *words, *advice.partition("for the rest, use")[2].split(), "/a"), 0)
+        expect(t, pando(server, *words, *re.findall(r"`pando undo (\S+)`", advice), "/a"), 0)
         t.eq(pando(server, "diff", "--from", at, "/a"), (0, ""), "the rest")
     expect(t, pando(server, "delete", "-r", "/a"), 0)
     expect(t, beside(server, "multi", 2, lambda: client.must("create", "/a/7", b"theirs"), "undo", "-y", "/a"),

@@ -153,7 +153,7 @@ def a_long_story(t, server):
              ["created", "deleted"], "-n and --to")
     expect(t, pando(server, "why", "/never"), NO_NODE, "no deletion")
     expect(t, pando(server, "why", "--session", "0x1234567"), NO_HISTORY, "nothing on session")
-    for words in (["why"], ["history"], ["why", "/a", "--session", 1], ["why", "--session", "0xz"], ["diff", "/"],
+    for words in (["why"], ["history", "x"], ["why", "/a", "--session", 1], ["why", "--session", "0xz"], ["diff", "/"],
                   ["restore", "/"], ["ls", "--at", 1, "--limit", 1],
                   ["get", "--at", "soon", "/"], ["get", "--at", 1, "-w", "/"], ["ls", "--at", 2 ** 62],
                   ["log", "--from", 2, "--to", 1, "/"], ["restore", "--at", 1, "/zookeeper/quota"]):

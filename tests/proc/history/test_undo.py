@@ -78,21 +78,15 @@ def half_of_a_move(t, tool, client):
     tool.must("create", "-p", "/m/a/x", "v")
     tool.must("quota", "set", "-N", "20", "/m/a")
     command.expect(t, command.pando("-s", tool.server.hosts, "mv", "/m/a", "/m/b"), 0, "quota")
-    tool.fails(USAGE, "also deleted /m/a,", "undo", "-y", "/m/b")
-    tool.must("undo", "-y", "/m/b", "/m/a")
+    tool.must("undo", "-y", "/m/b")
     t.eq((client.must("children", "/m"), tool.must("get", "/m/a/x")), (["a"], "v"), "both halves")
     tool.must("quota", "delete", "/m/a")
-    client.must("multi", [("create", "/m/a/%01000d" % i, b"v") for i in range(400)])
-    tool.run("mv", "--split", "/m/a", "/split")
-    tool.fails(USAGE, "also deleted /m/a/x", "undo", "-y", "/split")
-    tool.must("cp", "/split/x", "/copy")
+    tool.must("cp", "/m/a/x", "/copy")
     t.eq(steps(tool, "-y", "/copy"), [("delete", "/copy")], "a copy is no move")
     old, new = ({"key": base64.b64encode(key).decode()} for key in (b"/old", b"/new"))
     for requests in [{"requestPut": old}], [{"requestPut": new}, {"requestDeleteRange": old}]:
         t.eq(tool.server.etcd.request("POST", "/v3/kv/txn", None, json.dumps({"success": requests})).status, 200, "txn")
-    tool.fails(USAGE, "also deleted /etcd/old=", "undo", "-y", "/etcd/new")
-    tool.server.etcd.request("POST", "/v3/kv/put", None, json.dumps({"key": base64.b64encode(b"/newer").decode()}))
-    tool.fails(USAGE, "also deleted /etcd/old=", "undo", "-y", "/etcd/new", "/etcd/newer")
+    t.ok(b"/etcd/old=" in tool.fails(USAGE, "would delete nodes", "undo", "-y", "/etcd/new"), "the other half")
 
 
 def half_of_a_resumed_move(t, tool, client):
@@ -104,17 +98,8 @@ def half_of_a_resumed_move(t, tool, client):
     client.must("delete", paths[-1] + "/x/late")
     tool.run("mv", "--resume", "/r/a", "/r/b")
     t.eq(client.must("children", "/r"), ["b"], "it has moved")
-    for path in paths[0].replace("/a/", "/b/"), "/r/b":
-        status, _, said = tool.run("undo", "-y", path)
-        t.eq(status, USAGE, said)
-    t.eq(tool.run("undo", "-y", "/r/a")[0], 0, "the source first")
-    t.eq(tool.run("undo", "-y", *said.decode().rpartition(" with ")[2].split(), "/r/b")[0], 0, "then as advised")
+    t.eq(tool.run("undo", "-y", "/r/b")[0], 0, "both runs are one command")
     t.eq((client.must("children", "/r"), tool.must("count", "/r/a")), (["a"], "300\n"), "as before")
-    for top in "/stg", "/prd":
-        with tool.server.client() as other:
-            other.must("multi", [("create", top, b""), *(("create", f"{top}/{i}", top.encode()) for i in range(200))])
-    tool.must("mv", "/stg", "/archive")
-    t.eq(tool.run("undo", "-y", "/prd")[0], 0, "the same names with other values are no source")
 
 
 def names_that_look_like_patterns(t, tool, client):
@@ -130,10 +115,10 @@ def the_rest_of_an_undo(t, tool, client):
         client.must("create", "/rest/%d" % i, b"x" * 600000)
     tool.must("delete", *("/rest/%d" % i for i in range(4)))
     tool.must("quota", "set", "-N", "3", "/rest")
-    advice = tool.run("undo", "-y", "/rest")[2].decode().rpartition("for the rest, use ")[2].split()
+    advice = tool.run("undo", "-y", "/rest")[2].decode().rpartition("`pando undo ")[2].split("`")[:1]
     tool.must("quota", "delete", "/rest")
     client.must("create", "/rest/colleague")
-    t.eq(tool.run("undo", "-y", *advice, "/rest")[0], 0, advice)
+    t.eq(tool.run("undo", "-y", *advice)[0], 0, advice)
     t.eq(sorted(client.must("children", "/rest")), ["0", "1", "2", "3", "colleague"], "others' writes stay")
 
 
@@ -144,7 +129,7 @@ def the_question(t, tool, client):
     t.eq(tool.must("get", "/asked"), "new", "after no")
     result = tool.answering("y", "undo", "/asked", meanwhile=lambda: client.must("set", "/asked", b"newer"))
     command.expect(t, result, CHANGED, "written meanwhile")
-    command.expect(t, tool.answering("y", "undo", "/asked"), 0, "undone with 1 write")
+    command.expect(t, tool.answering("y", "undo", "/asked", choice="2"), 0, "undone with 1 write")
     t.eq(tool.must("get", "/asked"), "new", "after yes")
 
 
@@ -152,7 +137,7 @@ def why_after_many_requeues(t, tool, client):
     def join(number, name):
         return "create", "/vote/x-lock-%010d" % number, name, zkwire.OPEN_ACL, zkwire.EPHEMERAL
     client.must("multi", [("create", "/vote", b""), join(0, b"ann"), join(1, b"bob")])
-    tool.must("--auth", "digest:carol:secret", "revoke", "/vote")
+    tool.must("--auth", "digest:carol:secret", "set", join(0, b"")[1], "__REVOKE__")  # as revoke does
     client.must("delete", join(0, b"")[1])
     for first in range(2, 5502, 100):
         joins = [join(number, b"standby") for number in range(first, first + 100)]

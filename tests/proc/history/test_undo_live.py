@@ -5,7 +5,6 @@ import base64
 import json
 import pathlib
 import re
-import shlex
 import sys
 
 sys.dont_write_bytecode = True
@@ -93,7 +92,7 @@ def the_application_has_written(t, server, client):
     expect(t, pando(server, "delete", "-r", "/app"), 0)
     client.must("create", "/app", b"")
     client.must("create", "/app/db", b"default")
-    by = re.search(r"/app was deleted by .*\n +pando undo --by (\w+)", pando(server, "undo", "-n", "/app")[1])[1]
+    by = re.search(r"deleted 2 nodes in /app by session (\w+)", pando(server, "undo", "-n", "/app")[1])[1]
     expect(t, Tool(t, server).answering("y", "undo", "--by", by, "/app"), CHANGED, "skip-changed", "- default", "+ v")
     expect(t, pando(server, "undo", "-y", "--by", by, "--skip-conflicts", "/app"), 0)
     t.eq([state(server, path)[0] for path in ("/app", "/app/db")], ["v", "default"], "the values")
@@ -104,9 +103,9 @@ def the_command_for_the_accident(t, server, client):
         body = json.dumps({"key": base64.b64encode(key).decode(), **({"value": "dg=="} if verb == "put" else {})})
         t.eq(server.etcd.request("POST", "/v3/kv/" + verb, None, body).status, 200, verb)
 
-    def follow_advice(root, node, before=""):
-        said = expect(t, pando(server, "undo", "-y", root), 0, "only the last act")
-        expect(t, pando(server, "undo", "-y", *shlex.split(re.search("pando undo %s(.*)" % before, said)[1])), 0)
+    def follow_advice(root, node):
+        said = expect(t, pando(server, "undo", "-y", root), USAGE, "not clear")
+        expect(t, pando(server, "undo", "-y", re.search("(?:deleted|set:) .*\n +pando undo (.*)", said)[1]), 0)
         t.eq(state(server, node)[0], "v", said)
 
     for root, (verb, *value) in ("/it's", ["delete"]), ("/set", ["set", "wrong"]):
@@ -115,10 +114,6 @@ def the_command_for_the_accident(t, server, client):
         for beat in b"1", b"2":
             client.must("set", root, beat)
         follow_advice(root, root + "/db")
-    build(client, "/again")
-    expect(t, pando(server, "delete", "/again/db"), 0)
-    client.must("create", "/again/db", b"default")
-    follow_advice("/again", "/again/db", r"--by \w+")
     pandotest.wait_until(lambda: server.etcd.status("/health") == 200, "the start")
     for verb, key in ("put", b"/k/db"), ("deleterange", b"/k/db"), ("put", b"/k/beat"):
         etcd(verb, key)
@@ -141,14 +136,13 @@ def a_team(t, server, client):
     for source, target in ("/shop/x", "/etcd/shop/x"), ("/etcd/~/shop/y=", "/shop/y"):
         run("put %s precious" % source)
         run("mv %s %s" % (source, target))
-        run("undo -y " + target, USAGE, "name its source too")
-        run("undo -y %s %s" % (target, source))
+        run("undo -y " + target)
         run("get " + source, 0, "precious")
     run("cp /shop/x /shop/copy")
-    run("undo -y /shop " + run("undo -y /shop", USAGE).partition("otherwise use")[2], 0, "delete   /shop/copy")
+    run("undo -y /shop", 0, "delete   /shop/copy")
     for top in "/shop/", "/etcd/shop/", "/etcd/~/shop/":
         run("put %snew= 1" % top)
-        run("undo -n " + top, 0, "the only copy", "delete   %snew=" % top)
+        run("undo -y " + top, 0, "delete   %snew=" % top)
 
 
 def sessions_that_lost_nodes(t, server, client):

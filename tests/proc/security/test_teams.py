@@ -161,22 +161,21 @@ def half_a_move(t):
         s.run("access close")
         for line in "create /a/in", "put /a/x 1", "mv /a/x /a/in/y":
             s.run(line, who=a)
-        s.run("undo -y /a/in/y", "also deleted /a/x,", status=2, who=a)
-        s.run("undo -y /a/in/y /a/x", who=a)
+        s.run("undo -y /a/in/y", who=a)
         t.eq(s.run("get /a/x", who=a).strip(), "1", "both halves")
         old, new = {"key": b64(b"a/old"), "value": b64(b"1")}, {"key": b64(b"/a/new"), "value": b64(b"1")}
         for one in old, new:
             t.eq(s.call("kv/put", a, **one).status, 200, "a put")
-        s.run("undo -y /etcd/a/new", "undone", who=a)
+        s.run("undo -y --by user:a /etcd/a/new", "undone", who=a)
         move = [{"requestPut": new}, {"requestDeleteRange": {"key": old["key"]}}]
         t.eq(s.call("kv/txn", a, success=move).status, 200, "a move between the team's prefixes")
-        s.run("undo -y /etcd/a/new", "also deleted /etcd/~/a/old=", status=2, who=a)
-        s.run("undo -y /etcd/a/new /etcd/a/old", who=a)
+        said = s.run("undo -y /etcd/a/new", "created /etcd/a/new=", status=2, who=a)
+        s.run("undo -y " + re.search(r"pando undo (0x\w+)", said)[1] + " /etcd/a/new /etcd/a/old", who=a)
         t.eq([s.call("kv/range", a, key=one["key"]).json.get("count") for one in (old, new)], ["1", None], "both keys")
         foreign = {"key": b64(b"/b/old")}
         for requests in [{"requestPut": foreign}], [{"requestPut": new}, {"requestDeleteRange": foreign}]:
             t.eq(s.call("kv/txn", "root:secret", success=requests).status, 200, "a move from where it cannot see")
-        s.run("undo -y /etcd/a/new", "may have been moved", status=2, who=a)
+        s.run("undo -y " + s.run("history /etcd/a/new", who=a).split()[0], "hidden from you", status=7, who=a)
 
 
 def the_guide_twice(t):

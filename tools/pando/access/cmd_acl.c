@@ -77,6 +77,10 @@ static int acl_set(struct app *a, const struct call *c)
 		return app_fail(a, USAGE,
 			"%s: expected an ACL: comma-separated SCHEME:ID:PERMS entries, such as world:anyone:r",
 			c->args[1]);
+	if (acl_check_digests(a, acl) != OK) {
+		rt_free(acl);
+		return USAGE;
+	}
 	struct ask *before = shut_out_read_acl(a, path);
 	if (call_has(c, 'R')) {
 		r = set_all(a, path, acl, version);

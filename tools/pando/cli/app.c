@@ -14,6 +14,7 @@
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/cli/tls_options.h"
+#include "tools/pando/history/record.h"
 #include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/source_options.h"
 
@@ -62,13 +63,18 @@ int app_globals(struct app *a, const struct call *c)
 	return OK;
 }
 
+static bool is_path(const struct call *c, int i)
+{
+	return cmd_arg_is_path(c->cmd, i) && !(i == 0 && c->cmd->flags & CMD_ID && past_id_parse(c->args[0], NULL));
+}
+
 /* An empty path stays an error: it is more often a variable that was not set than the current node. */
 static void resolve_paths(struct call *c, const char *cwd)
 {
 	c->resolved = rt_calloc((size_t)c->n + 2, sizeof *c->resolved);
 	char **next = c->resolved;
 	for (int i = 0; i < c->n; i++)
-		if (cmd_arg_is_path(c->cmd, i) && c->args[i][0] != 0)
+		if (is_path(c, i) && c->args[i][0] != 0)
 			c->args[i] = *next++ = cwd_resolve(cwd, c->args[i]);
 	if (c->n == 0 && (c->cmd->flags & CMD_HERE))
 		c->args[c->n++] = *next = cwd_resolve(cwd, ".");
@@ -81,9 +87,14 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 		resolve_paths(c, cwd != NULL ? cwd : "/");
 	for (int i = 0; r == 0 && i < c->n; i++) {
 		char *path = c->args[i];
-		if (!cmd_arg_is_path(c->cmd, i))
+		if (!is_path(c, i))
 			continue;
-		if (*path != '/') {
+		if (*path != '/' && c->cmd->flags & CMD_ID) {
+			snprintf(c->error, sizeof c->error,
+				"%.200s: paths must begin with /, and only the first argument can be an id, "
+				"as `history` lists them", path);
+			r = -1;
+		} else if (*path != '/') {
 			snprintf(c->error, sizeof c->error,
 				"%.200s: paths must begin with /; try /%.100s%s", path, path,
 				strchr(path, ':') != NULL
@@ -132,6 +143,8 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 		if (r == OK && c->global[CMD_GLOBAL_HELP] != NULL) {
 			cmd_help_one(&a->out, c->cmd);
 		} else if (r == OK) {
+			if (a->main.client != NULL)
+				record_begin(a, a->main.client);
 			if (!(c->cmd->flags & CMD_OFFLINE))
 				r = app_open(a, &a->main, a->servers);
 			if (r == OK && a->main.client != NULL)
@@ -502,6 +515,8 @@ static int start(struct app *a, struct link *l, struct ask *identity)
 		identity->answered = false;
 	}
 	e = pando_start(l->client);
+	if (e == PANDO_OK && l == &a->main)
+		record_begin(a, l->client);
 	return e == PANDO_OK ? OK : app_refused(a, e, NULL);
 }
 

@@ -85,7 +85,7 @@ bool cmd_arg_is_path(const struct cmd *cmd, int i)
 	int depth = 0;
 	while (next_arg(&at, &depth, &w)) {
 		if (i == 0 || w.again)
-			return w.len == 4 && memcmp(w.name, "PATH", 4) == 0;
+			return cmd->flags & CMD_ID || (w.len == 4 && memcmp(w.name, "PATH", 4) == 0);
 		i--;
 	}
 	return false;
@@ -331,6 +331,7 @@ int call_parse(struct call *ret, char *const *words, int n)
 	struct call keep = *ret; /* global options from before the command stay */
 	*ret = (struct call){ 0 };
 	ret->shell = keep.shell;
+	ret->is_pasted = keep.is_pasted;
 	memcpy(ret->global, keep.global, sizeof ret->global);
 	ret->all = resolve(words, n, &count, &ret->own);
 	ret->args = rt_calloc((size_t)count + 1, sizeof *ret->args);

@@ -57,6 +57,7 @@ enum {
 	CMD_KEY = 64,      /* a key, except with --recursive */
 	CMD_SUBTREE = 128, /* a directory if there is one, else a key */
 	CMD_PAST = 256,    /* also one that only the history knows, as with --at or --from */
+	CMD_ID = 512,      /* its first argument may be an id from `history` instead of a path */
 	CMD_SLASH = 8 /* a slash at the end of its path means something; else it is taken away */
 };
 
@@ -120,6 +121,7 @@ enum {
 struct call {
 	const struct cmd *cmd;
 	bool shell;  /* it was typed there */
+	bool is_pasted; /* there, after the word pando */
 	bool zkcli;  /* the servers were named with zkCli's -server */
 	char **args; /* without options; ends with NULL */
 	int n;

@@ -225,7 +225,7 @@ void complete(struct app *a, char *const *before, int n, const char *word, struc
 		/* bash then completes file names */
 	} else if (word[0] == '-') {
 		options(cmd->opts, word, ret);
-	} else if (n == 1 && cmd->flags & CMD_SHELL && cmd->args[0] == 0) {
+	} else if (n == 1 && strcmp(cmd->name, "history") == 0 && word[0] != '/') {
 		commands(a, before[0], word, ret); /* history status */
 	} else if (strcmp(cmd->name, "help") == 0) {
 		commands(a, n > used ? before[n - 1] : NULL, word, ret);

@@ -233,13 +233,9 @@ static unsigned char on_tab(EditLine *edit, int key)
 
 /* ---- History ---- */
 
-static int show_history(struct app *a, const struct call *c)
+int shell_show_history(struct app *a)
 {
 	HistEvent ev;
-	if (a->shell == NULL)
-		return app_fail(a, USAGE,
-			"only the shell has a command history; for the tree's, see `pando history status`, "
-			"`pando why` and `pando log`");
 	if (a->shell->history.lines == NULL)
 		return OK;
 	for (int r = history(a->shell->history.lines, &ev, H_LAST); r >= 0;
@@ -271,6 +267,22 @@ static void drop_paste(struct shell *sh)
 	app_warn(sh->app, "the rest of the paste was not run");
 }
 
+/* A line may begin with pando and its options, so that a command from a message or a guide can be pasted. */
+static int run_words(struct app *a, char *const *words, int n)
+{
+	struct call c = { 0 };
+	bool is_pasted = n > 1 && strcmp(words[0], "pando") == 0;
+	int used = is_pasted ? call_globals(&c, words + 1, n - 1) : 0;
+	if (used < 0)
+		return app_fail(a, USAGE, "%s", c.error);
+	used += is_pasted;
+	if (used == n)
+		return app_fail(a, USAGE, "missing command; see `help`");
+	c.shell = true;
+	c.is_pasted = is_pasted;
+	return app_run(a, &c, words + used, n - used);
+}
+
 static void run_line(struct shell *sh, const char *line, size_t len)
 {
 	struct app *a = sh->app;
@@ -292,10 +304,9 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 			"correct it, or give the value with -f FILE");
 		drop_paste(sh);
 	} else if (w.n > 0) {
-		struct call c = { .shell = true };
 		bool json = a->out.json;
 		int64_t timeout_ms = a->timeout_ms;
-		int r = app_run(a, &c, w.word, w.n);
+		int r = run_words(a, w.word, w.n);
 		sh->status = sh->ends ? sh->status
 				      : r; /* quit says nothing about what was before it */
 		a->out.json = json;        /* -o and --timeout are for one command */
@@ -613,7 +624,6 @@ static const struct cmd cmds[] = {
 	{ "close", "", "close the session; the next command opens a new one", NULL, close_,
 		CMD_SHELL | CMD_OFFLINE },
 	{ "clear", "", "clear the screen (Ctrl-L)", NULL, clear, CMD_SHELL | CMD_OFFLINE },
-	{ "history", "", "print the command history", NULL, show_history, CMD_SHELL | CMD_OFFLINE },
 	{ "redo", "N", "run a line of the history again", NULL, redo, CMD_SHELL | CMD_OFFLINE },
 	{ "quit", "", "exit the shell (Ctrl-D)", NULL, quit, CMD_SHELL | CMD_OFFLINE },
 	{ 0 },

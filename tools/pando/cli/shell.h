@@ -16,6 +16,9 @@ void shell_split(const struct app *a, struct words *ret, const char *line, size_
 /* Whether this is the prompt, or a script that was written for zkCli. */
 bool shell_is_zkcli(const struct app *a);
 
+/* Prints the lines that were typed at the prompt. Returns OK. */
+int shell_show_history(struct app *a);
+
 /* The connection has changed. */
 void shell_state(struct app *a, enum pando_state state);
 

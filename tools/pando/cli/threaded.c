@@ -5,6 +5,7 @@
 
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/tls_options.h"
+#include "tools/pando/history/record.h"
 
 enum { POLL_MS = 100 };
 
@@ -52,6 +53,7 @@ int threaded_open(struct app *a, struct pando **ret)
 		return r;
 	}
 	app_check_session(a, c);
+	record_begin(a, c);
 	*ret = c;
 	return OK;
 }

@@ -84,8 +84,8 @@ static void show_sessions(struct app *a, struct out *o, const struct past_survey
 		if (!find_session(a, &connections, loss->session_id, address))
 			continue;
 		show_loss(o, loss, address);
-		rt_buf_fmt(&commands, "  %ssessions --end 0x%llx\n",
-			a->shell == NULL ? "pando " : "", (unsigned long long)loss->session_id);
+		rt_buf_fmt(&commands, "  pando sessions --end 0x%llx\n",
+			(unsigned long long)loss->session_id);
 	}
 	if (!o->json && survey->loss_count == PAST_LOSSES_MAX)
 		out_str(o, "more sessions may have lost nodes; see `log -r`\n");

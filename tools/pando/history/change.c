@@ -1,6 +1,7 @@
 /* Showing changes. Paths, data and identities are other people's text, and always escaped. */
 #include "tools/pando/history/change.h"
 
+#include "common/past/past_act.h"
 #include "tools/pando/history/line_diff.h"
 #include "tools/pando/tree/node.h"
 
@@ -140,6 +141,9 @@ void change_show(struct out *o, const struct pando_change *change, unsigned deta
 		out_str(o, "  ");
 	}
 	change_describe(o, change);
+	if (change->command != NULL && !(details & CHANGE_PATH) && past_is_lasting(change))
+		out_fmt(o, "  [%s %s]", change->command->verb,
+			past_id_format(past_id_of(change)).text);
 	out_char(o, '\n');
 	if (!(details & CHANGE_VALUES) || change->path == NULL)
 		return;
@@ -246,6 +250,13 @@ void change_json(struct out *o, const struct pando_change *change, unsigned deta
 	if (change->kind == PANDO_CHANGE_DELETED)
 		js_put_str(o, "ending", past_ending_name(past_ending_of(change)));
 	client_json(o, change);
+	if (change->command != NULL) {
+		js_key(o, "command");
+		js_open(o, '{');
+		js_put_str(o, "id", past_id_format(past_id_of(change)).text);
+		js_put_str(o, "verb", change->command->verb);
+		js_close(o, '}');
+	}
 	if (change->member >= 0)
 		js_put_i64(o, "member", change->member);
 	if (change->timeout_ms > 0)

@@ -11,7 +11,8 @@ void moment_text(char *ret, int64_t unix_ms);
 
 enum change_detail { CHANGE_PATH = 1, CHANGE_VALUES = 2 };
 
-/* A line with the time, the zxid, the path if wanted, and what happened; then the values, if wanted. */
+/* A line with the time, the zxid, the path if wanted, and what happened; then the values, if wanted. Without the path,
+ * it also names the change's command. */
 void change_show(struct out *o, const struct pando_change *change, unsigned details);
 /* Only what happened. */
 void change_describe(struct out *o, const struct pando_change *change);

@@ -3,6 +3,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/shell.h"
 #include "tools/pando/history/change.h"
 
 /* Without --from, *ret_from is -1. */
@@ -245,8 +246,22 @@ static int status_command(struct app *a, const struct call *c)
 	return r;
 }
 
+/* ---- history ---- */
+
+/* In the shell, the bare word lists the lines that were typed, as it does in zkCli. */
+static int history_command(struct app *a, const struct call *c)
+{
+	if (a->shell != NULL && c->n == 0 && !call_has(c, 'n') && !c->is_pasted)
+		return shell_show_history(a);
+	return app_open(a, &a->main, a->servers) ?: acts_list(a, c);
+}
+
 /* ---- The table ---- */
 
+static const struct opt history_opts[] = {
+	{ 'n', "count", "N", "list the newest N (20)" },
+	{ 0 },
+};
 static const struct opt why_opts[] = {
 	{ 'n', "count", "N", "show up to N tenures of a lock, or nodes of a session (20)" },
 	{ OPT_SESSION, "session", "ID", "explain a session instead of a node" },
@@ -270,7 +285,7 @@ static const struct opt restore_opts[] = {
 	{ OPT_AT, "at", POINT, "the state to return to; required" },
 	{ OPT_ATOMIC, "atomic", NULL, "refuse if it needs more than one transaction" },
 	{ OPT_BY, "by", "AUTHOR", "only undo what this session or SCHEME:ID did since then" },
-	{ 'f', "force", NULL, "go ahead although PATH is /, or would itself be deleted" },
+	{ 'f', "force", NULL, "do not ask, even if PATH is / or would itself be deleted" },
 	{ 'n', "dry-run", NULL, "only print what would be done" },
 	{ OPT_UNCHANGED_SINCE, "if-unchanged-since", POINT,
 		"refuse if the subtree was written after this point" },
@@ -300,14 +315,17 @@ static const struct cmd cmds[] = {
 		CMD_SUBTREE | CMD_PAST },
 	{ "diff", "PATH", "compare a subtree at two points in time", diff_opts, diff_command,
 		CMD_SUBTREE },
-	{ "undo", "PATH...", "take back the latest changes that one client made in subtrees",
-		undo_opts, undo_command, CMD_SLASH },
+	{ "undo", "ID|PATH...", "reverse a command, or the latest change in some subtrees",
+		undo_opts, undo_command, CMD_SLASH | CMD_ID },
 	{ "restore", "PATH", "return a subtree to an earlier state", restore_opts, restore_command,
 		CMD_SUBTREE },
 	{ "history status", "", "show how far back the server's history reaches, and its gaps",
 		NULL, status_command, 0 },
 	{ "history purge", "PATH", "erase a subtree's past values from every member's history",
 		purge_opts, purge_command, 0 },
+	{ "history", "[PATH]",
+		"list recent commands and other writes, with the ids that undo takes", history_opts,
+		history_command, CMD_SLASH | CMD_OFFLINE },
 	{ 0 },
 };
 

@@ -13,9 +13,15 @@ enum {
 };
 
 int why_command(struct app *a, const struct call *c);
+int acts_list(struct app *a, const struct call *c);
 int purge_command(struct app *a, const struct call *c);
 int undo_command(struct app *a, const struct call *c);
 int restore_command(struct app *a, const struct call *c);
+
+/* For the deletion of a node by a recorded mv: where it went, for rt_free. *ret_is_exact is false if that is only the
+ * subtree that holds it. NULL for any other change, and if the caller cannot see the destination. */
+char *move_destination(
+	struct app *a, const struct pando_change *deleted, int64_t base, bool *ret_is_exact);
 
 /* watch --from; ends after `count` changes. */
 int watch_history(struct app *a, const struct call *c, int64_t count);

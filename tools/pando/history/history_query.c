@@ -53,7 +53,10 @@ static int ask_once(struct app *a, struct pando *client, struct question *q)
 	p->question = q;
 	q->history = NULL;
 	if (q->query != NULL) {
-		q->query->flags &= ~(unsigned)(PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS);
+		q->query->flags &=
+			~(unsigned)(PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS | PANDO_WITH_COMMANDS);
+		q->query->flags |= pando_features(client) & PANDO_COMMANDS ? PANDO_WITH_COMMANDS
+									   : 0;
 		q->query->flags |= pando_features(client) & PANDO_AMEND ? PANDO_WITH_CONTENDERS : 0;
 		q->query->flags |= pando_features(client) & PANDO_KEYSPACES ? PANDO_WITH_KEYS : 0;
 	}
@@ -476,8 +479,15 @@ static int next_page(struct app *a, struct history_scan *scan, bool *ret_ended)
 	query.previous = scan->page;
 	query.wait_ms = scan->follow && stop == PANDO_STOP_END ? FOLLOW_WAIT_MS : 0;
 	int r = OK;
-	if (scan->page == NULL && scan->optional)
+	if (scan->is_local)
+		r = stop == PANDO_STOP_MORE ? ask_member(a, a->main.client, &q) : OK;
+	else if (scan->page == NULL && scan->optional)
 		r = ask_any(a, &q);
+	else if (scan->page == NULL && scan->may_be_denied)
+		r = ask_any(a, &q)
+			    ?: q.result == PANDO_OK || q.result == PANDO_NO_AUTH
+			       ? OK
+			       : fail_question(a, &q);
 	else if (stop == PANDO_STOP_MORE || (stop == PANDO_STOP_END && scan->follow))
 		r = ask_or_fail(a, &q);
 	else if (stop != PANDO_STOP_END)

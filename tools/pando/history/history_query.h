@@ -46,10 +46,12 @@ void history_pages_done(struct history_pages *pages);
 struct history_scan {
 	struct pando_history_query query;
 	struct history_pages *keep;
-	bool strict;   /* fail, instead of ending, at a gap or at the oldest change */
-	bool optional; /* end, instead of failing, if the range begins outside the history */
+	bool strict;        /* fail, instead of ending, at a gap or at the oldest change */
+	bool optional;      /* end, instead of failing, if the range begins outside the history */
+	bool may_be_denied; /* likewise if the caller may not read the path; there is no page then */
+	bool is_local; /* with `optional`: ask no other member, since the command is using a->other */
 	bool follow;   /* wait for new changes instead of ending */
-	size_t hidden; /* changes so far that the caller may not read */
+	size_t hidden;              /* changes so far that the caller may not read */
 	struct pando_history *page; /* the latest; after the end its `stop` says why */
 	size_t at;
 };

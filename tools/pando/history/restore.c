@@ -1,6 +1,7 @@
 /* restore: returns a subtree to an earlier state, by ordinary writes that the history records like any others. */
 #include "tools/pando/history/restore.h"
 
+#include "tools/pando/cli/confirm.h"
 #include "tools/pando/history/aftermath.h"
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/change.h"
@@ -201,6 +202,26 @@ static int read_points(struct app *a, const struct call *c, struct past_restore_
 	return r;
 }
 
+/* A bare number is a zxid, although the user may have meant seconds, so a person is asked before nodes are deleted. */
+static int review(struct restore_run *run)
+{
+	struct app *a = run->app;
+	const struct past_restore *x = &run->x;
+	size_t count = past_plan_deletes(&x->plan);
+	int r = restore_run_warn(run);
+	if (r != OK || count == 0 || x->attempt > 0 || x->outcome != PAST_RESTORED ||
+		x->options.dry_run || x->options.force || x->options.unchanged_since >= 0 ||
+		!confirm_is_possible(a))
+		return r;
+	const char *at = call_value(run->call, OPT_AT);
+	restore_show_steps(&a->err, &x->plan, STEPS_ASKED, true);
+	if (at[strspn(at, "0123456789")] == 0)
+		app_warn(a, "--at %s is a zxid; for that many seconds ago, use --at %ss", at, at);
+	out_fmt(&a->err, "returning to zxid 0x%llx deletes %zu node%s\n",
+		(unsigned long long)x->options.at, count, count == 1 ? "" : "s");
+	return confirm(a, "Restore it?");
+}
+
 int restore_command(struct app *a, const struct call *c)
 {
 	if (!call_has(c, OPT_AT))
@@ -211,7 +232,7 @@ int restore_command(struct app *a, const struct call *c)
 		.path_count = 1,
 		.by = call_has(c, OPT_BY) ? &by : NULL,
 		.force = call_has(c, 'f') };
-	struct restore_run run = { a, c->args[0], .review = restore_run_warn };
+	struct restore_run run = { a, c->args[0], .review = review };
 	const struct past_restore *x = &run.x;
 	int r = restore_check_path(a, run.name) ?: restore_read_author(a, c, &by);
 	r = r ?: read_points(a, c, &options);

@@ -2,6 +2,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/history/record.h"
 #include "tools/pando/tree/tree.h"
 
 enum { UNDO_BYTES_MAX = 1 << 30 };
@@ -26,7 +27,7 @@ static int read_present(struct restore_run *run)
 static struct pando_history_query query_of(const struct past_read *read)
 {
 	return (struct pando_history_query){ .path = read->path,
-		.scope = PANDO_SCOPE_SUBTREE,
+		.scope = read->is_one_node ? PANDO_SCOPE_NODE : PANDO_SCOPE_SUBTREE,
 		.flags = (read->with_values ? PANDO_WITH_DATA | PANDO_WITH_ACL : 0U) |
 			 (read->is_survey ? PANDO_NEWEST_FIRST | PANDO_PARTIAL : 0U) };
 }
@@ -165,10 +166,15 @@ static int fail_unforced(const struct restore_run *run, enum status status)
 static int fail_conflicts(const struct restore_run *run, enum status status)
 {
 	size_t count = run->x.plan.conflict_count;
+	const char *first = run->x.culprit;
 	return app_fail(run->app, status,
-		"%s: %zu node%s in conflict, so nothing is written; "
+		"%s: %zu node%s in conflict%s%s, so nothing is written; "
 		"--dry-run says which, and --skip-conflicts writes the rest",
-		run->name, count, count == 1 ? " is" : "s are");
+		run->name, count, count == 1 ? " is" : "s are",
+		first == NULL ? ""
+		: count == 1  ? ", "
+			      : ", such as ",
+		first ?: "");
 }
 
 static int fail_changed(const struct restore_run *run)
@@ -256,6 +262,17 @@ static void warn_if_split(struct restore_run *run)
 	run->has_warned |= count > 1;
 }
 
+static void warn_if_large(const struct restore_run *run)
+{
+	uint64_t bytes = 0;
+	for (size_t i = 0; i < run->x.plan.write_count; i++) {
+		const struct past_step *step = &run->x.plan.steps[i];
+		bytes += record_bytes((step->then != NULL ? step->then->data_len : 0) +
+				      (step->now != NULL ? step->now->data_len : 0));
+	}
+	record_check_size(run->app, bytes);
+}
+
 int restore_run_warn(struct restore_run *run)
 {
 	const struct past_restore *x = &run->x;
@@ -266,6 +283,8 @@ int restore_run_warn(struct restore_run *run)
 	if (!x->options.skips_conflicts && x->plan.conflict_count > 0)
 		fail_conflicts(run, OK);
 	warn_if_split(run);
+	if (x->attempt == 0)
+		warn_if_large(run);
 	return OK;
 }
 

@@ -17,6 +17,8 @@ struct story {
 	struct history_state now;
 	const struct pando_stat *stat; /* now, or when it was deleted; NULL if it is unknown */
 	const struct pando_change *deleted_before, *created, *changed, *acl, *deleted;
+	char *moved_to; /* as from move_destination */
+	bool is_move_exact;
 	bool is_folded; /* the node is gone, and its deletion is among those that a fold stands for */
 	bool deletion_hidden; /* the node is gone, but the newest change shown leaves it there */
 };
@@ -101,6 +103,8 @@ static void story_json(struct out *o, const struct story *s)
 		{ "changed", s->changed }, { "aclChanged", s->acl }, { "deleted", s->deleted } };
 	js_put_str(o, "path", s->path);
 	js_put_bool(o, "exists", s->now.state.count > 0);
+	if (s->moved_to != NULL)
+		js_put_str(o, s->is_move_exact ? "movedTo" : "movedInto", s->moved_to);
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
 		js_key(o, parts[i].key);
 		change_json(o, parts[i].change, 0);
@@ -140,6 +144,10 @@ static void show_story(struct app *a, const struct story *s)
 	} else if (s->deleted == NULL && stat->ephemeral_owner != 0) {
 		out_fmt(o, ", as an ephemeral node of session 0x%llx",
 			(unsigned long long)stat->ephemeral_owner);
+	}
+	if (s->moved_to != NULL) {
+		out_str(o, s->is_move_exact ? "; it was moved to " : "; it was part of a move to ");
+		out_name(o, s->moved_to);
 	}
 	out_char(o, '\n');
 	show_if(o, s->deleted_before);
@@ -207,6 +215,7 @@ static int why_node(struct app *a, const char *path, int64_t zxid, int64_t count
 	struct story s = { .path = path };
 	struct lock_history lock = { 0 };
 	int r = read_story(a, &s, zxid);
+	s.moved_to = r == OK ? move_destination(a, s.deleted, zxid, &s.is_move_exact) : NULL;
 	if (r == OK && s.stat == NULL)
 		r = fail_unknown_node(a, &s);
 	else if (r == OK &&
@@ -216,6 +225,7 @@ static int why_node(struct app *a, const char *path, int64_t zxid, int64_t count
 		r = key_warn_of_delay(a, path);
 	lock_history_done(&lock);
 	history_state_done(&s.now);
+	rt_free(s.moved_to);
 	history_pages_done(&s.pages);
 	return r;
 }

@@ -128,6 +128,8 @@ static int read_acl(struct app *a, const char *text, struct pando_acl **ret)
 		return app_fail(a, USAGE,
 			"--acl %s: expected comma-separated SCHEME:ID:PERMS entries, such as auth::cdrwa",
 			text);
+	if (acl_check_digests(a, *ret) != OK)
+		return USAGE;
 	for (const struct pando_acl *entry = *ret; entry->scheme != NULL; entry++)
 		if (strcmp(entry->scheme, "auth") == 0)
 			return check_login(a);

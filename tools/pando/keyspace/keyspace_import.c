@@ -2,6 +2,7 @@
 #include "tools/pando/keyspace/keyspace_import.h"
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/history/record.h"
 #include "tools/pando/keyspace/etcd_export.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/transfer.h"
@@ -18,7 +19,8 @@ struct import {
 	bool is_open;
 	struct put *put; /* NULL while the file is only checked */
 	struct bulk bulk;
-	uint64_t total; /* of the keys, if the export is read twice */
+	uint64_t total;         /* of the keys, if the export is read twice */
+	uint64_t history_bytes; /* likewise */
 	struct rt_buf path;
 	uint64_t keys, values, leased;
 	char *first_leased; /* its path */
@@ -91,12 +93,15 @@ static int on_pair(void *arg, const struct etcd_pair *pair)
 		return OK;
 	int r = check_limits(x, pair, path);
 	x->total += x->put == NULL;
+	x->history_bytes += record_bytes(pair->value.len);
 	if (r != OK || x->put == NULL)
 		return r;
 	if (!x->is_open)
 		return app_fail(x->app, FAILED,
 			"the export has \"kvs\" before \"header\", so it cannot come through a pipe; "
 			"save it as a file");
+	if (x->resumes && x->keys == 0)
+		(void)record_resume(x->app, path);
 	struct put_one *o = put_begin(x->put, path, pair->value.len);
 	if (o == NULL)
 		return x->put->status;
@@ -174,6 +179,7 @@ static int write_all(
 	struct import *x, struct lines *file, const struct etcd_export_visitor *visitor)
 {
 	struct app *a = x->app;
+	record_check_size(a, x->history_bytes);
 	x->put = put_new(a, &a->main);
 	x->put->judge = on_put;
 	x->put->own = x;

@@ -7,6 +7,7 @@
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/secrets.h"
+#include "tools/pando/history/record.h"
 #include "tools/pando/history/view.h"
 #include "tools/pando/keyspace/leases.h"
 #include "tools/pando/keyspace/spelling.h"
@@ -591,6 +592,40 @@ static int delete_one(struct app *a, const struct call *c, const char *path, int
 	return r;
 }
 
+/* A recursive delete that goes node by node would otherwise be refused only after it has done harm. */
+static int check_deletable(struct app *a, const struct call *c, const char *path)
+{
+	char whole[sizeof "/zookeeper/config/"];
+	snprintf(whole, sizeof whole, "%s%s", link_chroot(&a->main), path);
+	if (strcmp(path, "/") == 0)
+		return app_fail(a, USAGE, "cannot delete /; name the nodes below it");
+	if (call_has(c, 'r') && path_reserved(rt_slice_str(whole)))
+		return app_fail(a, FAILED,
+			"%s cannot be deleted, because it is the server's own, so nothing was changed; "
+			"to remove a quota, use `quota delete`", path);
+	return OK;
+}
+
+/* What cannot be read here is left for the delete itself to report. */
+static int warn_if_large(struct app *a, const struct call *c)
+{
+	uint64_t bytes = 0;
+	int r = OK, fd = app_mute(a);
+	for (int i = 0; r != INTERRUPTED && r != NO_SERVER && i < c->n; i++) {
+		struct walk *w = walk_new(a, &a->main, c->args[i], 0, WALK_ALL_DEPTHS);
+		for (const struct walk_node *n; (r = walk_next(w, &n)) == OK && n != NULL;)
+			bytes += record_bytes((size_t)n->stat->data_length);
+		walk_free(w);
+	}
+	app_unmute(a, fd);
+	a->hint = "nothing of this subtree was deleted";
+	r = r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+	a->hint = NULL;
+	if (r == OK)
+		record_check_size(a, bytes);
+	return r;
+}
+
 static int delete_(struct app *a, const struct call *c)
 {
 	unsigned limit = 0;
@@ -599,12 +634,14 @@ static int delete_(struct app *a, const struct call *c)
 		r = limit_read(a, c, &limit);
 	if (r == OK && version != PANDO_ANY_VERSION && call_has(c, 'r'))
 		r = app_fail(a, USAGE, "-r and -v cannot be combined");
+	for (int i = 0; r == OK && i < c->n; i++)
+		r = check_deletable(a, c, c->args[i]);
+	if (r == OK && call_has(c, 'r') && pando_features(a->main.client) & PANDO_COMMANDS)
+		r = warn_if_large(a, c);
 	for (int i = 0; r == OK && i < c->n && !call_has(c, 'f') && !call_has(c, 'n'); i++)
 		r = write_check_holders(a, c->args[i], call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE);
 	for (int i = 0; r == OK && i < c->n; i++) {
-		if (strcmp(c->args[i], "/") == 0)
-			r = app_fail(a, USAGE, "cannot delete /; name the nodes below it");
-		else if (call_has(c, 'r'))
+		if (call_has(c, 'r'))
 			r = write_warn_of_key(a, c->args[i]) ?: delete_subtree(a, c, c->args[i], limit);
 		else
 			r = delete_one(a, c, c->args[i], version);

@@ -1,6 +1,7 @@
 #include "tools/pando/tree/conflicts.h"
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/history/record.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/tree.h"
 
@@ -37,12 +38,24 @@ static bool is_absent(const struct conflicts *c, const char *path)
 	return c->absent != NULL && path_is_below(path, c->absent);
 }
 
+static void note_existing(struct conflicts *c, const char *path, const struct pando_stat *stat)
+{
+	c->history_bytes += c->policy == REPLACE ? (uint64_t)stat->data_length : 0;
+	if (stat->czxid <= c->newest_czxid)
+		return;
+	rt_free(c->newest);
+	c->newest = rt_strdup(path);
+	c->newest_czxid = stat->czxid;
+}
+
 static void on_stat(struct pando *client, const struct pando_reply *reply, void *arg)
 {
 	struct put_one *o = arg;
 	struct conflicts *c = goes_on(o, reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result);
 	if (c == NULL)
 		return;
+	if (reply->result == PANDO_OK)
+		note_existing(c, o->path, reply->stat);
 	if (reply->result == PANDO_NO_NODE) {
 		if (!is_absent(c, o->path)) {
 			rt_free(c->absent);
@@ -104,6 +117,7 @@ void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy)
 
 int conflicts_see(struct conflicts *c, const struct item *item)
 {
+	c->history_bytes += record_bytes(item->data_len);
 	if (tree_is_there(item->path) || is_absent(c, item->path))
 		return OK;
 	struct put_one *o = put_begin(c->put, item->path, item->data_len);
@@ -124,6 +138,11 @@ int conflicts_end(struct conflicts *c, int status)
 	int r = status ?: put_end(c->put);
 	put_free(c->put);
 	rt_free(c->absent);
+	if (r == OK && c->count == 0)
+		record_check_size(c->app, c->history_bytes);
+	if (r == OK && c->policy == KEEP_SAME && c->newest != NULL)
+		(void)record_resume(c->app, c->newest);
+	rt_free(c->newest);
 	if (r != OK || c->count == 0)
 		return r;
 	return app_fail(c->app, c->policy == REPLACE ? BAD_VERSION : NODE_EXISTS,

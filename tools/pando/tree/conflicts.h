@@ -11,6 +11,9 @@ struct conflicts {
 	struct put *put; /* of reads */
 	char *absent;    /* the root of a subtree that the destination lacks, or NULL */
 	uint64_t count;
+	uint64_t history_bytes; /* that the copy will take */
+	char *newest; /* of the nodes that exist, which an interrupted run would have created; or NULL */
+	int64_t newest_czxid;
 };
 
 /* For the main link, whose keyspaces have been loaded. *c must stay where it is until conflicts_end. */

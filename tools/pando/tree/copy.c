@@ -1,6 +1,7 @@
 /* cp and mv. The whole source is read and checked first. The steps are then the creates, parents first, and for a move
  * the deletes, children first. Each step holds only if its source is still as it was read, so a move loses no write,
- * and wherever a split one stops, every value is in at least one place. */
+ * and wherever a split one stops, every value is in at least one place. A copy needs no such condition if the history
+ * can give it the source as of one zxid. */
 #include "tools/pando/tree/copy.h"
 
 #include <stdlib.h>
@@ -9,6 +10,8 @@
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/level.h"
+#include "tools/pando/history/history_query.h"
+#include "tools/pando/history/record.h"
 #include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/transfer.h"
@@ -33,6 +36,9 @@ struct source_node {
 struct copy {
 	struct app *app;
 	bool moves, splits, resumes;
+	bool has_children;
+	bool is_snapshot;           /* the source was read from the history */
+	bool continues_record;      /* the destination was made by the command that is resumed */
 	size_t budget;              /* bytes of one transaction */
 	bool is_in_hidden_keyspace; /* the destination, as a refused amend has shown */
 	char *from, *to;
@@ -138,12 +144,53 @@ static int take_node(struct copy *x, const struct walk_node *n)
 	return tree_readable(x->app, n) ?: add_node(x, n);
 }
 
+/* False if the history cannot give all of the present source. history_state_done either way. */
+static bool load_snapshot(const struct copy *x, struct history_state *ret)
+{
+	struct app *a = x->app;
+	struct pando_history_query query = { .path = x->from,
+		.scope = PANDO_SCOPE_SUBTREE,
+		.flags = PANDO_WITH_DATA | PANDO_WITH_ACL };
+	if (!(pando_features(a->main.client) & PANDO_AMEND) || record_capacity(a) == 0)
+		return false;
+	int fd = app_mute(a);
+	int r = history_zxid(a, NULL, NULL, &query.zxid) ?: history_state(a, query, ret);
+	app_unmute(a, fd);
+	for (size_t i = 0; r == OK && i < ret->state.count; i++)
+		if (ret->state.nodes[i]->unreadable || ret->state.nodes[i]->unknown != 0)
+			return false;
+	return r == OK && ret->state.count > 0;
+}
+
+static int read_snapshot(struct copy *x)
+{
+	struct history_state snapshot = { 0 };
+	int r = OK;
+	x->is_snapshot = load_snapshot(x, &snapshot);
+	for (size_t i = 0; r == OK && x->is_snapshot && i < snapshot.state.count; i++) {
+		const struct pando_past_node *n = snapshot.state.nodes[i];
+		r = take_node(x, &(struct walk_node){ .path = n->path,
+					 .depth = i > 0,
+					 .stat = n->stat,
+					 .data = n->data,
+					 .data_len = n->data_len,
+					 .acl = n->acl,
+					 .class = node_class_of(n),
+					 .has_flags = n->is_consul && n->key_role == PANDO_ROLE_KEY,
+					 .flags = n->key_flags });
+	}
+	history_state_done(&snapshot);
+	return r;
+}
+
 static int read_source(struct copy *x)
 {
+	int r = !x->moves && x->has_children ? read_snapshot(x) : OK;
+	if (x->is_snapshot)
+		return r;
 	struct walk *w = walk_new(x->app, &x->app->main, x->from, WALK_WHOLE, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	size_t bytes = 0;
-	int r = OK;
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
 		size_t count = x->count;
 		r = take_node(x, n);
@@ -161,7 +208,8 @@ static int by_destination(const void *path, const void *node)
 	return path_order(path, ((const struct source_node *)node)->to);
 }
 
-/* A copy is overwritten only if its source has been set since, and it has not. */
+/* A copy is overwritten only if its source has been set since, and it has not. A snapshot was older than its
+ * copies, so there a difference is enough. */
 static int match_copy(struct copy *x, const struct walk_node *copy)
 {
 	struct source_node *n = bsearch(copy->path, x->nodes, x->count, sizeof *n, by_destination);
@@ -171,8 +219,9 @@ static int match_copy(struct copy *x, const struct walk_node *copy)
 	const struct pando_stat *stat = copy->stat;
 	bool is_same = item_has_data(n->item, copy->data, copy->data_len) &&
 		       (!n->item->has_flags || n->item->flags == copy->flags);
-	bool is_outdated = stat->mzxid == stat->czxid && n->stat.czxid < stat->czxid &&
-			   stat->czxid < n->stat.mzxid;
+	bool is_outdated =
+		stat->mzxid == stat->czxid && n->stat.czxid < stat->czxid &&
+		(stat->czxid < n->stat.mzxid || (x->continues_record && !x->moves && !is_same));
 	if (copy->class != NODE_DATA || !item_has_acl(n->item, copy->acl) ||
 		!(is_same || is_outdated))
 		return app_fail(x->app, BAD_VERSION,
@@ -208,6 +257,7 @@ static int find_paths(struct copy *x, const struct call *c)
 		return r ?: app_refused(a, result, x->from);
 	if (!is_recursive && stat.num_children > 0)
 		return app_fail(a, NOT_EMPTY, "%s has children; use -r to copy them too", x->from);
+	x->has_children = stat.num_children > 0;
 	bool is_key = keyspace_of(&a->main, x->from) != NULL ? names_a_key(x->from)
 							     : stat.num_children == 0;
 	char *to = spelling_trimmed(c->args[1]);
@@ -259,7 +309,7 @@ static size_t add_step(const struct copy *x, size_t step, struct pando_multi *m)
 	struct link *l = &x->app->main;
 	const struct source_node *n = node_of(x, step);
 	bool has_conditions = link_has_transactions(l);
-	if (has_conditions) {
+	if (has_conditions && !x->is_snapshot) {
 		pando_multi_if(m, n->from, PANDO_FIELD_MZXID, PANDO_EQUAL, n->stat.mzxid);
 		pando_multi_if(m, n->from, PANDO_FIELD_AVERSION, PANDO_EQUAL, n->stat.aversion);
 	}
@@ -373,6 +423,14 @@ static bool has_secret(const struct copy *x)
 	return false;
 }
 
+static void warn_if_large(const struct copy *x)
+{
+	uint64_t bytes = 0;
+	for (size_t step = 0; step < step_count(x); step++)
+		bytes += record_bytes(node_of(x, step)->item->data_len);
+	record_check_size(x->app, bytes);
+}
+
 static int warn_of_quota(const struct copy *x)
 {
 	struct rt_buf path;
@@ -423,11 +481,15 @@ static int run(struct app *a, const struct call *c, bool moves)
 	size_t planned = 0;
 	a->hint = "nothing was changed";
 	int r = find_paths(&x, c) ?: write_warn_of_key(a, x.from) ?: read_source(&x);
-	if (r == OK && x.resumes)
+	if (r == OK && x.resumes) {
+		x.continues_record = record_resume(a, x.to);
 		r = read_destination(&x);
+	}
 	a->hint = NULL;
 	r = r ?: check_split(&x, &planned);
 	x.transactions = call_has(c, 'n') ? planned : 0;
+	if (r == OK)
+		warn_if_large(&x);
 	if (r == OK && moves)
 		r = warn_of_quota(&x);
 	if (r == OK && !call_has(c, 'n'))

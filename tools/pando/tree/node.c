@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/policy/accounts.h"
+#include "common/text/base64.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/cli/lines.h"
@@ -110,6 +111,29 @@ struct pando_acl *acl_read(const char *text)
 		}
 	}
 	return acl;
+}
+
+/* Of any algorithm that a server may be set to, from MD5 to SHA-512. */
+static bool is_hash(const char *text)
+{
+	struct rt_buf hash;
+	rt_buf_init(&hash, SIZE_MAX);
+	size_t len = base64_decode(&hash, rt_slice_str(text)) ? hash.len : 0;
+	rt_buf_done(&hash);
+	return len == 16 || len == 20 || len == 28 || len == 32 || len == 48 || len == 64;
+}
+
+int acl_check_digests(struct app *a, const struct pando_acl *acl)
+{
+	for (; acl->scheme != NULL; acl++) {
+		const char *colon = strchr(acl->id, ':');
+		if (strcmp(acl->scheme, "digest") == 0 && colon != NULL && !is_hash(colon + 1))
+			return app_fail(a, USAGE,
+				"digest:%.*s: an ACL needs the hash of the password, and no login matches this one; "
+				"`acl id USER:PASSWORD` prints the id to use",
+				(int)(colon - acl->id), acl->id);
+	}
+	return OK;
 }
 
 void acl_show(struct out *o, const struct pando_acl *one, bool escaped)
@@ -258,6 +282,8 @@ int made_read(struct app *a, const struct call *c, struct made *ret)
 			return app_fail(a, USAGE,
 				"%s: expected an ACL: comma-separated SCHEME:ID:PERMS entries, such as world:anyone:r",
 				acl);
+		if (acl_check_digests(a, ret->acl) != OK)
+			return USAGE;
 	}
 	return data_read(a, c, 1, &ret->file, &n->data, &n->data_len);
 }

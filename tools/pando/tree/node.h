@@ -11,6 +11,8 @@ void stat_json(struct out *o, const struct pando_stat *s);
 /* An ACL: SCHEME:ID:PERMS with commas between. A list for libpando in one block, for rt_free; NULL when the text is
  * none. PERMS are letters of cdrwa. */
 struct pando_acl *acl_read(const char *text);
+/* Refuses a digest entry whose id has no hash, since nobody could log in as that. OK, or USAGE after a message. */
+int acl_check_digests(struct app *a, const struct pando_acl *acl);
 /* The same for what a server has shown, where any PERMS may be empty. */
 struct pando_acl *acl_read_stored(const char *text);
 /* Whether the entry is as a server shows that of a deleted account. */

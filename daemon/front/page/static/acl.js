@@ -42,6 +42,13 @@ const entryOf = element => `${element.firstChild.value}:`
 
 function check(acl) {
   if (acl.length === 0) throw new Failure({ message: 'an ACL needs at least one entry', remedy: 'add one' });
+  const lacksHash = entry => /^digest:[^:]*:(?!(?:x|[A-Za-z0-9+/]{22,}=+|[A-Za-z0-9+/]{64}):).*:/.test(entry);
+  if (acl.some(lacksHash)) {
+    throw new Failure({
+      message: 'a digest entry needs the hash of the password, and no login would match this one',
+      remedy: 'use the id that pando acl id USER:PASSWORD prints',
+    });
+  }
   if (!isMasked(acl)) return;
   throw new Failure({
     message: 'the x stands for a hash that you may not see, so saving it would lock that user out',
@@ -57,7 +64,8 @@ function askToEdit(path, { acl, etag }, done) {
     const edited = [...entries.children].map(entryOf);
     check(edited);
     const { failure } = await attempt(request(urlOf('nodes', path),
-      { method: 'PUT', query: { acl: true }, headers: { 'If-Match': seen }, body: JSON.stringify({ acl: edited }) }));
+      { method: 'PUT', verb: 'acl set', query: { acl: true }, headers: { 'If-Match': seen },
+        body: JSON.stringify({ acl: edited }) }));
     if (!failure) return done();
     if (failure.code === 'changed') {
       const theirs = await readAcl(path);

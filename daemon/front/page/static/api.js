@@ -37,8 +37,11 @@ function parse(text) {
   return JSON.parse(text.replace(JSON_TOKEN, token => isLarge(token) ? `"${token}"` : token));
 }
 
-/** The Response, whatever its status. Query parameters that are undefined are left out. */
-export function send(url, { query = {}, headers, ...options } = {}) {
+/**
+ * The Response, whatever its status. Query parameters that are undefined are left out. The history records a write as
+ * a command with the given verb.
+ */
+export function send(url, { query = {}, verb, headers, ...options } = {}) {
   const pairs = Object.entries(query).filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${encodeURIComponent(String(value).toWellFormed())}`);
   return fetch(pairs.length ? `${url}?${pairs.join('&')}` : url, {
@@ -46,6 +49,7 @@ export function send(url, { query = {}, headers, ...options } = {}) {
     headers: {
       'X-Requested-With': 'pando', // a 401 then opens no dialog of the browser's
       ...(authorization && url.startsWith('v1/') && { Authorization: authorization }),
+      ...(verb && { 'Pando-Command': verb }),
       ...headers,
     },
   });

@@ -82,7 +82,7 @@ export class Editor {
 
   // `over` is the node to replace; null creates it.
   async #write(over) {
-    const options = { method: 'PUT', body: this.#draft.form.encode(this.#draft.text) };
+    const options = { method: 'PUT', verb: 'set', body: this.#draft.form.encode(this.#draft.text) };
     const { failure } = await attempt(over ? writeIfUnchanged(over, options)
       : request(urlOf('nodes', this.#path), { ...options, query: { create: true } }));
     await this.#hooks.reload();

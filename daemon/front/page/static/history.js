@@ -1,4 +1,4 @@
-// The past of a path: its changes, who held it as a lock, and the subtree as it was, which can be restored.
+// The past of a path: its commands, its changes, who held it as a lock, and the subtree as it was.
 import { attempt, get, isLeased, request, urlOf } from './api.js';
 import { ChangeList } from './changelist.js';
 import { changesTable, historyLink, omissions, showVersions, when, withSessionLink } from './changes.js';
@@ -11,6 +11,7 @@ import { historyHref, parentOf, treeHref } from './paths.js';
 const PERIOD_MS = 3000;
 const PAGE_ROWS = 50;
 const ROWS_SHOWN = 200;
+const COMMANDS_SHOWN = 8;
 const TENURES_SHOWN = 20;
 const KINDS = { '': 'Any', created: 'Created', changed: 'Data changed', acl: 'ACL changed', deleted: 'Deleted' };
 
@@ -49,22 +50,50 @@ function authorsView({ authors = [], authorsComplete = true }) {
     !authorsComplete && note('It may also take back changes whose authors cannot be listed.')];
 }
 
+/** `noun` is restore or undo. */
+function planView(plan, noun) {
+  const { steps, unknown, conflicts, lostVersions, lostEphemerals } = plan;
+  return [steps.length > 0 && table(['Step', 'Node'], steps.slice(0, ROWS_SHOWN)
+    .map(step => [badge(step.action),
+      [h('span.name', unmasked(step.path)), step.reason && h('span.dim', ` ${step.reason}`)]])),
+  someOf(steps, 'step'), authorsView(plan),
+  lostVersions > 0 && note(`Not kept: the versions of ${plural(lostVersions, 'node')}.`),
+  lostEphemerals.length > 0 && h('p.warning', 'These sessions lost ephemeral nodes. End those that are still open, ',
+    'so that their clients register again:', lostEphemerals.map(({ session }) => [' ', sessionLink(session)])),
+  conflicts > 0 && h('p.warning', `The ${noun} is incomplete: it skips ${plural(conflicts, 'node')} in conflict.`),
+  unknown > 0 && h('p.warning', `The ${noun} is incomplete: the history does not know all of the past of ${
+    plural(unknown, 'path')}, marked skip-unknown.`)];
+}
+
+/** Shows what undoing an id would do, and then does it. */
+async function askToUndo(path, id, done) {
+  const url = urlOf('history/undo', path), title = `Undo ${id}?`;
+  const { value, failure } = await attempt(request(url, { method: 'POST', query: { id, 'dry-run': true } }));
+  if (failure) return dialog(title, [problem(failure), note('At a terminal: ', h('code', `pando undo ${id}`))]);
+  const { writes, conflicts } = value.body, plan = planView(value.body, 'undo');
+  if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
+  const submit = async () => {
+    await request(url, { method: 'POST', query: { id, 'skip-conflicts': conflicts > 0 } });
+    done();
+  };
+  dialog(title, [plan, note('All writes are made at once. Other nodes are left alone.')],
+    { action: conflicts > 0 ? 'Undo the rest' : 'Undo', kind: 'danger', submit });
+}
+
+function commandsCard({ commands, more }, undoButton) {
+  const row = each => [when(each), h('span.mono.nowrap', each.id), h('span.text', unmasked(each.text)),
+    h('span.text', unmasked(each.author)), undoButton(each.id)];
+  return commands.length > 0 && card(h('h2', 'Commands'),
+    h('div.commands', table(['Time', 'Id', 'What', 'Who', '>'], commands.map(row))),
+    more && note('Older and repeated ones can be undone from their changes.'));
+}
+
 /** Shows the plan of a restore, and then carries out that plan or none. */
 async function askToRestore(path, at, done) {
   const url = urlOf('history/restore', path), title = `Restore ${unmasked(path)}?`;
   const { value, failure } = await attempt(request(url, { method: 'POST', query: { at, 'dry-run': true } }));
   if (failure) return dialog(title, problem(failure));
-  const { steps, writes, base, needsForce, unknown, conflicts, lostVersions, lostEphemerals } = value.body;
-  const plan = [steps.length > 0 && table(['Step', 'Node'], steps.slice(0, ROWS_SHOWN)
-    .map(step => [badge(step.action),
-      [h('span.name', unmasked(step.path)), step.reason && h('span.dim', ` ${step.reason}`)]])),
-  someOf(steps, 'step'), authorsView(value.body),
-  lostVersions > 0 && note(`Not kept: the versions of ${plural(lostVersions, 'node')}.`),
-  lostEphemerals.length > 0 && h('p.warning', 'These sessions lost ephemeral nodes. End those that are still open, ',
-    'so that their clients register again:', lostEphemerals.map(({ session }) => [' ', sessionLink(session)])),
-  conflicts > 0 && h('p.warning', `The restore is incomplete: it skips ${plural(conflicts, 'key')} in conflict.`),
-  unknown > 0 && h('p.warning', `The restore is incomplete: the history does not know all of the past of ${
-    plural(unknown, 'path')}, marked skip-unknown.`)];
+  const { writes, base, needsForce, unknown, conflicts } = value.body, plan = planView(value.body, 'restore');
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
     const query = { at, 'if-unchanged-since': base, force: needsForce, 'skip-conflicts': conflicts > 0 };
@@ -112,7 +141,7 @@ export function historyView(root, signal) {
     onchange: () => { location.hash = historyHref(`/${input.value.trim().replace(/^\/+|\/+$/g, '')}`); },
   });
   const filter = filterForm(restart), unfolded = new Set();
-  let path, list, rowCount, searchOn, lock;
+  let path, list, rowCount, searchOn, lock, commands, commandsZxid;
   root.append(h('div.page.stack', h('div.heading', h('h1', 'History'), head, input), filter.element, comparison, body));
 
   // The state just before a change, since that is what undoing it needs.
@@ -130,10 +159,13 @@ export function historyView(root, signal) {
     comparison.scrollIntoView({ block: 'nearest' });
   }
 
+  const undoButton = id => button('Undo', () => askToUndo(path, id, refresh), { kind: 'quiet', title: `Undo ${id}` });
+
   function changesCard() {
     const { rows } = list;
-    const actions = change => button('Compare', () => compare(change),
-      { kind: 'quiet', title: 'Compare the state before this change with the present' });
+    const actions = change => [button('Compare', () => compare(change),
+      { kind: 'quiet', title: 'Compare the state before this change with the present' }),
+    change.cause === 'request' && undoButton(change.command?.id ?? hex(change.zxid))];
     const toggle = key => {
       if (!unfolded.delete(key)) unfolded.add(key);
       render();
@@ -152,7 +184,8 @@ export function historyView(root, signal) {
       (list.hasOlder || rows.length > rowCount) && note(button('Show older', older)));
   }
 
-  const render = () => patch(body, lock && tenuresCard(lock), changesCard());
+  const render = () => patch(body, lock && tenuresCard(lock), commands && commandsCard(commands, undoButton),
+    changesCard());
 
   const refresh = repeat(signal, PERIOD_MS, async () => {
     const asked = list, goesOn = searchOn;
@@ -160,7 +193,11 @@ export function historyView(root, signal) {
     const { failure } = await attempt(asked.update(rowCount, goesOn));
     const isLock = asked.changes.some(change => mayShowLock(path, change));
     const tenures = isLock && await attempt(get(urlOf('history/locks', path), {}, signal));
+    const newest = asked.changes[0]?.zxid;
+    const listed = newest !== commandsZxid
+      && await attempt(get(urlOf('history/commands', path), { limit: COMMANDS_SHOWN }, signal));
     if (asked !== list) return;
+    if (listed.value) [commands, commandsZxid] = [listed.value, newest];
     lock = tenures.value;
     if (failure) patch(body, problem(failure));
     else render();
@@ -168,6 +205,7 @@ export function historyView(root, signal) {
 
   function restart() {
     [list, rowCount] = [new ChangeList(path, filter.read(), signal), PAGE_ROWS];
+    commands = commandsZxid = undefined;
     unfolded.clear();
     patch(body);
     refresh();

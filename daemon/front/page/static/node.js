@@ -40,7 +40,8 @@ function askToCreate(parent) {
     // In a keyspace, only a key has data.
     const query = { create: true, parents: true, sequential: sequential.checked, short: data.value !== '' };
     const url = urlOf('nodes', childOf(parent, name.value));
-    location.hash = treeHref((await request(url, { method: 'PUT', query, body: data.value })).body.path);
+    const { body } = await request(url, { method: 'PUT', verb: 'create', query, body: data.value });
+    location.hash = treeHref(body.path);
   };
   dialog(`New node under ${unmasked(parent)}`, [field('Name', name), field('Data', data),
     h('label', sequential, ' Append a sequence number'),
@@ -62,7 +63,7 @@ async function askToDelete(node) {
   const descendants = recursive ? (await attempt(getNode(node.path, { count: true }))).value?.descendants : 0;
   const warning = await warningOf(node.path);
   const submit = async () => {
-    await writeIfUnchanged(node, { method: 'DELETE', query: { recursive } });
+    await writeIfUnchanged(node, { method: 'DELETE', verb: 'delete', query: { recursive } });
     location.hash = treeHref(parentOf(node.path));
   };
   dialog(`Delete ${unmasked(node.path)}?`, [

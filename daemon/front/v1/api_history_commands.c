@@ -1,0 +1,100 @@
+/* GET /v1/history/commands: the recent commands and other acts in a subtree, with the ids that an undo takes. */
+#include "common/past/past_act.h"
+#include "daemon/front/v1/api_history_int.h"
+
+enum { PAGES_MAX = 10, LIMIT_DEFAULT = 20, LIMIT_MAX = 100, ACT_BYTES = 600 };
+
+struct commands_call {
+	struct history_call history;
+	struct past_acts acts;
+	int64_t limit;
+	int pages;
+};
+
+static struct commands_call *commands_of(struct call *call) { return (struct commands_call *)call; }
+
+static json_t *act_json(const struct past_act *act)
+{
+	json_t *object = api_json_at(rt_slice_str(act->top));
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	past_act_describe(&text, act);
+	os_json_set(object, "id", json_string(past_id_format(act->who.id).text));
+	if (act->verb != NULL)
+		os_json_set(object, "verb", json_string(act->verb));
+	os_json_set(object, "zxid", json_integer(act->last_zxid));
+	os_json_set(object, "time", json_integer(act->last_ms));
+	os_json_set(object, "author", os_json_text(rt_slice_str(act->author)));
+	os_json_set(object, "text", os_json_text(rt_slice_of(text.p, text.len)));
+	rt_buf_done(&text);
+	return object;
+}
+
+/* A busy application must not crowd out the mistake, so only a few of its repetitions are listed. */
+static void answer(struct call *call, bool is_complete)
+{
+	struct commands_call *s = commands_of(call);
+	const struct past_act *listed[LIMIT_MAX];
+	size_t count = 0;
+	past_acts_end(&s->acts);
+	call_list_begin(call, json_object(), "commands");
+	for (size_t i = 0; i < s->acts.count && count < (size_t)s->limit; i++) {
+		if (past_act_repeats(s->acts.all[i], listed, count))
+			continue;
+		listed[count++] = s->acts.all[i];
+		call_list_add(call, act_json(s->acts.all[i]));
+	}
+	json_t *rest = json_object();
+	os_json_set(rest, "more", json_boolean(!is_complete || count < s->acts.count));
+	call_list_answer(call, rest);
+}
+
+static call_reply_fn on_changes;
+
+static void ask_changes(struct call *call, struct pando_position to)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE,
+		.flags = WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL |
+			 HISTORY_PLAN_FLAGS,
+		.path = rt_slice_str(call->path), .to = { to.zxid, to.index });
+	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_changes);
+}
+
+static void on_changes(struct call *call, struct reply *reply)
+{
+	struct commands_call *s = commands_of(call);
+	if (!call_expect_ok(call, reply))
+		return;
+	struct pando_history *page = history_decode(reply);
+	size_t before = s->acts.count;
+	for (size_t i = 0; i < page->change_count; i++)
+		if (!past_is_system_node(page->changes[i]->path))
+			past_acts_add(&s->acts, page->changes[i]);
+	call->collected += rt_left(&reply->body) + (s->acts.count - before) * ACT_BYTES;
+	if (page->stop == PANDO_STOP_MORE && ++s->pages < PAGES_MAX)
+		ask_changes(call, page->next);
+	else
+		answer(call, page->stop == PANDO_STOP_END);
+	rt_free(page);
+}
+
+static void clean(struct call *call)
+{
+	past_acts_done(&commands_of(call)->acts);
+	history_clean(call);
+}
+
+void api_get_history_commands(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "limit", "consistency", NULL };
+	struct commands_call *s = history_new(arg, req, sizeof *s, known);
+	if (s == NULL)
+		return;
+	struct call *call = &s->history.call;
+	call->clean = clean;
+	s->limit = LIMIT_DEFAULT;
+	if (call_take_path(call, false) && call_take_consistency(call) &&
+		call_number(call, "limit", 1, LIMIT_MAX, &s->limit))
+		ask_changes(call, (struct pando_position){ 0 });
+}

@@ -1,0 +1,342 @@
+#include "tools/pando/history/acts.h"
+
+#include <stdlib.h>
+
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/access/subtrees.h"
+#include "tools/pando/history/change.h"
+#include "tools/pando/history/cmd_history.h"
+#include "tools/pando/history/restore.h"
+#include "tools/pando/keyspace/spelling.h"
+#include "tools/pando/tree/tree.h"
+
+/* Changes that are read beyond the newest act, and beyond the last act that is wanted. */
+enum { SEARCHED_MAX = 100000, TRAILING_MAX = 1000 };
+
+/* ---- Areas ---- */
+
+/* Sets *ret if the caller may not use a spelling, and means another: a team has /etcd/shop, but not /etcd/shop=. */
+static int check_is_foreign(struct app *a, const struct spellings *s, size_t at, bool *ret)
+{
+	int result = PANDO_OK;
+	int r = s->count > 1 ? tree_stat(a, &a->main, s->path[at], &result, NULL) : OK;
+	*ret = false;
+	for (size_t i = 0; r == OK && result == PANDO_NO_AUTH && !*ret && i < s->count; i++) {
+		int other = PANDO_NO_AUTH;
+		if (i != at && spelling_is_valid(&a->main, s->path[i]))
+			r = tree_stat(a, &a->main, s->path[i], &other, NULL);
+		*ret = other != PANDO_NO_AUTH;
+	}
+	return r;
+}
+
+/* A path that names a node, now or in the history, is no pattern. */
+static int add_patterns(struct app *a, struct area *area, const char *path, bool is_alone)
+{
+	struct spellings s = spellings_of(&a->main, path);
+	bool is_plain = pattern_top(path) == strlen(path), is_known = is_plain && is_alone;
+	int r = restore_check_path(a, s.path[0]);
+	for (size_t i = 0; r == OK && !is_known && i < s.count; i++)
+		r = spelling_is_known(a, s.path[i], true, &is_known);
+	if (r == OK && is_plain && !is_known)
+		app_warn(a, "%s matches no node, now or in the history", path);
+	for (size_t i = 0; r == OK && i < s.count; i++) {
+		size_t len = strlen(s.path[i]);
+		if (!spelling_is_valid(&a->main, s.path[i]))
+			continue;
+		bool is_foreign;
+		r = check_is_foreign(a, &s, i, &is_foreign);
+		if (is_foreign)
+			continue;
+		if (is_known)
+			patterns_add_literal(&area->patterns, s.path[i]);
+		else
+			patterns_add(&area->patterns, s.path[i], len);
+		patterns_add_subtree(
+			&area->tops, s.path[i], is_known ? len : pattern_top(s.path[i]));
+	}
+	spellings_done(&s);
+	return r;
+}
+
+static int by_path(const void *a, const void *b)
+{
+	return path_order(*(char *const *)a, *(char *const *)b);
+}
+
+int area_add(struct app *a, struct area *area, char *const *paths, int count)
+{
+	int r = keyspaces_load(a, &a->main);
+	for (int i = 0; r == OK && i < count; i++)
+		r = add_patterns(a, area, paths[i], count == 1);
+	return r;
+}
+
+bool area_selects(const void *area, const char *path)
+{
+	return patterns_match(&((const struct area *)area)->patterns, path) > 0;
+}
+
+void area_done(struct area *area)
+{
+	patterns_done(&area->patterns);
+	patterns_done(&area->tops);
+}
+
+/* ---- The search ---- */
+
+static int take_change(struct app *a, struct act_search *s, const struct pando_change *change)
+{
+	if (!area_selects(s->area, change->path) ||
+		(*link_chroot(&a->main) == 0 && past_is_system_node(change->path)) ||
+		(s->by != NULL && past_match_who(s->by, change) == PAST_BY_OTHER))
+		return OK;
+	struct history_scan scan = { .query = { .path = change->path,
+					     .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
+					     .to = { change->zxid, change->index },
+					     .limit = 1 },
+		.optional = true };
+	const struct pando_change *earlier = NULL;
+	int r = past_acts_doubt(&s->acts, change) ? history_next(a, &scan, &earlier) : OK;
+	if (earlier == NULL || !past_recreates_parent(earlier, change))
+		past_acts_add(&s->acts, change);
+	history_scan_done(&scan);
+	return r;
+}
+
+struct cursor {
+	struct history_scan scan;
+	const struct pando_change *change;
+};
+
+static struct cursor *newest_of(struct cursor *all, size_t count)
+{
+	struct cursor *newest = NULL;
+	for (struct cursor *c = all; c < all + count; c++)
+		if (c->change != NULL && (newest == NULL || c->change->zxid > newest->change->zxid))
+			newest = c;
+	return newest;
+}
+
+/* Hidden changes from before the act do not matter, such as the creation of a team's node before it had its role. */
+static int warn_of_hidden(
+	struct app *a, const struct act_search *s, const struct history_scan *whole)
+{
+	if (s->acts.count == 0 || whole->hidden == 0) {
+		history_scan_warn(a, whole, s->acts.count == 0 || s->acts.count < s->wanted);
+		return OK;
+	}
+	struct history_scan scan = { .query = whole->query };
+	scan.query.from = position_after(s->acts.all[0]->first_zxid - 1);
+	const struct pando_change *change;
+	int r;
+	while ((r = history_next(a, &scan, &change)) == OK && change != NULL)
+		continue;
+	history_scan_warn(a, &scan, false);
+	history_scan_done(&scan);
+	return r;
+}
+
+/* Whether to read this change. *inout_read counts those that have been read beyond the newest act. */
+static bool goes_on(struct act_search *s, const struct pando_change *change, size_t *inout_read)
+{
+	if (s->acts.count == 0)
+		return true;
+	const struct past_act *newest = s->acts.all[0];
+	if (s->reach_ms > 0 && change->time_ms < newest->first_ms - s->reach_ms)
+		return false;
+	/* The acts that are wanted may still grow, so their own changes cost nothing. */
+	size_t growing = s->wanted == 0              ? 1
+			 : s->acts.count < s->wanted ? s->acts.count
+						     : s->wanted,
+	       size = 0;
+	if (++*inout_read % TRAILING_MAX != 0)
+		return true;
+	for (size_t i = 0; i < growing; i++)
+		size += s->acts.all[i]->created + s->acts.all[i]->deleted + s->acts.all[i]->changed;
+	s->has_given_up = *inout_read > 2 * size + SEARCHED_MAX;
+	return !s->has_given_up && (s->wanted == 0 || s->acts.count < s->wanted + TRAILING_MAX);
+}
+
+/* Merges the changes of all tops, newest first. */
+int acts_find(struct app *a, struct act_search *s)
+{
+	size_t count = s->area->tops.count, read = 0;
+	struct cursor *all = rt_calloc(count + 1, sizeof *all), *c;
+	int r = OK;
+	for (size_t i = 0; r == OK && i < count; i++) {
+		all[i].scan.query = (struct pando_history_query){ .path = s->area->tops.all[i],
+			.scope = PANDO_SCOPE_SUBTREE,
+			.flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
+			.to = position_after(s->base) };
+		r = history_next(a, &all[i].scan, &all[i].change);
+	}
+	while (r == OK && (c = newest_of(all, count)) != NULL && goes_on(s, c->change, &read))
+		r = take_change(a, s, c->change) ?: history_next(a, &c->scan, &c->change);
+	past_acts_end(&s->acts);
+	for (size_t i = 0; i < count; i++) {
+		r = r ?: warn_of_hidden(a, s, &all[i].scan);
+		history_scan_done(&all[i].scan);
+	}
+	rt_free(all);
+	return r;
+}
+
+/* ---- Ids ---- */
+
+/* An older server can only list everybody's changes. */
+static int answer_query(struct app *a, struct past_extent *e)
+{
+	enum pando_history_scope scope = e->id.is_command ? PANDO_SCOPE_COMMAND
+							  : PANDO_SCOPE_WRITER;
+	struct history_scan scan = { .query = { .path = e->query.path,
+					     .scope = pando_features(a->main.client) &
+								      PANDO_COMMANDS
+							      ? scope
+							      : PANDO_SCOPE_SUBTREE,
+					     .session_id = e->query.key,
+					     .from = position_after(e->query.after_zxid),
+					     .to = position_after(e->query.last_zxid) },
+		.strict = true,
+		.may_be_denied = true };
+	const struct pando_change *change;
+	int r;
+	while ((r = history_next(a, &scan, &change)) == OK && change != NULL &&
+		past_extent_take(e, change))
+		continue;
+	e->query.is_denied = scan.page == NULL;
+	e->query.hidden_count = scan.hidden;
+	history_scan_done(&scan);
+	return r;
+}
+
+static int resolve_in(struct app *a, const struct patterns *tops, struct past_extent *e)
+{
+	int r = OK;
+	qsort(tops->all, tops->count, sizeof *tops->all, by_path);
+	e->tops = tops->all;
+	e->top_count = tops->count;
+	while (r == OK && past_extent_next(e))
+		r = answer_query(a, e);
+	return r;
+}
+
+int acts_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+	struct past_extent *ret)
+{
+	const struct past_extent wanted = { .id = id,
+		.base = base,
+		.has_system_nodes = *link_chroot(&a->main) == 0,
+		.selects = area != NULL ? area_selects : NULL,
+		.selects_arg = area };
+	struct path_list own = subtrees_below(a, "/");
+	struct patterns tops = { 0 };
+	patterns_add(&tops, "/", 1);
+	for (size_t i = 0; i < own.count; i++)
+		patterns_add(&tops, own.paths[i], strlen(own.paths[i]));
+	*ret = wanted;
+	int r = resolve_in(a, &tops, ret);
+	/* A path may be readable although its ancestors are not. */
+	if (r == OK && area != NULL && area->tops.count > 0 &&
+		(ret->unseen_count > 0 || ret->act.author == NULL)) {
+		past_extent_done(ret);
+		*ret = wanted;
+		r = resolve_in(a, &area->tops, ret);
+	}
+	patterns_done(&tops);
+	path_list_done(&own);
+	return r;
+}
+
+/* ---- Showing them ---- */
+
+static void put_description(struct out *o, const struct past_act *act,
+	void (*put)(struct out *o, const char *text, size_t len))
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	past_act_describe(&text, act);
+	put(o, (const char *)text.p, text.len);
+	rt_buf_done(&text);
+}
+
+void act_show(struct out *o, const struct past_act *act)
+{
+	char when[MOMENT_SIZE];
+	moment_text(when, act->last_ms);
+	out_in(o, DIM, when);
+	out_str(o, "  ");
+	put_description(o, act, out_shown);
+	out_str(o, " by ");
+	out_name(o, act->author);
+	out_char(o, '\n');
+}
+
+void act_json(struct out *o, const struct past_act *act)
+{
+	struct past_id_text id = past_id_format(act->who.id);
+	char when[MOMENT_SIZE], command[sizeof "pando undo " + sizeof id.text];
+	text_time(when, act->last_ms, true);
+	(void)snprintf(command, sizeof command, "pando undo %s", id.text);
+	js_open(o, '{');
+	js_put_str(o, "id", id.text);
+	js_put_str(o, "verb", act->verb);
+	js_put_str(o, "time", when);
+	js_put_str(o, "path", act->top);
+	js_put_i64(o, "created", (int64_t)act->created);
+	js_put_i64(o, "changed", (int64_t)act->changed);
+	js_put_i64(o, "deleted", (int64_t)act->deleted);
+	js_put_str(o, "author", act->author);
+	js_key(o, "text");
+	put_description(o, act, js_text);
+	js_put_str(o, "command", command);
+	js_close(o, '}');
+}
+
+static void show_list(struct out *o, struct past_act *const *acts, size_t count)
+{
+	size_t width = 0;
+	for (size_t i = 0; i < count; i++) {
+		size_t len = strlen(past_id_format(acts[i]->who.id).text);
+		width = len > width ? len : width;
+	}
+	for (size_t i = 0; i < count && out_pace(o) == 0; i++) {
+		if (o->json) {
+			act_json(o, acts[i]);
+			js_end(o);
+		} else {
+			out_fmt(o, "%-*s  ", (int)width, past_id_format(acts[i]->who.id).text);
+			act_show(o, acts[i]);
+		}
+	}
+}
+
+int acts_list(struct app *a, const struct call *c)
+{
+	static char root[] = "/";
+	int64_t count = 20;
+	if (call_has(c, 'n') && !text_number(call_value(c, 'n'), 1, SEARCHED_MAX, &count))
+		return app_fail(a, USAGE, "-n %s: expected a number up to %d", call_value(c, 'n'),
+			SEARCHED_MAX);
+	struct area area = { 0 };
+	struct act_search search = { .area = &area, .wanted = (size_t)count };
+	struct path_list own = c->n == 0 ? subtrees_below(a, root) : (struct path_list){ 0 };
+	int r = history_zxid(a, NULL, NULL, &search.base);
+	if (r == OK && own.count > 0)
+		r = area_add(a, &area, own.paths, (int)own.count);
+	else if (r == OK)
+		r = area_add(a, &area, c->n > 0 ? c->args : (char *[]){ root }, 1);
+	r = r ?: acts_find(a, &search);
+	size_t found = search.acts.count;
+	if (r == OK)
+		show_list(&a->out, search.acts.all, found < search.wanted ? found : search.wanted);
+	if (r == OK && found < search.wanted && search.has_given_up)
+		app_warn(a,
+			"there are too many changes to look further back; name a smaller subtree");
+	else if (r == OK && found == 0 && !a->out.json)
+		app_warn(a, "%s: no recorded changes of data", call_arg(c, 0, root));
+	past_acts_done(&search.acts);
+	path_list_done(&own);
+	area_done(&area);
+	return r;
+}
