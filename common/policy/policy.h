@@ -24,6 +24,8 @@
 #define POLICY_NOBODY "user:token"
 /* The scheme under which a client is told, beside its identities, a prefix that it may read. */
 #define POLICY_SUBTREE "subtree"
+/* Likewise for one that does not exist now, but may have a history. */
+#define POLICY_MISSING_SUBTREE "missing-subtree"
 
 #define POLICY_BYTES_MAX 262144
 #define POLICY_ROLES_MAX 1024

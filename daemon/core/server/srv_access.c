@@ -219,11 +219,13 @@ int32_t access_put_subtrees(
 		s->turn_bytes += rule->line.len;
 		if ((rule->rights & WIRE_PERM_READ) == 0 || !policy_has_role(who, rule) ||
 			policy_is_range(rule) || rt_slice_eq(rule->target, last.user) ||
-			state_find(view, rule->target) == NULL ||
 			policy_find_grant(
 				s->policy, who, WIRE_PERM_READ, path_parent(rule->target)) != NULL)
 			continue;
 		last.user = rule->target;
+		last.auth_scheme = rt_slice_str(state_find(view, rule->target) != NULL
+							? POLICY_SUBTREE
+							: POLICY_MISSING_SUBTREE);
 		size_t bytes = wire_client_info_size(&last);
 		struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
 		wire_client_info_encode(&w, &last);

@@ -26,7 +26,7 @@ static void on_identities(struct call *call, struct reply *reply)
 	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0)
 		if (rt_slice_is(one.auth_scheme, POLICY_SUBTREE))
 			os_json_append(subtrees, os_json_text(one.user));
-		else
+		else if (!rt_slice_is(one.auth_scheme, POLICY_MISSING_SUBTREE))
 			os_json_append(list, api_json_identity(one.auth_scheme, one.user));
 	os_json_set(object, "identities", list);
 	os_json_set(object, "subtrees", subtrees);

@@ -170,12 +170,12 @@ def half_a_move(t):
         move = [{"requestPut": new}, {"requestDeleteRange": {"key": old["key"]}}]
         t.eq(s.call("kv/txn", a, success=move).status, 200, "a move between the team's prefixes")
         said = s.run("undo -y /etcd/a/new", "created /etcd/a/new=", status=2, who=a)
-        s.run("undo -y " + re.search(r"pando undo (0x\w+)", said)[1] + " /etcd/a/new /etcd/a/old", who=a)
+        s.run("undo -y " + re.search(r"pando undo (0x\w+)", said)[1], who=a)
         t.eq([s.call("kv/range", a, key=one["key"]).json.get("count") for one in (old, new)], ["1", None], "both keys")
         foreign = {"key": b64(b"/b/old")}
         for requests in [{"requestPut": foreign}], [{"requestPut": new}, {"requestDeleteRange": foreign}]:
             t.eq(s.call("kv/txn", "root:secret", success=requests).status, 200, "a move from where it cannot see")
-        s.run("undo -y " + s.run("history /etcd/a/new", who=a).split()[0], "hidden from you", status=7, who=a)
+        s.run("undo -y " + s.run("history -n 1", who=a).splitlines()[-1].split()[0], "hidden from you", status=7, who=a)
 
 
 def the_guide_twice(t):

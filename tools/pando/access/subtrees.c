@@ -3,7 +3,7 @@
 #include "common/policy/policy.h"
 #include "common/text/path.h"
 
-struct path_list subtrees_below(struct app *a, const char *path)
+static struct path_list find(struct app *a, const char *path, bool with_missing)
 {
 	if (!link_is_pandod(&a->main) || *link_chroot(&a->main) != '\0')
 		return (struct path_list){ 0 };
@@ -14,13 +14,18 @@ struct path_list subtrees_below(struct app *a, const char *path)
 	int r = ask_wait(a, k, pando_my_subtrees_async(a->main.client, 0, ask_done, k), NULL);
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {
 		const struct pando_acl *one = &k->reply->acl[i];
-		if (strcmp(one->scheme, POLICY_SUBTREE) == 0 && strcmp(one->id, path) != 0 &&
+		bool is_wanted = strcmp(one->scheme, POLICY_SUBTREE) == 0 ||
+				 (with_missing && strcmp(one->scheme, POLICY_MISSING_SUBTREE) == 0);
+		if (is_wanted && strcmp(one->id, path) != 0 &&
 			path_is_within(rt_slice_str(one->id), rt_slice_str(path)))
 			path_set_add(&found, one->id);
 	}
 	ask_free(k);
 	return path_set_take(&found);
 }
+
+struct path_list subtrees_below(struct app *a, const char *path) { return find(a, path, false); }
+struct path_list subtrees_of_history(struct app *a) { return find(a, "/", true); }
 
 void subtrees_suggest(struct app *a, const char *path)
 {

@@ -8,7 +8,9 @@
 /* The existing subtrees below the path that the caller's roles may read, for path_list_done. There are none if it may
  * read the path itself, has a chroot, or the server does not tell. */
 struct path_list subtrees_below(struct app *a, const char *path);
-/* Names them, after the path has been refused. */
+/* The same for the root, with those that do not exist now. */
+struct path_list subtrees_of_history(struct app *a);
+/* Names the existing ones, after the path has been refused. */
 void subtrees_suggest(struct app *a, const char *path);
 
 #endif

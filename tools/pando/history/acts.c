@@ -169,6 +169,7 @@ int acts_find(struct app *a, struct act_search *s)
 			.scope = PANDO_SCOPE_SUBTREE,
 			.flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
 			.to = position_after(s->base) };
+		all[i].scan.may_be_denied = s->skips_denied;
 		r = history_next(a, &all[i].scan, &all[i].change);
 	}
 	while (r == OK && (c = newest_of(all, count)) != NULL && goes_on(s, c->change, &read))
@@ -229,7 +230,7 @@ int acts_resolve(struct app *a, struct past_id id, int64_t base, const struct ar
 		.has_system_nodes = *link_chroot(&a->main) == 0,
 		.selects = area != NULL ? area_selects : NULL,
 		.selects_arg = area };
-	struct path_list own = subtrees_below(a, "/");
+	struct path_list own = subtrees_of_history(a);
 	struct patterns tops = { 0 };
 	patterns_add(&tops, "/", 1);
 	for (size_t i = 0; i < own.count; i++)
@@ -320,11 +321,14 @@ int acts_list(struct app *a, const struct call *c)
 			SEARCHED_MAX);
 	struct area area = { 0 };
 	struct act_search search = { .area = &area, .wanted = (size_t)count };
-	struct path_list own = c->n == 0 ? subtrees_below(a, root) : (struct path_list){ 0 };
+	struct path_list own = c->n == 0 ? subtrees_of_history(a) : (struct path_list){ 0 };
+	search.skips_denied = own.count > 0;
 	int r = history_zxid(a, NULL, NULL, &search.base);
-	if (r == OK && own.count > 0)
-		r = area_add(a, &area, own.paths, (int)own.count);
-	else if (r == OK)
+	for (size_t i = 0; i < own.count; i++) {
+		patterns_add_literal(&area.patterns, own.paths[i]);
+		patterns_add_subtree(&area.tops, own.paths[i], strlen(own.paths[i]));
+	}
+	if (r == OK && own.count == 0)
 		r = area_add(a, &area, c->n > 0 ? c->args : (char *[]){ root }, 1);
 	r = r ?: acts_find(a, &search);
 	size_t found = search.acts.count;

@@ -23,8 +23,9 @@ struct act_search {
 	const struct area *area;
 	const struct past_who *by;
 	int64_t base;
-	int64_t reach_ms; /* before the newest act; 0 for any time */
-	size_t wanted;    /* acts; 0 for any number */
+	int64_t reach_ms;  /* before the newest act; 0 for any time */
+	size_t wanted;     /* acts; 0 for any number */
+	bool skips_denied; /* a subtree that the caller may not read is no error */
 
 	struct past_acts acts; /* for past_acts_done */
 	bool has_given_up;     /* there were too many changes to read them all */
