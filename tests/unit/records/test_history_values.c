@@ -62,8 +62,10 @@ static struct rt_slice noise(size_t bytes) { return masked_noise(bytes, UINT64_M
 /* The node's value, with a byte inserted or removed in so many places. */
 static struct rt_slice edited(const char *path, int places)
 {
-	size_t len = live(path).len;
-	memcpy(value, live(path).p, len);
+	struct rt_slice old = live(path);
+	ASSERT(old.p != NULL);
+	size_t len = old.len;
+	memcpy(value, old.p, len);
 	while (places-- > 0) {
 		size_t at = rt_rand_below(&rnd, len - 1), grows = rt_rand_below(&rnd, 2);
 		memmove(value + at + 2 * grows, value + at + 1, len - at - 1);
