@@ -587,6 +587,9 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 {
 	struct rt_slice frame;
 	uint32_t known = view != NULL && state_is_large(view) ? 0 : UINT32_MAX;
+	/* The shard's conditions may be older than the stub. */
+	if (view != NULL && state_is_stub(view))
+		conn_cut(s, c);
 	while (c->phase != CONN_FINISHED) {
 		if (view != NULL && turn_is_full(s)) {
 			rt_list_append(&s->want_view, &c->ready);

@@ -232,6 +232,28 @@ TEST(test_bad_text_is_refused_with_its_line)
 	}
 }
 
+TEST(test_a_stub_keeps_the_roles_and_answers_no_read)
+{
+	ck_ok(write_policy(root, TENANT));
+	struct state *stub = state_new_stub(node_state(p->node));
+	ck_assert_int_eq(policy_mode(state_policy(stub)), POLICY_ENFORCE);
+	ck_assert_ptr_null(state_find(stub, rt_slice_str("/t")));
+
+	encode(WIRE_OP_EXISTS, "/t");
+	struct rt_buf frame;
+	rt_buf_init(&frame, 100);
+	make_frame(&frame, 1, WIRE_OP_EXISTS, make_slice(&body));
+	struct srv *shard = p->shards[root->link->shard];
+	size_t room;
+	memcpy(srv_input_room(shard, root->link->conn, &room), frame.p, frame.len);
+	srv_input(shard, root->link->conn, frame.len);
+	srv_work(shard, NULL);
+	srv_work(shard, stub);
+	ck_code(answer(root), ZK_CONNECTION_LOSS);
+	rt_buf_done(&frame);
+	state_free(stub);
+}
+
 static bool parses_with(const char *before, const char *after, uint32_t lines)
 {
 	rt_buf_clear(&body);
