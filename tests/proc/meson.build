@@ -43,6 +43,7 @@ proc_tests = {
   'configuration': ['server/test_configuration.py'],
   'daemon': ['server/test_daemon.py', ['threads']],
   'memory': ['server/test_memory.py', ['big']],
+  'memory-cgroup': ['server/test_cgroup.py', ['long']],
   'special-files': ['server/test_special_files.py'],
 
   'backup': ['store/test_backup.py', ['quick', 'threads']],
