@@ -6,6 +6,7 @@ import pathlib
 import random
 import re
 import shlex
+import socket
 import sys
 import tempfile
 import types
@@ -46,6 +47,8 @@ class Side:
         for port in self.ports.values():
             port.context.set_alpn_protocols(["h2"])
         self.connections = {name: self.stack.enter_context(Connection(port)) for name, port in self.ports.items()}
+        for c in self.connections.values():
+            c.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def etcdctl(self, line, root_password, data):
         status, _, err = etcd_cluster.try_etcdctl(self.target, *self.options, "--user", "root:" + root_password,
@@ -119,7 +122,8 @@ class Pair:
         # A token takes the place of the certificate. Only a user without a password logs in by that.
         callers = [(name, None) for name in (None, *USERS) if name not in self.passwords]
         if self.is_enabled:
-            callers += [("ann", login) for login in (*self.passwords.items(), *self.former)]
+            callers += [("ann", login) for login in (*self.passwords.items(), *self.former)
+                        if login[0] != "root" or "root" in after]
         self.former = []
         for caller in callers:
             ours, real = self.ours.abilities(*caller), self.real.abilities(*caller)

@@ -122,6 +122,7 @@ def warnings(t, server):
           for line in ("bind new x509:cn=a", "bind new x509:CN=a", "grant new r /x/*")], [1, 0, 1], "single changes")
     with open(name, "w", encoding="utf-8") as out:
         out.write(before)
+    t.ok("digest:ann:x loses r on /t/apple" in run_as(t, server.hosts, "access load " + name), "who loses what")
     t.eq(run_as(t, server.hosts, "access load " + name), "", "a good policy")
 
 
