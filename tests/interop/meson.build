@@ -116,6 +116,8 @@ if with_etcd
       env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk],
       suite: ['fast', 'interop'] + (args == [] ? [] : ['big']), timeout: 600)
   endforeach
+  test('etcd-access', debian_python, args: files('test_etcd_access.py'), env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
   test('etcd-auth', debian_python, args: files('test_etcd_auth.py'), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop', 'asan'], timeout: 600)
   foreach name, args : {'revoked': [], 'revoked-consul': ['--consul-lock']}

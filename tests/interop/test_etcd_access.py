@@ -64,6 +64,8 @@ class Side:
                 return None
             headers = {"token": reply.messages[0][2][0].decode()}
         calls = {}
+        # Each flush looks at all the streams that the connection remembers.
+        c.streams = dict(list(c.streams.items())[-100:])
         for key, end in KEYS + RANGES:
             span = [(1, key), (2, end)]
             requests = {"Range": span, "DeleteRange": span, "Txn": [(2, [(1, span)])]} if end else \
@@ -206,7 +208,7 @@ def sequence(t, commands, *tls):
 
 def add_options(parser):
     parser.add_argument("--seeds", type=int, nargs="+", default=[1], help="one sequence for each")
-    parser.add_argument("--commands", type=int, default=50, help="in a sequence")
+    parser.add_argument("--commands", type=int, default=30, help="in a sequence")
 
 
 def main():

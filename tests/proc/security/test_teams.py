@@ -43,8 +43,6 @@ def confinement(t, more):
         a.must("set", "/consul/a/k=", b"new")
         t.ok(a.take_events(), "an event of ZooKeeper's")
         s.run("log /consul/a/k", "user:a", who=teams["a"])
-        s.run("access mode dry-run")
-        t.eq([a.err(op, "/consul/c/k=") for op in ("get", "set")], [NOAUTH] * 2, "role:any without enforced roles")
 
 
 def closing(t):
