@@ -644,9 +644,9 @@ def newer_formats(t):
         for column in ("format", "level"):
             with copied(data) as copy:
                 with database(os.path.join(copy, "state.db")) as db:
-                    seal_meta(db, **{column: 9})
+                    seal_meta(db, **{column: 99})
                     if column == "format":
-                        db.execute("PRAGMA user_version = 9")
+                        db.execute("PRAGMA user_version = 99")
                 refused(t, copy, "a newer " + column,
                         ["state.db", "newer", column.replace("level", "feature version"), "9"])
         with copied(data) as copy:
