@@ -155,7 +155,7 @@ class Round:
         self.work(writes_data)
         lost = {owned[path] for path in set(owned) - set(self.read()[1]) if "/members/" in path and not self.suffix}
         options = ["--by", "digest:oops", "--skip-conflicts"] if writes_data else []
-        said = expect(self.t, Tool(self.t, self.server).answering("y", "undo", *options, self.root,
+        said = expect(self.t, Tool(self.t, self.server).answering("y", "undo", *options, self.root, choice="1",
                                                                   meanwhile=lambda: self.work(writes_data)), 0)
         self.judge(before, damaged, said)
         self.t.ok(lost <= set(re.findall(r"sessions --end (\w+)", said)), "the sessions %s in %s" % (lost, said))

@@ -102,6 +102,7 @@ paths:
         - $ref: "#/components/parameters/If-Match"
         - {name: If-None-Match, in: header, schema: {const: "*"}, description: "As create, but fails with 412."}
         - $ref: "#/components/parameters/Idempotency-Key"
+        - $ref: "#/components/parameters/Pando-Command"
         - $ref: "#/components/parameters/optionalSession"
       requestBody:
         content:
@@ -131,6 +132,7 @@ paths:
         - $ref: "#/components/parameters/version"
         - $ref: "#/components/parameters/If-Match"
         - $ref: "#/components/parameters/Idempotency-Key"
+        - $ref: "#/components/parameters/Pando-Command"
       responses:
         "204":
           description: Deleted.
@@ -156,6 +158,7 @@ paths:
         - $ref: "#/components/parameters/short"
         - $ref: "#/components/parameters/protect"
         - $ref: "#/components/parameters/Idempotency-Key"
+        - $ref: "#/components/parameters/Pando-Command"
         - $ref: "#/components/parameters/optionalSession"
       requestBody:
         required: true
@@ -768,6 +771,11 @@ components:
       in: header
       schema: {type: string}
       description: Only if the node has this ETag; with `*`, if it exists.
+    Pando-Command:
+      name: Pando-Command
+      in: header
+      schema: {type: string, pattern: "^[a-z -]{1,24}$"}
+      description: The verb under which the history lists this write.
     Idempotency-Key:
       name: Idempotency-Key
       in: header

@@ -145,7 +145,7 @@ def text_stays_text(t, server):
     tool.must("config", "set", *root, "application", "k=" + evil, evil + "=v", "-m", evil, "--who", evil)
     tool.must("create", "/esc/cr", "A\rZ")
     tool.must("create", "/esc/c1", "A\x9b2J")
-    tool.must("create", "/esc/acl", "x", "digest:%s:hash:r,world:anyone:ra" % evil)
+    tool.must("create", "/esc/acl", "x", "digest:%s:AAAAAAAAAAAAAAAAAAAAAA==:r,world:anyone:ra" % evil)
     tool.must("queue", "put", "/esc-queue", "A\rZ")
     with Words(evil) as hostile:
         commands = [["config", name, *root] for name in ("explain", "history", "diff")]

@@ -123,17 +123,18 @@ def test_restore(t, server):
 
 def test_undo(t, server):
     api = server.api
-    api.txn(create("/u"), create("/u/child", data="v"))
-    t.eq(api.delete("/nodes/u/child", {"Pando-Command": "rm /u"}).outcome, BAD, "a verb with a path")
-    api.delete("/nodes/u/child", {"Pando-Command": "delete"})
+    api.txn(create("/uc"), headers={"Pando-Command": "deploy"})
+    api.put("/nodes/uc/child", b"v", {"Pando-Command": "create"})
+    t.eq(api.delete("/nodes/uc/child", {"Pando-Command": "rm /uc"}).outcome, BAD, "a verb with a path")
+    api.delete("/nodes/uc/child", {"Pando-Command": "delete"})
     for beat in range(9):
-        api.put("/nodes/u", b"%d" % beat)
-    listed = api.get("/history/commands/u?limit=4&consistency=linearizable")["commands"]
-    t.eq([one["text"] for one in listed], ["changed /u"] * 3 + ["delete: deleted /u/child"], "the list")
-    target = "/history/undo/u?id="
+        api.put("/nodes/uc", b"%d" % beat)
+    listed = api.get("/history/commands/uc?limit=4&consistency=linearizable")["commands"]
+    t.eq([one["text"] for one in listed], ["changed /uc"] * 3 + ["delete: deleted /uc/child"], "the list")
+    target = "/history/undo/uc?id="
     t.eq(api.post(target + listed[3]["id"] + "&dry-run")["writes"], 1, "the plan")
     api.post(target + listed[3]["id"])
-    t.eq([api.get("/nodes" + path)["data"] for path in ("/u", "/u/child")], ["8", "v"], "only that is undone")
+    t.eq([api.get("/nodes" + path)["data"] for path in ("/uc", "/uc/child")], ["8", "v"], "only that is undone")
     t.eq(api.post(target + listed[1]["id"]).outcome, (412, "changed"), "a conflict")
     t.eq(api.post(target + listed[1]["id"] + "&skip-conflicts")["writes"], 0, "and the rest")
     t.eq([api.post(target + wrong).outcome for wrong in ("x", "0xfffffff")], [BAD, (404, "no_node")], "wrong ids")
