@@ -74,6 +74,13 @@ def add_with_a_client_port(t, d, apps):
         apps.check("members --remove")
 
 
+def warns_of_a_latch(t, d, apps):
+    """Nobody watches the last node in line, so this write is harmless."""
+    for verb in "set", "put":
+        expect(t, d.shell(f"pando {verb} /shop/curator/{apps.curator.queue()[-1]} x"), 0, "LeaderLatch")
+    t.eq(d.run(f"pando set /shop/kazoo/{apps.writer.children('kazoo')[0]} x"), "", "kazoo watches again")
+
+
 def notices_harm(t, d, apps):
     """The fixture's own test."""
     for script, complaint in (
@@ -120,6 +127,7 @@ def main():
     t.run("no command is left out", no_command_is_left_out)
     settings = ["audit.enable=true", "audit.keyFile=/etc/pando/backup.key"]
     tests = [*(("commands: " + name, run_twice, steps) for name, steps in read_steps().items()),
+             ("a write to a LeaderLatch's node is warned of", warns_of_a_latch),
              ("the standbys still take over", standbys_take_over),
              ("a member is added with a client port, which the others lack", add_with_a_client_port),
              ("harm is noticed, and the applications recover from it", notices_harm)]

@@ -1,5 +1,6 @@
 #include "tools/pando/tree/write_rules.h"
 
+#include "common/locks/rc_places.h"
 #include "common/past/past.h"
 #include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
@@ -68,6 +69,11 @@ static int find_holders(
 
 int write_check_holders(struct app *a, const char *path, enum write_kind write)
 {
+	if (write == WRITE_SET && rc_may_be_curators_latch(strrchr(path, '/') + 1))
+		app_warn(a,
+			"%s may be the node of a Curator LeaderLatch; once it is written, the next in line "
+			"does not take over until you restart it",
+			path);
 	bool asks = confirm_is_possible(a), is_recursive = write == WRITE_DELETE_SUBTREE;
 	int r = a->main.keyspaces == NULL && (is_recursive || names_a_key(path))
 			? keyspaces_load(a, &a->main)
