@@ -92,6 +92,7 @@ put() {
 		sync $etc/.new
 		mv $etc/.new "$etc/$1"
 		say "installed $etc/$1"
+		copied=true
 	fi
 }
 
@@ -105,6 +106,14 @@ install_files() {
 	done
 }
 
+# Sets report. Only the unit's own file is checked inside the unit's sandbox. pandod would ignore a mistyped key.
+check_settings() {
+	report=$(pandod -c $etc/pando.conf --check 2>&1 </dev/null) || return
+	$changed || return 0
+	case $report in *"unknown key"*) $force || return ;; esac
+	printf '%s\n' "$report" | grep warn >&2 || true
+}
+
 # Settings that cannot take effect now are not installed, or the next crash would apply them unseen.
 install_settings() {
 	[ "$(settings "$dir/pando.conf")" = "$(settings $etc/pando.conf)" ] || changed=true
@@ -115,8 +124,7 @@ install_settings() {
 	rm -f $etc/.previous.conf
 	[ ! -e $etc/pando.conf ] || ln $etc/pando.conf $etc/.previous.conf
 	put pando.conf 640
-	# Only the unit's own file is checked inside the unit's sandbox.
-	if ! report=$(pandod -c $etc/pando.conf --check 2>&1 </dev/null); then
+	if ! check_settings; then
 		cmp -s $etc/.previous.conf $etc/pando.conf || mv $etc/.previous.conf $etc/pando.conf || true
 		die "the previous settings are back. Correct ensemble.conf, and run pando setup: $report"
 	fi
@@ -134,7 +142,7 @@ is_empty() {
 # A member with data may have been stopped for a reason, such as a standby's promotion. An empty one can do no harm.
 run_server() {
 	if is_running && ! $changed && ! $restart; then
-		systemctl reload pandod
+		! $copied || systemctl reload pandod
 		say "up to date"
 	elif is_running || $restart || is_empty || { $changed && has_failed; }; then
 		systemctl -q enable pandod
@@ -220,7 +228,7 @@ install_remotely() {
 	done
 }
 
-here=false restart=false force=false safe=false changed=false options=
+here=false restart=false force=false safe=false changed=false copied=false options=
 for word; do
 	shift
 	case $word in
