@@ -207,7 +207,7 @@ def restoring(t, s):
 def losing_a_site(t, s):
     promote, bring_back = blocks("backup", "Losing a site")
     set_aside, demote = bring_back.replace("far1", "zoo4").splitlines()
-    s.spare.must("rm /etc/pando/server.*")
+    s.spare.must("rm -f /etc/pando/server.*")
     advice = s.must("pando setup prod --observers zoo4.example.net")
     s.twice("\n".join(re.findall(r"^  (.*)", advice, re.M)))
     s.attach([*VOTERS, "zoo4.example.net"])

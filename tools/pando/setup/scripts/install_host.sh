@@ -86,7 +86,7 @@ install_packages() {
 # put NAME MODE
 put() {
 	if cmp -s "$dir/$1" "$etc/$1"; then
-		chmod "$2" "$etc/$1"
+		[ "$(stat -Lc %a "$etc/$1")" = "$2" ] || chmod "$2" "$etc/$1"
 	else
 		install -m "$2" -g pando "$dir/$1" $etc/.new
 		sync $etc/.new
