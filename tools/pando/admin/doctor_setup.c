@@ -73,7 +73,8 @@ static void compare_settings(struct doctor *d, int server, struct rt_slice text)
 		find_value(text, key, wanted);
 		four_field(&d->conf[server], key, running, sizeof running);
 		if (differs(key, wanted, running))
-			doctor_note(d, VERDICT_WARNING, server, INSTALL "; if this remains, restart it",
+			doctor_note(d, VERDICT_WARNING, server,
+				INSTALL "; if this remains, restart it",
 				"%s is %s, but %s in the setup directory", key,
 				*running != 0 ? running : "unset", wanted);
 	}
