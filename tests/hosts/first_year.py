@@ -215,7 +215,8 @@ def losing_a_site(t, s):
     s.must("pando -s zoo4.example.net sync /")
     for host in s.members:
         host.must("systemctl stop pandod")
-    s.spare.must(2 * promote, USER)
+    s.spare.must(promote, USER)
+    expect(t, s.spare.run("set +e\n" + promote, USER), 0, "already a quorum")
     s.apps.check("a promotion", sessions_end=True, back_to=mark)
     t.eq(re.findall(r"server\.(\d).*:participant", s.must("pando members")), ["4"], "who votes")
     expect(t, s.run("prod/install"), 0, "zoo1: up to date, but pandod is stopped")
