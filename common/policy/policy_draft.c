@@ -10,7 +10,11 @@ static int by_role(const void *a, const void *b)
 	if (x->role_number != y->role_number)
 		return x->role_number < y->role_number ? -1 : 1;
 	int order = (x->rights == 0) - (y->rights == 0);
-	return order ?: policy_order(x->target, y->target) ?: policy_order(x->keys.from, y->keys.from) ?: policy_order(x->keys.to, y->keys.to);
+	if (order == 0)
+		order = policy_order(x->target, y->target);
+	if (order == 0)
+		order = policy_order(x->keys.from, y->keys.from);
+	return order != 0 ? order : policy_order(x->keys.to, y->keys.to);
 }
 
 void policy_draft_replace(struct policy_draft *r, const struct policy *from)

@@ -134,11 +134,11 @@ class Pair:
                 self.t.eq((ours - real, real - ours), (set(), set()), "after %s, %s has more, less" % (after, caller))
                 self.allowed += bool(real) and ("Range", b"\0", b"\0") not in real
 
-    def pando(self, line):
+    def administer(self, line):
         return run_as(self.t, self.server.hosts, line, auth="digest:root:" + self.passwords["root"])
 
     def configure_password(self, line, data, _):
-        self.server.settings[SUPER_DIGEST] = self.pando("acl id root:" + data).strip()
+        self.server.settings[SUPER_DIGEST] = self.administer("acl id root:" + data).strip()
         self.server.restart()
         self.ours.connect()
         self.run(line, data, our_password=data)
@@ -150,7 +150,7 @@ class Pair:
 
     def run_printed_commands(self, line, _, error):
         for command in re.findall("`pando (.*?)`", error):
-            self.pando(command.replace("ROOT", "/etcd"))
+            self.administer(command.replace("ROOT", "/etcd"))
         self.t.eq(self.real.etcdctl(line, self.passwords["root"], "")[0], 0, line)
         self.note(line.split(), "")
         self.compare("the remedy for " + line)

@@ -48,7 +48,8 @@ def commands(t, server):
     tool.must(*ROOT, "access", "grant", "shop", "a", "/")
     t.eq(tool.must(*ROOT, "access", "list", "shop").splitlines()[-2:],
          ["  at most 3 sessions", "  at most 65536 write-bytes a second"], "limits survive other edits")
-    tool.must(*ROOT, "access", "delete", "all")
+    status, _, warnings = tool.run(*ROOT, "access", "delete", "all")
+    t.ok(status == 0 and b" loses " in warnings, warnings)
     t.eq([(role["name"], role["limits"]) for role in tool.json(*ROOT, "access", "list")["roles"]],
          [("shop", {"sessions": 3, "write-bytes": 65536})], "a role is deleted with its limits")
 
