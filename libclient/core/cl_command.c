@@ -26,7 +26,7 @@ void command_begin(struct cl *cl, const struct cl_request *r)
 	struct cl_command *c = &cl->command;
 	struct rt_reader body = rt_reader_of(r->frame + FRAME_ROOM, r->body_len);
 	int err = wire_command_decode(&body, &c->record);
-	ASSERT(err == 0);
+	ASSERT(err == 0 && c->record.verb.p != NULL);
 	c->record.verb.p = memcpy(c->verb, c->record.verb.p, c->record.verb.len);
 	if (c->record.after_zxid < 0)
 		c->record.nonce = (uint32_t)rt_rand_below(&cl->rand, COMMAND_NONCE_MASK + 1);
