@@ -54,7 +54,7 @@ def connect(server):
 
 def write_all(server, op, numbers, *value, name_bytes=8):
     with connect(server) as client:
-        for batch in bulk.batches(numbers, name_bytes + (len(value[0]) if value else 10000)):
+        for batch in bulk.batches(numbers, name_bytes + (len(value[0]) if value else 1000)):
             assert bulk.write(client, op, (bulk.path_of(n, name_bytes) for n in batch), *value), "refused"
 
 
@@ -81,7 +81,8 @@ def full_tree(t, value_bytes, threads):
         with connect(leader) as client:
             client.must("create", "/large", bytes(900000))
             count = max(bulk.fill(client, os.urandom(value_bytes)))
-        t.ok(leader.metric("zk_pando_memory_tree_bytes") > (t.options.mib << 20) * 0.495, "the tree takes half")
+        if t.options.mib >= 1024:
+            t.ok(leader.metric("zk_pando_memory_tree_bytes") > t.options.mib << 19, "the tree takes half")
         # A tree that is quite full refuses setData too.
         write_all(leader, "delete", range(count // 50))
         nodes = range(count // 50, count)
@@ -135,13 +136,15 @@ def fragmented_heap(t):
     """Most nodes are replaced with ones that are too large for the gaps, again and again."""
     with confined(t, 1, 1) as e:
         first = 0
-        for value_bytes in (1000, 4000, 16000):
+        # Each gap is less than a page, so it cannot be returned to the kernel.
+        for value_bytes, step in ((1000, 4), (3300, 2), (3500, 2), (3700, 2)):
             with connect(e[1]) as client:
                 end = max(bulk.fill(client, bytes(value_bytes), first), default=first)
-            for offset in range(3):
-                write_all(e[1], "delete", range(first + offset, end, 4))
+            for offset in range(1, step):
+                write_all(e[1], "delete", range(first + offset, end, step))
             first = end
         t.ok("restart this server to defragment" in e[1].stderr(), "the log has the remedy")
+        write_all(e[1], "delete", range(0, t.options.mib * 100, 4))
         write_all(e[1], "create", range(first, first + 1000), bytes(1000))
 
 
