@@ -33,8 +33,9 @@ def no_command_is_left_out(t):
     names = re.findall(r"^  ([a-z]\S*(?: [a-z]\S*)?)", expect(t, pando("help", "all"), 0), re.M)
     t.ok({"ls", "user passwd", "version"} < set(names), f"the command table: {names}")
     scripts = "\n".join(script for steps in read_steps().values() for script, _ in steps)
-    t.eq([name for name in names if not re.search(rf"pando (--\S+ \S+ )?{name}\b", scripts)], [],
-         "commands without a line in tests/interop/commands.txt")
+    # The longest name wins, so that `history status` does not count for `history`.
+    used = re.findall(rf"pando (?:--\S+ \S+ )?({'|'.join(sorted(names, key=len, reverse=True))})\b", scripts)
+    t.eq(sorted(set(names) - set(used)), [], "commands without a line in tests/interop/commands.txt")
 
 
 def run_twice(t, d, apps, steps):
