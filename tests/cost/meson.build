@@ -1,7 +1,7 @@
 # The tree and the shards once more, with a call in each basic block. Linked whole, they take the
 # place of the ordinary libraries.
-counted_lib = static_library('counted', state_sources, recent_sources, server_sources,
-  c_args: '-fsanitize-coverage=trace-pc', include_directories: root_inc,
+counted_lib = static_library('counted', state_sources, recent_sources, server_sources, access_sources,
+  c_args: '-fsanitize-coverage=trace-pc', override_options: ['optimization=2'], include_directories: root_inc,
   dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep], build_by_default: false)
 
 wrapped = []
