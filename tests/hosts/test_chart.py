@@ -108,7 +108,8 @@ class Cluster(kubelet.Node):
         before = json.loads(self.kubectl("get", "--raw", path))
         watch = self.watch(f"{path}&watch=1&resourceVersion={before['metadata']['resourceVersion']}")
         text = self.must(script)
-        applications.check(script)
+        # Without any pod, sessions survive only if the kubelet is fast enough.
+        applications.check(script, sessions_end=ready == 0)
         assert watch.process.poll() is None, "the watch of the pods has ended"
         events = list(watch.output.lines)
         watch.kill()
@@ -136,7 +137,7 @@ def install_secure(k, adapt=str):
     k.bootstrap(k.must(adapt(guide("cert issue"))))
     k.must(ROLLOUT)
     password = k.must(f"{ADMIN} team add shop 2>/dev/null").strip()
-    k.must(f"{ADMIN} -s {members()} access close")
+    k.must(f"{ADMIN} access close --force")
     return attached.Target(members(), etcd=members(port=2379), ca=k.folder / "pki/ca.crt", login="shop:" + password)
 
 
@@ -159,7 +160,7 @@ def changing_values(t, k):
             k.step(applications, guide("kubectl replace") * 2)
             k.eventually(login("daisy"))
             expect(t, k.shell(login("tulip")), 7)
-        k.step(applications, guide("updateStrategy=OnDelete") * 2)
+        k.step(applications, guide("updateStrategy=OnDelete,") * 2)
         k.step(applications, guide("--wait=false") + ROLLOUT)
         with k.down("pando-0"):
             k.step(applications, guide("--wait=false") + ROLLOUT)
@@ -178,6 +179,10 @@ def scaling(t, k):
         k.step(applications, guide("change members=3,replicas=5"))
         k.wait_for_voters(3)
         k.refuses(t, "members=3,replicas=5", "raise members first")
+
+
+def one_member(t, k):
+    with attached.Applications(install_secure(k)) as applications:
         advice = re.search(r"with (replicas=\d)", k.refuses(t, "members=1,replicas=1"))[1]
         notes = k.step(applications, f"change members=1,{advice}")
         k.must("\n".join(re.findall(r"kubectl -n .*", notes)))
@@ -192,7 +197,6 @@ def recovery(t, k):
     with attached.Applications(install_secure(k)) as applications:
         k.eventually(guide("backup --check"))
         report = k.shell(f"{ADMIN} -s {members()} doctor")[1]
-        print(report)
         for check in "members", "configuration", "backups", "security":
             t.ok(re.search(rf"^ok +{check}", report, re.M), f"{check} in {report}")
         backed_up = applications.mark()
@@ -292,11 +296,16 @@ def addresses(t, k):
         applications.check("a neighbour's install")
 
 
+def released_neighbour(t, k):
+    """Its members call the pods' addresses, so only pandod can tell that they mean somebody else."""
+    k.must(guide("/data/initialize").replace(CHART, "released/" + CHART))
+    install_neighbour(t, k)
+
+
 def released_plain(t, k):
     k.must(guide("/data/initialize").replace(CHART, "released/" + CHART))
     with attached.Applications(attached.Target("pando:2181")) as applications:
-        install_neighbour(t, k)
-        k.step(applications, "change members=3")
+        k.step(applications, guide("kill 1") * 2)
         k.wait_for_voters(3, "pando -s pando")
         expect(t, k.shell("pando -s pando members"), 0, "pando-member-0")
         applications.hand_over()
@@ -365,7 +374,7 @@ def main():
         kubelet.load_pando(tag, released / "usr/sbin/pandod")
         kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], os.path.abspath(t.server_class.path))
         for case in (changing_values, scaling, recovery, without_a_release, addresses, released_plain, released_secure,
-                     importing):
+                     released_neighbour, one_member, importing):
             t.run(case.__name__.replace("_", " "), run_case, k, case)
     t.finish()
 
