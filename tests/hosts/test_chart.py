@@ -201,16 +201,21 @@ def recovery(t, k):
             t.ok(re.search(rf"^ok +{check}", report, re.M), f"{check} in {report}")
         backed_up = applications.mark()
         k.must(f"rm pando.backup; {ADMIN} backup pando.backup")
-        restore = guide("--restore -")
-        reinstall = "helm uninstall pando; kubectl delete pvc --all\n" + guide("cert issue").splitlines()[-1]
-        for accident in f"{ADMIN} create /later", reinstall:
-            k.must(f"{accident}\n{restore}")
-            applications.check("a restore", sessions_end=True, back_to=backed_up)
-            t.ok("later" not in k.must(f"{ADMIN} ls /"), "the tree is that of the backup")
+        k.must(f"{ADMIN} create /later\n" + guide("--restore -"))
+        applications.check("a restore", sessions_end=True, back_to=backed_up)
+        t.ok("later" not in k.must(f"{ADMIN} ls /"), "the tree is that of the backup")
+    k.must("helm uninstall pando; kubectl delete pvc --all\n" + guide("cert issue").splitlines()[-1])
+    k.must(guide("--restore -"))
+    expect(t, k.shell(f"{ADMIN} ls /"), 0, "shop")
+
+
+def survivor(t, k):
+    with attached.Applications(install_secure(k)) as applications:
+        replicated = applications.mark()
         k.must(f"{ADMIN} create /later; {ADMIN}-member-2 --linearizable get /later")
         k.must(re.sub(r"\S+-0", lambda name: f"{name[0]} {name[0][:-1]}1", guide("--wait=false")))
-        k.must(re.sub(r"(.*kubectl exec.*\n)+", guide("--new-ensemble"), restore))
-        applications.check("the loss of two volumes", sessions_end=True, back_to=backed_up)
+        k.must(re.sub(r"(.*kubectl exec.*\n)+", guide("--new-ensemble"), guide("--restore -")))
+        applications.check("the loss of two volumes", sessions_end=True, back_to=replicated)
         k.must(f"{ADMIN} get /later")
         k.wait_for_voters(3)
 
@@ -374,7 +379,7 @@ def main():
         kubelet.load_pando(tag, released / "usr/sbin/pandod")
         kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], os.path.abspath(t.server_class.path))
         for case in (changing_values, scaling, recovery, without_a_release, addresses, released_plain, released_secure,
-                     released_neighbour, one_member, importing):
+                     released_neighbour, one_member, survivor, importing):
             t.run(case.__name__.replace("_", " "), run_case, k, case)
     t.finish()
 
