@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+"""Counts the jobs of `pando elect` that are stopped when a follower's host goes silent behind one address. The kernel
+draws a member for each connection, as for a Kubernetes Service, and keeps drawing the silent one. It needs root."""
+
+import contextlib
+import pathlib
+import subprocess
+import sys
+import time
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+
+import command  # noqa: E402
+import figures  # noqa: E402
+import pandotest  # noqa: E402
+import wires  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from programs import Program  # noqa: E402
+
+SERVICE = "127.0.0.9"
+JOB = "trap 'echo stopped; exit' TERM; echo leads; sleep 600 & wait"
+
+
+def nft(chain, kind, rule):
+    subprocess.run(["nft", "-f", "-"], check=True, text=True,
+                   input=f"table ip balancer {{ chain {chain} {{ type {kind} priority 0; {rule}; }}; }}")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument(
+        "--jobs", type=int, default=160, help="for each timeout (default: %(default)s)"))
+    wires.enter()
+    with Ensemble(server_class, 3, figures.USUAL) as members, contextlib.ExitStack() as stack:
+        ports = ", ".join(f"{number} : {member.port}" for number, member in enumerate(members))
+        nft("draw", "nat hook output",
+            f"ip daddr {SERVICE} tcp dport 2181 dnat to 127.0.0.1 : numgen random mod 3 map {{ {ports} }}")
+        jobs = {30: [], 6: []}
+        for number in range(options.jobs):
+            for seconds, started in jobs.items():
+                started.append(stack.enter_context(Program(
+                    command.TOOL, "-s", SERVICE, "--session-timeout", f"{seconds}s", "elect", "-q",
+                    f"/job{number}-{seconds}", "--", "sh", "-c", JOB)))
+                started[-1].line("leads")
+        follower = members.others(members.wait_leader())[0]
+        nft("silence", "filter hook input", f"tcp dport {follower.port} drop")
+        follower.pause()
+        time.sleep(max(jobs))
+        for seconds, started in jobs.items():
+            stopped = sum("stopped" in job.output.lines or job.process.poll() is not None for job in started)
+            print(f"sessions of {seconds} s: {stopped} of {len(started)} jobs stopped")
+
+
+if __name__ == "__main__":
+    main()
