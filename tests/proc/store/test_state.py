@@ -647,8 +647,9 @@ def newer_formats(t):
                     seal_meta(db, **{column: 99})
                     if column == "format":
                         db.execute("PRAGMA user_version = 99")
-                refused(t, copy, "a newer " + column,
-                        ["state.db", "newer", column.replace("level", "feature version"), "9"])
+                said = refused(t, copy, "a newer " + column,
+                               ["state.db", "newer", column.replace("level", "feature version")])
+                t.ok(" 99" in said, "its number in " + said)
         with copied(data) as copy:
             with database(os.path.join(copy, "state.db")) as db:
                 seal_meta(db)

@@ -3,6 +3,7 @@
 Their keys are set low here; what has none is a part of the formats. Others, which take a crowd, are in test_peers.py.
 """
 
+import contextlib
 import functools
 
 from behaviour import rule
@@ -129,6 +130,31 @@ def watches(t):
             back.send("set_watches", 0, exist=paths)
             t.eq(back.wait_closed(), [], "setWatches with too many ends it")
         met(s, "zk_pando_watches_refused", 4)
+
+
+@limit("watches that can never fit end their session")
+def watches_end_the_session(t):
+    def fill(c):
+        for i in range(200):
+            c.call("exists", "/%d%s" % (i, "x" * 150000), True)
+
+    def renew(c):
+        c.call("set_watches", 0, exist=["/" + "x" * 5000])
+
+    def watch_children(c):
+        for i in range(10):
+            c.must("create", "/%d%s" % (i, "x" * 150000))
+        c.call("children", "/", True)
+
+    for setting, value, exceed in (("maxClientBytes", "16m", fill), ("maxWatchBytesPerConnection", 4096, renew),
+                                   ("maxReplyBytes", 1300000, watch_children)):
+        settings = {"jute.maxbuffer": 200000, "maxReplyBytes": 1300000, setting: value}
+        with start(t, **settings) as s, s.client(timeout=600000) as c:
+            with contextlib.suppress(Closed, ConnectionError):
+                exceed(c)
+            wait_until(lambda: "refused=" + setting in s.word("cons"), "the client in cons")
+            with s.client(session=c.session.id, password=c.session.password) as back:
+                t.eq(back.session.timeout, 0, "the session after " + setting)
 
 
 @limit("watches of a connection follow the memory budget")
