@@ -464,9 +464,10 @@ static void must_be_same(const struct state *a, const struct state *b)
 	rt_buf_done(&y);
 }
 
-/* One piece goes over; true when that was the last, and *ret is the answer to it. */
+/* One piece goes over; true when that was the last, and *ret is the answer to it. The core is asked to free its tree
+ * only for a state that is_sound. */
 static bool send_piece(struct server *a, struct server *b, struct raft_want *want, bool spoil,
-	struct core_installed **ret)
+	bool is_sound, struct core_installed **ret)
 {
 	struct store_log_ids ids = ids_of(1);
 	want->bytes = UINT32_MAX;
@@ -480,6 +481,12 @@ static bool send_piece(struct server *a, struct server *b, struct raft_want *wan
 	bool last = p->piece.last;
 	copy_arrival(&b->run.data, &p->piece, &ids);
 	rt_free(p);
+	if (last && is_sound) {
+		rt_free(letter_of(b, CORE_UNLOAD));
+		struct store_load *order = rt_calloc(1, sizeof *order);
+		order->letter.kind = STORE_LOAD;
+		mail_put(&b->run.store_mail, &order->letter);
+	}
 	if (last) {
 		*ret = letter_of(b, CORE_INSTALLED);
 		return true;
@@ -514,7 +521,7 @@ TEST(test_a_state_goes_over)
 	rt_free(none);
 
 	int pieces = 0;
-	while (!send_piece(&a, &b, &want, pieces == 1, &i))
+	while (!send_piece(&a, &b, &want, pieces == 1, false, &i))
 		pieces++;
 	ck_assert_int_gt(pieces, 1);
 	ck_assert(!i->ok && i->state == NULL);
@@ -523,7 +530,7 @@ TEST(test_a_state_goes_over)
 	/* again, while the other goes on */
 	want = (struct raft_want){ .peer = 2 };
 	for (bool last = false; !last;) {
-		last = send_piece(&a, &b, &want, false, &i);
+		last = send_piece(&a, &b, &want, false, true, &i);
 		grow(&t, 10);
 		write_tree(&a, &t);
 		written(&a);
@@ -540,7 +547,7 @@ TEST(test_a_state_goes_over)
 	installed_free(i);
 	atomic_store(&a.run.data.gauges.log_first, (unsigned long long)t.index);
 	want = (struct raft_want){ .peer = 2 };
-	while (!send_piece(&a, &b, &want, false, &i))
+	while (!send_piece(&a, &b, &want, false, true, &i))
 		continue;
 	ck_assert(i->ok);
 	must_be_same(i->state, t.state);
