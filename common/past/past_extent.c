@@ -108,6 +108,20 @@ void past_extent_widen(struct past_extent *e, size_t region)
 	merge_regions(e);
 }
 
+/* ---- Moves ---- */
+
+bool past_extent_is_move(const struct past_extent *e)
+{
+	return e->act.verb != NULL && strcmp(e->act.verb, "mv") == 0;
+}
+
+/* Directories that leave their keyspace become ordinary nodes, so they count as sources then. */
+bool past_extent_lacks_sources(const struct past_extent *e)
+{
+	size_t sources = e->deletions.deleted + (e->creates_keys ? 0 : e->deleted_directories);
+	return past_extent_is_move(e) && sources < e->creations.created;
+}
+
 /* ---- The search ---- */
 
 static void take_oldest(struct past_extent *e, const struct pando_change *change)
@@ -127,8 +141,11 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 	} else if (is_selected(e, change->path)) {
 		if (past_is_lasting(change))
 			past_act_count(&e->act, change);
-		if ((change->before == NULL || change->after == NULL) &&
-			(change->after ?: change->before)->key_role != PANDO_ROLE_DIRECTORY)
+		enum pando_key_role role = (change->after ?: change->before)->key_role;
+		e->creates_keys |= change->before == NULL && role == PANDO_ROLE_KEY;
+		if (role == PANDO_ROLE_DIRECTORY)
+			e->deleted_directories += change->after == NULL;
+		else if (change->before == NULL || change->after == NULL)
 			past_act_count(
 				change->after != NULL ? &e->creations : &e->deletions, change);
 		e->regions = rt_array_grow(e->regions, e->region_count, sizeof *e->regions);

@@ -59,12 +59,18 @@ struct past_extent {
 	size_t next_top;
 	const char *searched;
 	size_t seen_count, seen_in_top, total_count;
+	size_t deleted_directories;
+	bool creates_keys;
 };
 
 /* Sets the next query. False if the result is complete instead. */
 bool past_extent_next(struct past_extent *e);
 /* Returns whether more changes of this query are wanted. */
 bool past_extent_take(struct past_extent *e, const struct pando_change *change);
+/* Whether the id is that of a recorded mv. */
+bool past_extent_is_move(const struct past_extent *e);
+/* Whether it is, and the selected changes create more nodes than they delete. */
+bool past_extent_lacks_sources(const struct past_extent *e);
 /* Whether the region's parent is selected, and within the subtree that was searched. */
 bool past_extent_may_widen(const struct past_extent *e, size_t region);
 /* Replaces the region with its parent's subtree. That changes the paths, but never adds to their number. */

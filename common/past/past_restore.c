@@ -264,6 +264,23 @@ static void object_to_conflict(struct past_restore *x)
 	object(x, x->attempt > 0 ? PAST_WRITTEN_MEANWHILE : PAST_HAS_CONFLICTS, step->path);
 }
 
+/* Whether the undo of a move would delete the only copy of a node, because its source is left out or skipped. */
+static bool loses_moved_nodes(const struct past_restore *x)
+{
+	const struct past_extent *e = x->options.extent;
+	if (e == NULL || !past_extent_is_move(e) || e->creations.created == 0 ||
+		past_plan_deletes(&x->plan) == 0)
+		return false;
+	for (size_t i = x->plan.write_count; x->options.skips_conflicts && i < x->plan.step_count;
+		i++) {
+		const struct past_step *step = &x->plan.steps[i];
+		if (is_conflict(x, step) && step->then != NULL &&
+			step->then->key_role != PANDO_ROLE_DIRECTORY)
+			return true;
+	}
+	return (e->deletes_elsewhere || e->unseen_count > 0) && past_extent_lacks_sources(e);
+}
+
 static void review(struct past_restore *x)
 {
 	const struct past_restore_options *o = &x->options;
@@ -273,6 +290,8 @@ static void review(struct past_restore *x)
 		object(x, PAST_NEEDS_FORCE, o->paths[0]);
 	else if (!o->dry_run && !o->skips_conflicts && x->plan.conflict_count > 0)
 		object_to_conflict(x);
+	else if (loses_moved_nodes(x))
+		object(x, PAST_LOSES_MOVED_NODES, o->extent->creations.top);
 	else if (o->atomic && past_restore_transactions(x) > 1)
 		object(x, PAST_NOT_ATOMIC, o->paths[0]);
 	need(x, PAST_NEED_REVIEW, o->dry_run ? NULL : write_next);

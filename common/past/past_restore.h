@@ -53,6 +53,7 @@ enum past_outcome {
 	PAST_NO_PARENT,
 	PAST_NEEDS_FORCE,
 	PAST_HAS_CONFLICTS, /* `failed_step` is the first */
+	PAST_LOSES_MOVED_NODES,
 	PAST_NOT_ATOMIC,
 	PAST_WRITTEN_MEANWHILE,
 	PAST_REFUSED, /* with `result`, and perhaps `failed_step` */

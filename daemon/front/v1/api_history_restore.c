@@ -385,6 +385,11 @@ static void answer(struct call *call, const struct past_restore *x)
 		fail(call, ZK_BAD_VERSION, past_step_reason(x->failed_step),
 			"nothing was restored; ?dry-run lists the conflicts, and ?skip-conflicts writes the rest");
 		break;
+	case PAST_LOSES_MOVED_NODES:
+		fail(call, ZK_BAD_VERSION,
+			"a moved node would be deleted without returning to its old path, so nothing was undone",
+			"use pando mv, or pando undo with the id and the old path");
+		break;
 	case PAST_WRITTEN_MEANWHILE:
 		fail(call, ZK_BAD_VERSION,
 			"somebody has written in the subtree meanwhile, so nothing was restored",

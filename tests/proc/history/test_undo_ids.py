@@ -135,6 +135,43 @@ def a_source_out_of_sight(t, tool, client):
         t.eq(tool.server.api.post("/history/undo/?id=" + move["id"]).status // 100, 4, "over HTTP")
 
 
+def half_of_a_move(t, tool, client):
+    fill(client, "/old", 2)
+    tool.must("mv", "/old", "/new")
+    move = acts(tool, "/new")[0]["id"]
+    tool.fails(CONFLICT, "/new is not deleted", "undo", "-y", move, "/new")
+    t.eq(tool.json("undo", "-n", move, "/old", "/new")["writes"], 6, "both paths")
+
+
+def a_move_whose_source_is_taken(t, tool, client):
+    fill(client, "/taken", 2)
+    tool.must("mv", "/taken", "/away")
+    move = acts(tool, "/away")[0]["id"]
+    tool.must("create", "-p", "/taken/0", "default")
+    tool.fails(CONFLICT, "/away is not deleted", "undo", "-y", "--skip-conflicts", move)
+    t.eq(tool.server.api.post("/history/undo/?skip-conflicts&id=" + move).status // 100, 4, "over HTTP")
+    tool.must("undo", "-y", "--skip-conflicts", move, "/taken")
+    t.eq([tool.must("count", path) for path in ("/taken", "/away")], ["2\n", "2\n"], "after the remedy")
+
+
+def a_move_out_of_a_keyspace(t, tool, client):
+    tool.server.consul.put("out/deep/k", b"v")
+    tool.must("mv", "/consul/out", "/out")
+    tool.must("undo", "-y", "/out")
+    t.eq(tool.must("get", "/consul/out/deep/k"), "v", "the key")
+
+
+def a_resumed_copy(t, tool, client):
+    fill(client, "/right", 300)
+    tool.must("create", "-p", "/wrong/0", "other")
+    with Interloper(tool.server, lambda: client.must("set", "/right/1", b"later")) as link:
+        expect(t, pando(link, "cp", "-r", "/right", "/resumed"), 0)
+    tool.fails(CONFLICT, "differs from /wrong", "cp", "-r", "--resume", "/wrong", "/resumed")
+    tool.must("cp", "-r", "--resume", "/right", "/resumed")
+    t.eq(tool.must("get", "/resumed/1"), "later", "a source that was set between the snapshot and its copy")
+    t.eq(len(acts(tool, "/resumed")), 1, "both runs are one command")
+
+
 def a_resumed_load(t, tool, client):
     fill(client, "/l", 5)
     pathlib.Path(tool.server.folder, "dump").write_text(tool.must("dump", "/l"))
@@ -206,6 +243,7 @@ def main():
         consul_cluster.wait_serving([server])
         for case in (beside_a_producer, lines_of_a_shell, conflicts, an_emptied_container, without_a_record,
                      a_record_is_its_authors, a_source_out_of_sight, a_resumed_load, a_copy_beside_a_writer,
+                     half_of_a_move, a_move_whose_source_is_taken, a_move_out_of_a_keyspace, a_resumed_copy,
                      checks_before_writing, a_large_move):
             t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
     t.run("a small or stuck history", a_small_or_stuck_history)

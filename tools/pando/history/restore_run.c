@@ -241,6 +241,12 @@ static int report_outcome(const struct restore_run *run)
 		return fail_unforced(run, USAGE);
 	case PAST_HAS_CONFLICTS:
 		return fail_conflicts(run, BAD_VERSION);
+	case PAST_LOSES_MOVED_NODES:
+		return app_fail(a, BAD_VERSION,
+			"%s is not deleted, because not all of it would return to where it was moved from; "
+			"use `mv`, or undo only the source's deletion with `pando undo%s %s SOURCE`",
+			x->culprit, x->options.skips_conflicts ? " --skip-conflicts" : "",
+			past_id_format(x->options.extent->id).text);
 	case PAST_NOT_ATOMIC:
 		return app_fail(a, REFUSED,
 			"%s: the restore needs %zu transactions; restore smaller subtrees, or leave out --atomic",

@@ -115,11 +115,6 @@ static int aim_at_id(struct undo *u, struct past_id id, const struct area *area)
 	return OK;
 }
 
-static bool is_move(const struct past_act *act)
-{
-	return act->verb != NULL && strcmp(act->verb, "mv") == 0;
-}
-
 /* ---- Finding the id ---- */
 
 static void list_candidates(struct undo *u, bool recorded)
@@ -228,7 +223,7 @@ static int aim_at_mistake(struct undo *u)
 		r = check_is_whole(u, u->chosen);
 	r = r ?: aim_at_id(u, u->chosen->who.id, &u->area);
 	/* Either path of a move names all of it. */
-	if (r == OK && is_move(&u->extent.act) &&
+	if (r == OK && past_extent_is_move(&u->extent) &&
 		u->extent.elsewhere_count + u->extent.unseen_count > 0)
 		r = aim_at_id(u, u->chosen->who.id, NULL);
 	return r;
@@ -344,9 +339,7 @@ static const char *doubt_about_deletes(const struct undo *u)
 		return "no command is recorded for them";
 	if (e->deletes_elsewhere || e->unseen_count > 0)
 		return "the command may have moved them here";
-	return is_move(&e->act) && e->deletions.deleted < e->creations.created
-		       ? "the rest of their move is not recorded"
-		       : NULL;
+	return past_extent_lacks_sources(e) ? "the rest of their move is not recorded" : NULL;
 }
 
 static int review(struct restore_run *run)

@@ -208,8 +208,27 @@ static int by_destination(const void *path, const void *node)
 	return path_order(path, ((const struct source_node *)node)->to);
 }
 
+/* Sets *ret if the history shows that the source has had the copy's value. */
+static int find_earlier_value(
+	struct app *a, const struct source_node *n, const struct walk_node *copy, bool *ret)
+{
+	struct history_scan scan = { .query = { .path = n->from,
+					     .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL |
+						      PANDO_WITH_DATA,
+					     .to = position_after(n->stat.mzxid) },
+		.optional = true };
+	const struct item copied = item_of_node(copy);
+	const struct pando_change *change;
+	int r = OK;
+	while (!*ret && (r = history_next(a, &scan, &change)) == OK && change != NULL)
+		*ret = change->before != NULL && change->before->unknown == 0 &&
+		       item_has_data(&copied, change->before->data, change->before->data_len);
+	history_scan_done(&scan);
+	return r;
+}
+
 /* A copy is overwritten only if its source has been set since, and it has not. A snapshot was older than its
- * copies, so there a difference is enough. */
+ * copies, so there the zxids cannot tell an outdated copy from that of another source. */
 static int match_copy(struct copy *x, const struct walk_node *copy)
 {
 	struct source_node *n = bsearch(copy->path, x->nodes, x->count, sizeof *n, by_destination);
@@ -219,9 +238,12 @@ static int match_copy(struct copy *x, const struct walk_node *copy)
 	const struct pando_stat *stat = copy->stat;
 	bool is_same = item_has_data(n->item, copy->data, copy->data_len) &&
 		       (!n->item->has_flags || n->item->flags == copy->flags);
-	bool is_outdated =
-		stat->mzxid == stat->czxid && n->stat.czxid < stat->czxid &&
-		(stat->czxid < n->stat.mzxid || (x->continues_record && !x->moves && !is_same));
+	bool may_be_copy = stat->mzxid == stat->czxid && n->stat.czxid < stat->czxid;
+	bool is_outdated = may_be_copy && stat->czxid < n->stat.mzxid;
+	if (may_be_copy && !is_outdated && !is_same && x->continues_record && !x->moves)
+		r = find_earlier_value(x->app, n, copy, &is_outdated);
+	if (r != OK)
+		return r;
 	if (copy->class != NODE_DATA || !item_has_acl(n->item, copy->acl) ||
 		!(is_same || is_outdated))
 		return app_fail(x->app, BAD_VERSION,
