@@ -110,6 +110,7 @@ proc_tests = {
   'move': ['command/test_move.py'],
   'copy': ['command/test_copy.py', ['big']],
   'hold': ['command/test_hold.py', ['quick']],
+  'scheduling': ['command/test_scheduling.py'],
   'edit-find': ['command/test_edit_find.py', ['quick']],
   'like-flock': ['command/test_like_flock.py', ['big']],
   'lock-safety': ['command/test_lock_safety.py', ['big']],

@@ -26,7 +26,9 @@ static int lock(struct app *a, const struct call *c)
 {
 	if (call_has(c, 'r') && call_has(c, 'x'))
 		return app_fail(a, USAGE, "-r (read lock) and -x (write lock) cannot be combined");
-	return hold_run(a, c, make_lock);
+	if (call_has(c, OPT_ONCE_WITHIN) && (call_has(c, 'r') || call_has(c, OPT_AGAIN)))
+		return app_fail(a, USAGE, "--once-within cannot be combined with -r or --again");
+	return hold_run(a, c, make_lock, call_has(c, OPT_ONCE_WITHIN));
 }
 
 static struct pando_grant *make_semaphore(
@@ -44,7 +46,7 @@ static int semaphore(struct app *a, const struct call *c)
 	if (!text_number(c->args[1], 1, INT32_MAX, &leases))
 		return app_fail(
 			a, USAGE, "%s: expected the number of leases, at least 1", c->args[1]);
-	return hold_run(a, c, make_semaphore);
+	return hold_run(a, c, make_semaphore, false);
 }
 
 /* --- elections -------------------------------------------------------------------------------- */
@@ -160,7 +162,7 @@ static int listen_to_keys(struct app *a, const char *path)
 static int elect(struct app *a, const struct call *c)
 {
 	if (!call_has(c, 'l'))
-		return hold_run(a, c, make_leader);
+		return hold_run(a, c, make_leader, false);
 	int r = keyspaces_load(a, &a->main) ?: spelling_warn_if_missing(a, c->args[0]);
 	if (r != OK)
 		return r;
@@ -351,6 +353,12 @@ static int revoke(struct app *a, const struct call *c)
 		{ OPT_FORWARD, "forward", "SIGNAL[,...]",                                          \
 			"pass these signals to the command instead of stopping it" },              \
 		{ OPT_LOST_STATUS, "lost-status", "N", "exit with N if the lock was lost" },       \
+		{ OPT_CHECK, "check", "SCRIPT",                                                    \
+			"stop the command when this health check fails 3 times in a row" },        \
+		{ OPT_CHECK_INTERVAL, "check-interval", "TIME",                                    \
+			"time between health checks, and the timeout of each (10s)" },             \
+		{ OPT_CHECK_START, "check-start", "TIME",                                          \
+			"time for the command to start before failed checks count (1m)" },         \
 		{ OPT_WAIT_ALL, "wait-all", NULL,                                                  \
 			"hold the lock until the command's descendants have exited too" },         \
 	{                                                                                          \
@@ -362,6 +370,8 @@ static int revoke(struct app *a, const struct call *c)
 static const struct opt lock_opts[] = {
 	{ 'r', "read", NULL, "take the shared read lock" },
 	{ 'x', "write", NULL, "take the exclusive write lock" },
+	{ OPT_ONCE_WITHIN, "once-within", "TIME",
+		"run only one of the invocations that start within this time" },
 	{ OPT_KAZOO, "kazoo", NULL, KAZOO_HELP },
 	HOLD_OPTS,
 	{ 0 },

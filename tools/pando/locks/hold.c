@@ -7,10 +7,12 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/locks/job.h"
+#include "tools/pando/locks/last_run.h"
 #include "tools/pando/locks/release.h"
 #include "tools/pando/locks/run.h"
 
 enum { GRACE_MS = 10000, BACKOFF_MIN_MS = 1000, BACKOFF_MAX_MS = 30000, STABLE_MS = 60000 };
+enum { CHECK_INTERVAL_MS = 10000, CHECK_INTERVAL_MIN_MS = 100, CHECK_START_MS = 60000 };
 
 struct holding {
 	struct app *app;
@@ -20,6 +22,8 @@ struct holding {
 	int64_t wait_ms;        /* -w, or -1 */
 	int64_t lost_status;    /* --lost-status, or -1 */
 	struct run_guard guard; /* what each term starts with */
+	bool once;
+	struct last_run last_run;
 	int64_t first_session;
 	bool has_held;
 	int64_t backoff_ms;
@@ -33,7 +37,7 @@ struct term {
 	int64_t give_up_ms;  /* on app_now's clock; INT64_MAX: never */
 	int64_t reported_ms; /* the beginning of the last outage that was reported */
 	bool quiet;          /* -q */
-	bool running;
+	bool running, exited;
 	struct term_events {
 		bool taken, failed, revoked;
 		bool lost;    /* or given up, because the session was about to expire */
@@ -86,6 +90,37 @@ static bool read_duration(const struct holding *h, int option, int64_t *ret_ms)
 	return false;
 }
 
+static int read_health_options(struct holding *h)
+{
+	const struct call *c = h->call;
+	struct health_options *o = &h->guard.health;
+	*o = (struct health_options){ call_value(c, OPT_CHECK), CHECK_INTERVAL_MS, CHECK_START_MS };
+	if (o->script == NULL && (call_has(c, OPT_CHECK_INTERVAL) || call_has(c, OPT_CHECK_START)))
+		return app_fail(
+			h->app, USAGE, "--check-interval and --check-start need --check SCRIPT");
+	if (o->script != NULL && *o->script == 0)
+		return app_fail(h->app, USAGE, "--check is empty; give it a shell command");
+	if (!read_duration(h, OPT_CHECK_INTERVAL, &o->interval_ms) ||
+		!read_duration(h, OPT_CHECK_START, &o->start_ms))
+		return USAGE;
+	if (o->interval_ms < CHECK_INTERVAL_MIN_MS)
+		return app_fail(h->app, USAGE, "--check-interval %s: expected at least %dms",
+			call_value(c, OPT_CHECK_INTERVAL), CHECK_INTERVAL_MIN_MS);
+	return OK;
+}
+
+static int read_once_option(struct holding *h)
+{
+	if (!h->once)
+		return OK;
+	h->last_run = (struct last_run){ .app = h->app,
+		.lock_path = h->path,
+		.repeats = h->wait_ms != 0,
+		.quiet = call_has(h->call, 'q') };
+	last_run_fire(&h->last_run);
+	return read_duration(h, OPT_ONCE_WITHIN, &h->last_run.window_ms) ? OK : USAGE;
+}
+
 static int read_options(struct holding *h)
 {
 	const struct call *c = h->call;
@@ -102,7 +137,7 @@ static int read_options(struct holding *h)
 		return app_fail(
 			h->app, USAGE, "--lost-status %s: expected a number from 0 to 255", status);
 	h->guard.wait_all = call_has(c, OPT_WAIT_ALL);
-	return OK;
+	return read_health_options(h) ?: read_once_option(h);
 }
 
 /* ---- events ---- */
@@ -116,6 +151,9 @@ static void report(const struct term *t, const char *what)
 static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
 {
 	struct term *t = arg;
+	/* What happens while the end is being recorded does not change the command's result. */
+	if (t->exited)
+		return;
 	switch (event) {
 	case PANDO_GRANT_TAKEN:
 		t->seen.taken = true;
@@ -314,9 +352,14 @@ static int run_command(struct holding *h, struct term *t)
 	rt_free(node);
 	if (t->guard.overdue)
 		report(t, "the command was killed, because the session was not renewed in time");
+	t->exited = true;
 	t->seen.lost = t->seen.lost || t->guard.overdue || !pando_grant_held(t->grant);
 	if (app_now() - began_ms >= STABLE_MS)
 		h->backoff_ms = BACKOFF_MIN_MS;
+	if (t->guard.unhealthy && !t->guard.interrupted)
+		r = FAILED;
+	if (h->once)
+		last_run_end(&h->last_run, t->grant, r == OK && t->seen.lost ? NO_SERVER : r);
 	return r;
 }
 
@@ -337,6 +380,8 @@ static int serve_term(struct holding *h, struct term *t)
 	if (verbose)
 		job_warn(h->app, "%s: waiting for its turn", h->path);
 	int r = acquire(h, t);
+	if (r == OK && h->once)
+		r = last_run_begin(&h->last_run, t->grant);
 	if (r == OK && verbose)
 		job_warn(h->app, "%s: acquired; starting the command", h->path);
 	if (r == OK)
@@ -363,7 +408,7 @@ static int serve_terms(struct holding *h)
 			.quiet = call_has(h->call, 'q'),
 			.give_up_ms = wait_ms > 0 ? app_now() + wait_ms : INT64_MAX };
 		int r = serve_term(h, &t);
-		bool deposed = t.running && (t.seen.lost || t.seen.revoked);
+		bool deposed = t.running && (t.seen.lost || t.seen.revoked || t.guard.unhealthy);
 		if (deposed && call_has(h->call, OPT_AGAIN) && !t.guard.interrupted &&
 			!app_told_to_end()) {
 			r = back_off(h, "the command has stopped", INT64_MAX);
@@ -377,12 +422,13 @@ static int serve_terms(struct holding *h)
 	}
 }
 
-int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant)
+int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool once)
 {
 	struct holding h = { .app = a,
 		.call = c,
 		.path = c->args[0],
 		.new_grant = new_grant,
+		.once = once,
 		.wait_ms = -1,
 		.lost_status = -1,
 		.guard = { .grace_ms = GRACE_MS, .time_left = job_time_left },

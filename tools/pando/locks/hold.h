@@ -6,7 +6,8 @@
 
 #include "tools/pando/cli/app.h"
 
-/* A command that calls hold_run has these options, -w, -q and -v; a semaphore lacks --kazoo. */
+/* A command that calls hold_run has these options, -w, -q and -v; a semaphore lacks --kazoo, and only a lock has
+ * --once-within. */
 enum {
 	OPT_GRACE = OPT_LONG,
 	OPT_ID,
@@ -14,14 +15,18 @@ enum {
 	OPT_AGAIN,
 	OPT_FORWARD,
 	OPT_LOST_STATUS,
-	OPT_WAIT_ALL
+	OPT_WAIT_ALL,
+	OPT_CHECK,
+	OPT_CHECK_INTERVAL,
+	OPT_CHECK_START,
+	OPT_ONCE_WITHIN
 };
 
 /* Creates the grant for the call's path; NULL if the path is invalid. */
 typedef struct pando_grant *hold_grant_fn(
 	struct app *a, const struct call *c, const struct pando_grant_options *options);
 
-/* Returns the exit status. */
-int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant);
+/* Returns the exit status. `once` says whether --once-within was given. */
+int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool once);
 
 #endif

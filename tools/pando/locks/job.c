@@ -58,6 +58,16 @@ static void record_exit(struct job_shared *s, const siginfo_t *child)
 	}
 }
 
+void job_kill_check(struct job *job)
+{
+	if (job->check_pid == 0)
+		return;
+	/* It may have yet to make its group. It is not reaped, so the number is still its own. */
+	kill(job->check_pid, SIGKILL);
+	kill(-job->check_pid, SIGKILL);
+	job->check_pid = 0;
+}
+
 void job_reap(struct job *job)
 {
 	struct job_shared *s = job->shared;
@@ -73,6 +83,11 @@ void job_reap(struct job *job)
 		bool stopped = child.si_code == CLD_STOPPED || child.si_code == CLD_TRAPPED;
 		if (!stopped)
 			record_exit(s, &child);
+		if (!stopped && pid == job->check_pid) {
+			job->check_status =
+				child.si_status + (child.si_code != CLD_EXITED ? 128 : 0);
+			job_kill_check(job);
+		}
 		waitid(P_PID, (id_t)pid, &child, (stopped ? WSTOPPED : WEXITED) | WNOHANG);
 		if (pid == s->pid[JOB_WITNESS] || pid == s->pid[JOB_WATCHDOG])
 			kill(pid, SIGCONT);

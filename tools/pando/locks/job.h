@@ -78,6 +78,9 @@ struct job {
 	pid_t group;          /* pando's process group */
 	int lifeline;         /* a pipe whose only writing end is pando's */
 	struct procs stopped; /* by job_stop_for_pando */
+	/* Only in pando: the running health check, or 0, and the status of the last one that exited. */
+	pid_t check_pid;
+	int check_status;
 };
 
 /* Milliseconds on a clock that goes on while the machine sleeps, as the session's time does. */
@@ -88,6 +91,9 @@ __attribute__((format(printf, 2, 3))) void job_warn(struct app *a, const char *f
 
 /* Reaps the caller's children and records what has become of them. Resumes a suspended helper. */
 void job_reap(struct job *job);
+
+/* Kills the running health check, if any, with its process group. Does not wait for it. */
+void job_kill_check(struct job *job);
 
 /* Whether nothing is left that job_stop would wait for. */
 bool job_is_over(const struct job *job);

@@ -233,20 +233,25 @@ _Noreturn static void become_helper(struct helper *h, enum job_role role, const 
 	_exit(0);
 }
 
-_Noreturn static void become_command(const struct job *job, const struct job_command *command)
+_Noreturn void job_exec(const struct job *job, const struct job_command *command)
 {
 	setenv("PANDO_SERVERS", job->app->servers, 1);
 	tls_options_make_absolute();
 	for (size_t i = 0; i < command->env_count; i++)
 		putenv((char *)(uintptr_t)command->env[i]);
-	prctl(PR_SET_PDEATHSIG, (unsigned long)SIGTERM); /* in case no supervisor is left */
-	if (getppid() != job->shared->pid[JOB_WATCHDOG] || job_now() >= job->shared->deadline_ms)
-		(void)raise(SIGKILL);
 	job_signals_reset();
 	execvp(command->argv[0], command->argv);
 	int error = errno;
 	dprintf(STDERR_FILENO, "pando: %s: %s\n", command->argv[0], strerror(error));
 	_exit(error == ENOENT ? 127 : 126);
+}
+
+_Noreturn static void become_command(const struct job *job, const struct job_command *command)
+{
+	prctl(PR_SET_PDEATHSIG, (unsigned long)SIGTERM); /* in case no supervisor is left */
+	if (getppid() != job->shared->pid[JOB_WATCHDOG] || job_now() >= job->shared->deadline_ms)
+		(void)raise(SIGKILL);
+	job_exec(job, command);
 }
 
 /* The barrier holds the command back until the watchdog has left the group, and pando until all pids are known. */

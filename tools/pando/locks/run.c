@@ -18,6 +18,7 @@ enum {
 struct run {
 	struct job job;
 	struct run_guard *guard; /* or NULL */
+	struct health health;
 	int wake_fd;
 	enum { QUIET, GATHERING, ASKING } phase; /* of finding out who else got a signal */
 	int64_t ask_at_ms;
@@ -123,6 +124,23 @@ static void stop_if_needed(struct run *r, bool exited)
 		job_stop(&r->job, 0);
 }
 
+/* Returns the milliseconds until it should be done again, at most limit_ms. */
+static int check_health(struct run *r, int limit_ms)
+{
+	if (r->guard == NULL || r->guard->health.script == NULL)
+		return limit_ms;
+	if (r->job.shared->kill_at_ms != 0) {
+		job_kill_check(&r->job);
+		return limit_ms;
+	}
+	if (!health_poll(&r->health, &r->job)) {
+		r->guard->unhealthy = r->guard->over = true;
+		return 0;
+	}
+	int64_t left_ms = r->health.next_ms - job_now();
+	return left_ms < 0 ? 0 : left_ms < limit_ms ? (int)left_ms : limit_ms;
+}
+
 static void turn(const struct run *r, int wait_ms)
 {
 	app_calm();
@@ -145,6 +163,7 @@ static void supervise(struct run *r)
 		bool wait_all = s->kill_at_ms != 0 || (r->guard != NULL && r->guard->wait_all);
 		if (r->phase == QUIET && (wait_all ? over : exited))
 			return;
+		wait_ms = check_health(r, wait_ms);
 		wait_ms = job_enforce(job, r->phase == QUIET ? wait_ms : SOON_MS);
 		if (frozen) {
 			s->frozen = false;
@@ -172,8 +191,11 @@ static int run_job(struct run *r, const struct job_command *command)
 	int error = job_helpers_start(&r->job, command);
 	bool idle = a->idle;
 	a->idle = true; /* the program may go on without servers */
+	if (r->guard != NULL)
+		health_init(&r->health, &r->guard->health, command);
 	if (error == 0)
 		supervise(r);
+	job_kill_check(&r->job);
 	a->idle = idle;
 	app_calm();
 	job_helpers_dismiss(&r->job);

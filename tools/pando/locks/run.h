@@ -5,6 +5,7 @@
 #include <signal.h>
 
 #include "tools/pando/cli/app.h"
+#include "tools/pando/locks/health.h"
 
 /* For a program that, with all its descendants, may run only while a lock is held. */
 struct run_guard {
@@ -14,6 +15,7 @@ struct run_guard {
 	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. */
 	int64_t (*time_left)(void *arg);
 	void *arg;
+	struct health_options health;
 
 	/* Set by the caller's callbacks: */
 	bool over;      /* the job has to stop, */
@@ -22,6 +24,7 @@ struct run_guard {
 	/* Set by run_program: */
 	bool overdue;     /* the job was killed because time_left ran out */
 	bool interrupted; /* by SIGINT */
+	bool unhealthy;   /* the job was stopped because its health check failed */
 };
 
 /* Runs argv, found in PATH, and waits for it. It gets PANDO_SERVERS and the `count` strings NAME=VALUE of env. guard
