@@ -76,6 +76,21 @@ def asynchronous_forms(t):
             t.ok("`%s`" % callback.split()[0] in text, "%s names the callback of %s" % (name, function))
 
 
+def definitions(text):
+    """Each struct and callback type, without white space."""
+    found = re.findall(r"^typedef [^;{]*\([^;]*;|^struct pando_\w+ \{.*?^\};", text, re.M | re.S)
+    return {"".join(one.split()) for one in found}
+
+
+def declarations(t):
+    source, manual = headers(), "".join(text for _, text in pages())
+    t.ok(len(definitions(source)) > 40, "types found in the headers")
+    t.eq(definitions(manual) ^ definitions(source), set(), "types that only the pages or only the headers have")
+    for prototype in re.findall(r"^\w[\w *]*\bpando_\w+\([^;{`]*\);", manual, re.M):
+        if not prototype.startswith("pando_"):
+            t.ok("".join(prototype.split()) in "".join(source.split()), "no header declares " + prototype)
+
+
 def results(t):
     page = " ".join(dict(pages())["pando_text.3.md"].split())
     declared = re.findall(r"\bPANDO_(\w+) = (?:0|-\d+)\b", headers().split("enum pando_result")[1].split("}")[0])
@@ -122,6 +137,7 @@ def main():
     runner = pandotest.Runner(options, server_class)
     runner.run("every function has a page", names)
     runner.run("asynchronous forms follow the rule", asynchronous_forms)
+    runner.run("types and prototypes are those of the headers", declarations)
     runner.run("every result is explained", results)
     runner.run("the examples do what they say", run_examples)
     runner.finish()
