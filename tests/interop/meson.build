@@ -39,6 +39,9 @@ go_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_GO_CACHE': meson.curren
 test('go-client', debian_python, args: [files('test_go_client.py')], env: go_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
 
+test('leaders', debian_python, args: [files('test_leaders.py')], env: tool_env + go_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
+
 # Events over broken connections; a short form, and a thousand reconnects.
 test('reconnect', debian_python, args: [files('test_reconnect.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
@@ -65,6 +68,9 @@ test('million', debian_python, args: [files('test_million.py')], env: tool_env, 
 
 # The pando command, with ZooKeeper as its server.
 test('tool-zookeeper', debian_python, args: [files('../proc/command/test_tool.py'), '--zookeeper'],
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+
+test('scheduling-zookeeper', debian_python, args: [files('../proc/command/test_scheduling.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
 
 test('move-zookeeper', debian_python, args: [files('../proc/command/test_move.py'), '--zookeeper'],
