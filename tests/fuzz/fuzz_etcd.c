@@ -138,9 +138,9 @@ static void check_permission(struct arena *arena, struct rt_slice key)
 		text[key.len - 1]++;
 		end = rt_slice_of(text, key.len);
 	}
-	struct policy_rule grant = { .target = permission_path(arena, root, key, end),
-		.rights = POLICY_NODE_RIGHTS };
-	if (grant.target.p == NULL)
+	struct policy_rule grant = permission_grant(arena, root, key, end);
+	grant.rights = POLICY_NODE_RIGHTS;
+	if (policy_is_range(&grant) && policy_check_range(grant.keys) != NULL)
 		return;
 	const Etcdserverpb__Permission *back = permission_of_grant(arena, root, &grant);
 	ASSERT(back != NULL && rt_slice_eq(slice_of_bytes(back->key), key) &&
