@@ -73,7 +73,7 @@ extern "C" {
 #endif
 
 #define PANDO_VERSION_MAJOR 0
-#define PANDO_VERSION_MINOR 5
+#define PANDO_VERSION_MINOR 6
 #define PANDO_VERSION_PATCH 0
 
 struct pando;       /* a client */
