@@ -68,7 +68,7 @@ def feature_version_7(t):
         for line in "create /a", "set /a 1":
             s.run(line)
         s.run("mv /a /b", "resets versions", "remove entryLevel")
-        s.run("undo -y /a /b", "lower versions", "remove entryLevel")
+        s.run("undo -y --by digest:root /a /b", "lower versions", "remove entryLevel")
         t.ok("at feature version 7" in str(pando("-s", s.server.hosts, "doctor")), "the doctor")
 
 
