@@ -154,8 +154,9 @@ if with_etcd and zookeeper_mt_dep.found()
   foreach name, args : {'drill': ['--outage', '6'], 'drill-full': [], 'drill-zookeeper': ['--zookeeper'],
       'drill-etcd': ['--etcd'], 'drill-consul': ['--consul']}
     test(name, debian_python, args: [files('test_drill.py'), bad_disk, args],
-      env: go_env + {'PANDO_ZK_WATCHER': zk_watcher_exe.full_path()},
-      depends: [pandod_exe, faulty_disk, zk_watcher_exe], suite: name == 'drill' ? ['fast', 'interop'] : ['apps'],
+      env: go_env + tool_env + {'PANDO_ZK_WATCHER': zk_watcher_exe.full_path()},
+      depends: [pandod_exe, pando_exe, faulty_disk, zk_watcher_exe],
+      suite: name == 'drill' ? ['fast', 'interop'] : ['apps'],
       timeout: 1200)
   endforeach
 endif

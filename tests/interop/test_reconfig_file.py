@@ -27,7 +27,8 @@ def round_trip(t):
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=240, check=False)
         t.ok("Committed new configuration" in done.stdout, "zkCli's output: %s" % done.stdout[-2000:])
         after = client.must("get", "/zookeeper/config")[0].decode()
-        t.eq(after.splitlines()[:-1], [text.splitlines()[0], added], "the members")
+        t.eq(after.splitlines()[:-1], [text.splitlines()[0], added.partition(";")[0]],
+             "the members, without client addresses since one has none")
 
 
 def main():
