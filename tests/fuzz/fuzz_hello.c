@@ -118,7 +118,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 		.life = 2,
 		.line_count = 1 + (rt_get_u8(&input) + LINES_MAX - 1) % LINES_MAX,
 		.hooks = { &s, on_hello, on_dial, on_hang_up, is_connected, is_connected,
-			on_restart, step_node, on_redial } };
+			on_restart, step_node, on_redial, NULL } };
 	for (uint32_t i = 0; i < config.line_count; i++)
 		config.lines[i] = (struct admit_line){ config.line_count == 1 ? SELF : i + 1, true,
 			rt_slice_str("host:2888:3888") };
