@@ -368,9 +368,9 @@ def stuck_standard_error(t: Runner) -> None:
         unread.read().thread.join()
 
         unread = Unread(server)  # recovers those lines, and is stuck again
+        wait_until(lambda: server.probe() and metric(server, "blocked"), "the backlog")
+        wait_until(lambda: all(server.probe() for _ in range(50)) and metric(server, "dropped"), "an overflow")
         with server.client() as writer, server.client() as other:
-            wait_until(lambda: server.probe() and metric(server, "blocked"), "the backlog")
-            wait_until(lambda: all(server.probe() for _ in range(50)) and metric(server, "dropped"), "an overflow")
             unread.read()
             wait_until(lambda: writer.err("create", "/later") == 0, "writes to go on when the output does")
             wait_until(lambda: not metric(server, "blocked"), "the figures after the gap")
