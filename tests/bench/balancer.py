@@ -39,9 +39,9 @@ def main():
         for number in range(options.jobs):
             for seconds, started in jobs.items():
                 started.append(stack.enter_context(Program(
-                    command.TOOL, "-s", SERVICE, "--session-timeout", f"{seconds}s", "elect", "-q",
+                    command.TOOL, "-s", SERVICE, "elect", "--session", f"{seconds}s", "-q",
                     f"/job{number}-{seconds}", "--", "sh", "-c", JOB)))
-                started[-1].line("leads")
+                assert started[-1].line("leads"), "a job did not start"
         follower = members.others(members.wait_leader())[0]
         nft("silence", "filter hook input", f"tcp dport {follower.port} drop")
         follower.pause()

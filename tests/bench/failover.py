@@ -141,7 +141,9 @@ def measure(options, role, fault, group):
             crowd.clients.append(Client(crowd, number))
             crowd.run_until(lambda: len(crowd.stale) < HANDSHAKES)
         crowd.run_until(lambda: not crowd.stale)
-        writes = pool.submit(group.bench, "set", "--count", options.writes, "--connections", 4, "--in-flight", 200)
+        # ZooKeeper would need minutes for them all, and replays none.
+        count = options.writes // (40 if members.real else 1)
+        writes = pool.submit(group.bench, "set", "--count", count, "--connections", 4, "--in-flight", 200)
         crowd.run_until(lambda: writes.done() and not crowd.stale)
         writes.result()
         leader = members.wait_leader()
