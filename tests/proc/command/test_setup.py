@@ -167,7 +167,7 @@ def serves(t, etcd):
         d[4].install().start()
         d.until(re.search("pando members .*", steps)[0])
         d.until("pando status --strict")
-        t.eq(d[4].mode(), "follower", "the host that was added")
+        pandotest.wait_until(lambda: d[4].mode() == "follower", "the vote of the host that was added")
         check_doctor(t, d)
 
 
