@@ -67,14 +67,14 @@ if get_option('prefix') != '/usr' and not get_option('static')
 endif
 
 library_type = get_option('static') ? 'static_library' : 'shared_library'
-subdir('tools/archive')
+subdir('tools/deploy/archive')
 subdir('schema')
 subdir('common')
 subdir('daemon')
 subdir('libclient')
 subdir('recipes')
 subdir('tools')
-subdir('tools/install')
+subdir('tools/deploy/install')
 # The simulator is installed, for `pando sim`, so it is built even without the tests.
 subdir(get_option('tests') ? 'tests' : 'tests/sim')
 subdir('man')

@@ -161,7 +161,7 @@ pando_exe = executable('pando', pando_sources,
   dependencies: [config_file_dep, static_dep,
     audit_verify_dep,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
-    secret_dep, policy_dep, credentials_dep, rules_dep, keys_dep],
+    secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true, install_rpath: bin_rpath)
 install_data('pando/cli/pando.bash', rename: 'pando',

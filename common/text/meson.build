@@ -3,6 +3,6 @@ text_lib = static_library('pando_text', 'ip.c', 'key_path.c', 'path.c', 'propert
 text_dep = declare_dependency(link_with: text_lib, dependencies: [rt_dep, errors_dep])
 
 # Apart from the rest, which the pure modules link.
-values_deps = [rt_dep, dependency('libcrypto')]
-values_lib = static_library('pando_values', 'base64.c', 'duration.c', dependencies: values_deps)
+values_deps = [text_dep, dependency('libcrypto')]
+values_lib = static_library('pando_values', 'base64.c', 'duration.c', 'key_spelling.c', dependencies: values_deps)
 values_dep = declare_dependency(link_with: values_lib, dependencies: values_deps)

@@ -3,14 +3,14 @@
 #ifndef PANDO_ADMIN_REPORT_H
 #define PANDO_ADMIN_REPORT_H
 
+#include "daemon/audit/audit_stats.h"
 #include "daemon/conf/conf.h"
 #include "daemon/core/node/node.h"
 #include "daemon/core/server/srv.h"
 #include "daemon/front/etcd/etcd_stats.h"
+#include "daemon/history/history_stats.h"
 #include "daemon/net/http/http_stats.h"
 #include "daemon/net/tls/tls_stats.h"
-#include "daemon/records/audit/audit_stats.h"
-#include "daemon/records/history/history_stats.h"
 
 /* Counters since the start, and gauges. admin_metrics.c has the metric's name of each. */
 struct admin_counters {

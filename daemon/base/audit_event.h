@@ -1,4 +1,4 @@
-/* An event for the audit log (daemon/records/audit), other than a write that succeeded: those come from the feed.
+/* An event for the audit log (daemon/audit), other than a write that succeeded: those come from the feed.
  * Everything it points to needs to live only for the call that takes it. */
 #ifndef PANDO_BASE_AUDIT_EVENT_H
 #define PANDO_BASE_AUDIT_EVENT_H

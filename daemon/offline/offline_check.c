@@ -11,7 +11,7 @@
 #include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/os/os_json.h"
-#include "daemon/records/archive/archive.h"
+#include "daemon/archive/archive.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Exit statuses. */

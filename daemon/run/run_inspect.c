@@ -7,10 +7,10 @@
 #include <stdlib.h>
 
 #include "daemon/disk/data/data.h"
+#include "daemon/history/history.h"
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_say.h"
-#include "daemon/records/history/history.h"
 
 #define HISTORY_BYTES (INT64_C(1) << 40) /* so that nothing is pruned */
 

@@ -18,19 +18,19 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "daemon/records/audit/audit_thread.h"
+#include "daemon/audit/audit_thread.h"
 #include "daemon/net/auth/auth_thread.h"
-#include "daemon/records/backup/backup_thread.h"
+#include "daemon/backup/backup_thread.h"
 #include "daemon/front/port/channel/channel.h"
 #include "daemon/core/replica/replica.h"
 #include "daemon/disk/data/data.h"
-#include "daemon/records/history/history_thread.h"
+#include "daemon/history/history_thread.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_heap.h"
 #include "daemon/os/os_rwlock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
-#include "daemon/records/archive/archive_thread.h"
+#include "daemon/archive/archive_thread.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_keyspaces.h"

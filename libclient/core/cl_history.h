@@ -2,7 +2,7 @@
 #ifndef PANDO_LIBCLIENT_CL_HISTORY_H
 #define PANDO_LIBCLIENT_CL_HISTORY_H
 
-#include "common/past/past_decode.h"
+#include "common/history/past_decode.h"
 #include "libclient/core/cl.h"
 #include "pando/history.h"
 

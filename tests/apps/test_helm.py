@@ -16,7 +16,7 @@ import kube  # noqa: E402
 import pandotest  # noqa: E402
 from command import expect  # noqa: E402
 
-CHART = "tools/container/chart"
+CHART = "tools/deploy/container/chart"
 RESTART = "settings.maxClientCnxns=500"
 DOWN = {"readyReplicas": 2, "availableReplicas": 2}
 NONE_READY = {"readyReplicas": 0, "availableReplicas": 0}
@@ -95,9 +95,9 @@ def refusals(t, k):
 
 
 def plain_manifests(t, k):
-    t.eq(k.must("tools/container/render"), (image.FOLDER / "kubernetes.yaml").read_text(), "tools/container/render")
+    t.eq(k.must("tools/deploy/container/render"), (image.FOLDER / "kubernetes.yaml").read_text(), "the manifests")
     t.eq(k.must(f"helm show chart {CHART}").split()[-1], re.search(r"\d\S+", k.must("pando version"))[0], "the version")
-    k.must("kubectl -n plain apply --validate=strict --warnings-as-errors -f tools/container/")
+    k.must("kubectl -n plain apply --validate=strict --warnings-as-errors -f tools/deploy/container/")
     controllers = k.run(kube.PROGRAMS / "kube-controller-manager", "--kubeconfig", k.env["KUBECONFIG"], "--secure-port",
                         "0", "--leader-elect=false", "--controllers", "statefulset,job,serviceaccount")
     controllers.wait_until(lambda: len(k.get("-n", "plain", "pods")["items"]) == 4, "three members and the import")

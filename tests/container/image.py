@@ -10,7 +10,7 @@ import command
 import pandotest
 import zkwire
 
-FOLDER = pathlib.Path(pandotest.ROOT, "tools", "container")
+FOLDER = pathlib.Path(pandotest.ROOT, "tools", "deploy", "container")
 
 
 def instructions(keyword):

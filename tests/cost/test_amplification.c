@@ -14,7 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "daemon/records/audit/audit_entry.h"
+#include "daemon/audit/audit_entry.h"
 #include "schema/runtime/rt_hash.h"
 #include "tests/cost/costly_keys.h"
 #include "tests/cost/costly_request.h"

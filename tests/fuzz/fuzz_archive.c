@@ -2,8 +2,8 @@
  * is exactly the span's changes. At the end the input is also read as records, a sketch and restrictions. */
 #include <errno.h>
 
+#include "daemon/archive/archive_int.h"
 #include "daemon/core/state/keys/keyspace.h"
-#include "daemon/records/archive/archive_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/lib/c/sim_disk.h"

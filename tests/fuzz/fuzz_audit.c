@@ -4,7 +4,7 @@
 #include <jansson.h>
 
 #include "common/audit/audit_verify.h"
-#include "daemon/records/audit/audit_format.h"
+#include "daemon/audit/audit_format.h"
 #include "schema/runtime/rt_assert.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,7 +1,7 @@
 /* A history reply, and everything that is derived from one; or a point in time. The first byte says which. */
-#include "common/past/past.h"
-#include "common/past/past_decode.h"
-#include "common/past/past_extent.h"
+#include "common/history/past.h"
+#include "common/history/past_decode.h"
+#include "common/history/past_extent.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen.h"
 #include "tests/fuzz/fuzz.h"

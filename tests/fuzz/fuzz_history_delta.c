@@ -1,6 +1,6 @@
 /* The encoding of the history's large values. The input is a history_delta, a base and some more bytes. Those are
  * decoded as they are, and also encoded as a value, which has to come back. */
-#include "daemon/records/history/history_delta.h"
+#include "daemon/history/history_delta.h"
 #include "tests/fuzz/fuzz.h"
 
 static bool decodes_to(const struct disk_history_delta *delta, struct rt_slice base,

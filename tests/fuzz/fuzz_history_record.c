@@ -1,5 +1,5 @@
 /* The records of a history's block. Whatever the short form accepts comes back from it as the long form has it. */
-#include "daemon/records/history/history_record.h"
+#include "daemon/history/history_record.h"
 #include "schema/disk_gen_random.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen_random.h"

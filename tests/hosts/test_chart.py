@@ -28,7 +28,8 @@ from command import expect, pando  # noqa: E402
 from machines import call, until  # noqa: E402
 
 RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
-CHART = "tools/container/chart"
+CHART = "tools/deploy/container/chart"
+RELEASED_CHART = "tools/container/chart"
 SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"
 ADMIN = "pando --ca pki/ca.crt --cert pki/admin.crt --key pki/admin.key --timeout 60s -s pando"
 ROLLOUT = "kubectl rollout status statefulset/pando"
@@ -303,12 +304,12 @@ def addresses(t, k):
 
 def released_neighbour(t, k):
     """Its members call the pods' addresses, so only pandod can tell that they mean somebody else."""
-    k.must(guide("/data/initialize").replace(CHART, "released/" + CHART))
+    k.must(guide("/data/initialize").replace(CHART, "released/" + RELEASED_CHART))
     install_neighbour(t, k)
 
 
 def released_plain(t, k):
-    k.must(guide("/data/initialize").replace(CHART, "released/" + CHART))
+    k.must(guide("/data/initialize").replace(CHART, "released/" + RELEASED_CHART))
     with attached.Applications(attached.Target("pando:2181")) as applications:
         k.step(applications, guide("kill 1") * 2)
         k.wait_for_voters(3, "pando -s pando")
@@ -318,7 +319,7 @@ def released_plain(t, k):
 
 def released_secure(t, k):
     pod_names = ",*.pando-peers.shop.svc.cluster.local"
-    target = install_secure(k, lambda text: text.replace(CHART, "released/" + CHART)
+    target = install_secure(k, lambda text: text.replace(CHART, "released/" + RELEASED_CHART)
                             .replace("memberNames: services", "").replace("$members", pod_names))
     target.servers, target.etcd = "pando:2181", "pando:2379"
     with attached.Applications(target) as applications:
@@ -374,8 +375,8 @@ def main():
         for package in packages.glob("*.deb"):
             call("dpkg-deb", "--extract", package, released)
         call("tar", "-xC", released,
-             input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, CHART]))
-        tag = re.search(r"^version: (.*)", (released / CHART / "Chart.yaml").read_text(), re.M)[1]
+             input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, RELEASED_CHART]))
+        tag = re.search(r"^version: (.*)", (released / RELEASED_CHART / "Chart.yaml").read_text(), re.M)[1]
         kubelet.load_pando(tag, released / "usr/sbin/pandod")
         kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], os.path.abspath(t.server_class.path))
         for case in (changing_values, scaling, recovery, without_a_release, addresses, released_plain, released_secure,

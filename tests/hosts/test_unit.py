@@ -19,7 +19,7 @@ from machines import until  # noqa: E402
 ROOT = pathlib.Path(pandotest.ROOT)
 BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", ROOT / "build"))
 SAMPLE = (ROOT / "daemon/conf/pando.conf.sample").read_text()
-CONF = re.search(r"^ExecStart=\S+ -c (\S+)", (BUILD / "tools/install/pandod.service").read_text(), re.M)[1]
+CONF = re.search(r"^ExecStart=\S+ -c (\S+)", (BUILD / "tools/deploy/install/pandod.service").read_text(), re.M)[1]
 CHECK = f"pandod -c {CONF} --check"
 ZOOKEEPERS_DIR = "/tmp/zookeeper"
 MEMBERS = [f"server.{n}=zoo{n}:2888:3888;2181" for n in (1, 2, 3)]
@@ -49,7 +49,7 @@ def install(host):
             copy = host.root / target.lstrip("/")
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source, copy)
-    shutil.copy(ROOT / "tools/install/install_user.sh", host.root)
+    shutil.copy(ROOT / "tools/deploy/install/install_user.sh", host.root)
     host.must("ldconfig $(find /usr/local/lib* -type d); /install_user.sh /usr/local; systemctl daemon-reload")
     host.must(KEYS)
 

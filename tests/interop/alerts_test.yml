@@ -1,6 +1,6 @@
 # For `promtool test rules`. Each alert has a job of its own: in the first test it fires there, and in the second,
 # with slightly different input, it does not.
-rule_files: [../../tools/monitoring/alerts.yml]
+rule_files: [../../tools/deploy/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
   - name: every alert fires

@@ -22,8 +22,8 @@ from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
 ROOT = pathlib.Path(pandotest.ROOT)
-RULES, RULE_TESTS = ROOT / "tools/monitoring/alerts.yml", ROOT / "tests/interop/alerts_test.yml"
-DASHBOARD = ROOT / "tools/monitoring/grafana-dashboard.json"
+RULES, RULE_TESTS = ROOT / "tools/deploy/monitoring/alerts.yml", ROOT / "tests/interop/alerts_test.yml"
+DASHBOARD = ROOT / "tools/deploy/monitoring/grafana-dashboard.json"
 COMMANDS = """configuration connections dirs dump get_trace_mask is_read_only last_snapshot leader observers ruok
     server_stats stats voting_view watch_summary watches watches_by_path zabstate nonsense""".split()
 NOT_KEPT = {"non_mtlsremote_conn_count", "non_mtlslocal_conn_count"}

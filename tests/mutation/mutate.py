@@ -27,7 +27,7 @@ from typing import Iterator
 from mutants import Mutant, draw, relocate, with_probes
 from variant import Build, Variant
 
-SOURCES = ["common/policy/*.c", "common/locks/*.c", "common/past/*.c", "common/text/*.c", "daemon/base/*.c",
+SOURCES = ["common/policy/*.c", "common/locks/*.c", "common/history/*.c", "common/text/*.c", "daemon/base/*.c",
            "daemon/core/**/*.c", "libclient/core/*.c",
            "recipes/*.c", "recipes/settings/*.c", "schema/runtime/*.c"]
 SIMULATOR = "tests/sim/sim"

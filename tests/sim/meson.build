@@ -32,7 +32,8 @@ sim_exe = executable('sim', sim_commit_h,
   '../lib/c/inproc.c', '../lib/c/inproc_disk.c', '../lib/c/make.c', '../lib/c/safety.c', '../lib/c/sim_disk.c',
   '../lib/c/sim_vfs.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
-  dependencies: [archive_dep, audit_dep, client_core_dep, data_dep, dialect_dep, history_dep, replica_dep],
+  dependencies: [archive_dep, audit_dep, client_core_dep, data_dep, etcd_core_dep, consul_core_dep,
+    history_dep, replica_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
 if not get_option('tests')

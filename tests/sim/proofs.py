@@ -51,7 +51,7 @@ RECIPES, RECONFIGS = seeds(options=["--scenario", "recipes"]), seeds(options=["-
 RAFT = Runs("tests/sim/sim_raft", [["--from", str(1 + 20 * i), "--count", "20"] for i in range(SEEDS)], False)
 ARCHIVE = seeds(5, 40, ["--scenario", "archived-keys"])
 LOCKS, QUERIES = (seeds(first, 5, ["--scenario", "busy-keys"]) for first in (5, 3))
-CONTENDER = "daemon/core/dialect/etcd_contender.c"
+CONTENDER = "daemon/core/etcd/etcd_contender.c"
 CALM = scenario("reconfigs")
 
 # A proof is the runs, a pattern for their report, and a defect: its name in defects.py, or all its fields.
@@ -244,19 +244,19 @@ INVARIANTS = {
     ],
     "In one run of five": [
         (HISTORY, "than it had|is not listed|was not there", "history: folds hide nothing",
-         "daemon/records/history/history_overlay.c", "fold_covers(&r->fold, w->zxid)", "false"),
+         "daemon/history/history_overlay.c", "fold_covers(&r->fold, w->zxid)", "false"),
         (HISTORY, "history.*without a reason", "history: it is pruned without a bound",
-         "daemon/records/history/history_prune.c", "(h->options.max_age_ms > 0 && head", "(head"),
-        (HISTORY, "keeps no history", "history: it never resumes", "daemon/records/history/history_prune.c",
+         "daemon/history/history_prune.c", "(h->options.max_age_ms > 0 && head", "(head"),
+        (HISTORY, "keeps no history", "history: it never resumes", "daemon/history/history_prune.c",
          "\t\thistory_resume(h);", "\t\t;"),
     ],
     "In one run of three, every server keeps an audit log": [
         (scenario("narrow-snapshot"), "has left out a change", "audit: creations make no line",
-         "daemon/records/audit/audit_entry.c", '? "create"', "? NULL"),
+         "daemon/audit/audit_entry.c", '? "create"', "? NULL"),
         (AUDIT, "is not the next", "audit: a replay repeats the beginning of an entry",
-         "daemon/records/audit/audit_queue.c",
+         "daemon/audit/audit_queue.c",
          "? before.more : all;", "? all : all;"),
-        (AUDIT, "names another session", "audit: lines have no session", "daemon/records/audit/audit_entry.c",
+        (AUDIT, "names another session", "audit: lines have no session", "daemon/audit/audit_entry.c",
          "\taudit_put_session(out, entry->session_id);\n", ""),
         (AUDIT, "audit log has a gap", "history: the state file does not wait for it"),
         (AUDITED_ACLS, "missing from the audit log", "audit: a refused read has no path",
@@ -327,7 +327,7 @@ INVARIANTS = {
     "A query's index": [
         (CONSUL, "index is older|index has gone back", "consul: a deletion does not raise a prefix's index"),
         (QUERIES, "older than the index", "consul: a stale query does not catch up",
-         "daemon/core/dialect/consul_query.c", "!q->allows_stale || q->catches_up", "true"),
+         "daemon/core/consul/consul_query.c", "!q->allows_stale || q->catches_up", "true"),
         (CONSUL, "sleeps through|is not woken", "consul: a deletion wakes no query"),
     ],
     "Once the faults are repaired, sessions": [

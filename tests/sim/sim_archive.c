@@ -1,6 +1,6 @@
 #include "tests/sim/sim_archive.h"
 
-#include "daemon/records/archive/archive_tap.h"
+#include "daemon/archive/archive_tap.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/inproc_int.h"
 #include "tests/lib/c/sim_disk.h"

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "daemon/audit/audit_queue.h"
 #include "daemon/disk/data/data.h"
-#include "daemon/records/audit/audit_queue.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_keys.h"

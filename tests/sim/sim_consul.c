@@ -5,7 +5,7 @@
  * release has no answer, since that may still be applied. */
 #include "tests/sim/sim_consul.h"
 
-#include "daemon/core/dialect/consul_query.h"
+#include "daemon/core/consul/consul_query.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"

@@ -1,6 +1,6 @@
 /* Clients of etcd's Lock service, with the port's own contender. They give up calls and repeat them with the same
  * lease, and what an ended call leaves to clean up is sent late, as by a stalled member. See K7 in sim_keys.h. */
-#include "daemon/core/dialect/etcd_contender.h"
+#include "daemon/core/etcd/etcd_contender.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"

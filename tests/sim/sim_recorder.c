@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "daemon/disk/data/data.h"
-#include "daemon/records/history/history_int.h"
+#include "daemon/history/history_int.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 

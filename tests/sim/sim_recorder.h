@@ -2,7 +2,7 @@
 #ifndef PANDO_SIM_RECORDER_H
 #define PANDO_SIM_RECORDER_H
 
-#include "daemon/records/history/history.h"
+#include "daemon/history/history.h"
 #include "tests/sim/sim_scenarios.h"
 
 struct data;

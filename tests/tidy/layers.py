@@ -15,8 +15,8 @@ LOAN = "daemon/core/state/keys/key_loan.h"
 STORE = ["daemon/disk/store/store_file.h", "daemon/disk/store/store_ids.h"]
 # A feature's thread is one file in its directory, and the only one there that may know of threads and clocks.
 THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/"]
-THREADS = ["daemon/%s/%s_thread.%s" % (folder, folder.split("/")[1], kind)
-           for folder in ("records/archive", "records/audit", "net/auth", "records/backup", "records/history")
+THREADS = ["daemon/%s/%s_thread.%s" % (folder, folder.split("/")[-1], kind)
+           for folder in ("archive", "audit", "net/auth", "backup", "history")
            for kind in "ch"] + ["daemon/admin/admin_monitor.h"]
 ANY_SYSTEM = None
 
@@ -35,7 +35,8 @@ LAYERS = {
                                      "daemon/core/state/op_table.def", WIRE, DISK,
                                 KEYS, KEYSPACE],
                        PURE_HEADERS),
-    "daemon/core/dialect/": (FLOOR + [WIRE, KEYS], PURE_HEADERS),
+    "daemon/core/etcd/": (FLOOR + [WIRE, KEYS], PURE_HEADERS),
+    "daemon/core/consul/": (FLOOR + [WIRE, KEYS], PURE_HEADERS),
     "daemon/core/node/": (
         FLOOR + ["daemon/base/", "daemon/core/raft/", "daemon/core/state/", "daemon/core/server/srv.h",
                  "daemon/core/server/srv_message.h", WIRE, DISK, PEER],
@@ -50,8 +51,8 @@ LAYERS = {
     "daemon/disk/store/": (FLOOR, ANY_SYSTEM),
     "daemon/disk/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/disk/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
-    "daemon/records/history/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE, WIRE, DISK], ANY_SYSTEM),
-    "daemon/records/audit/": (
+    "daemon/history/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE, WIRE, DISK], ANY_SYSTEM),
+    "daemon/audit/": (
         FLOOR + ["daemon/base/", "daemon/net/auth/auth_digest.h", "daemon/os/os_json.h", "daemon/core/state/view.h",
                  WIRE, DISK],
         ANY_SYSTEM,
@@ -64,7 +65,7 @@ LAYERS = {
     "daemon/offline/zookeeper/": (FLOOR + STORE + ["daemon/base/", "daemon/core/state/",
                                                    "schema/zookeeper_gen.h"], ANY_SYSTEM),
     "daemon/offline/": (
-        ["daemon/offline/zookeeper/zk_data.h", "daemon/records/archive/archive.h"] +
+        ["daemon/offline/zookeeper/zk_data.h", "daemon/archive/archive.h"] +
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/", "daemon/disk/store/",
                  DISK],
         ANY_SYSTEM,
@@ -75,7 +76,7 @@ LAYERS = {
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/core/node/node.h",
                  "daemon/core/server/srv.h",
-                 "daemon/records/audit/audit_stats.h", "daemon/records/history/history_stats.h",
+                 "daemon/audit/audit_stats.h", "daemon/history/history_stats.h",
                  "daemon/front/etcd/etcd_stats.h", "daemon/net/http/http_stats.h", "daemon/net/tls/tls_stats.h",
                  "config.h"],
         ANY_SYSTEM,
@@ -88,14 +89,14 @@ LAYERS = {
                                     "daemon/os/os_clock.h", "daemon/os/os_say.h",
                                     WIRE, "schema/keys_gen.h", LOAN], ANY_SYSTEM),
     "daemon/front/etcd/": (
-        ["daemon/core/dialect/"] +
+        ["daemon/core/etcd/"] +
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
                  "daemon/os/os_clock.h", "daemon/os/os_say.h",
                  "daemon/os/os_json.h", "schema/keys_gen.h"],
         ANY_SYSTEM,
     ),
     "daemon/front/consul/": (
-        ["daemon/core/dialect/"] +
+        ["daemon/core/consul/"] +
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
                  "daemon/os/os_json.h",
                  "schema/keys_gen.h"],
@@ -106,13 +107,13 @@ LAYERS = {
                  WIRE, KEYS],
         ANY_SYSTEM,
     ),
-    "daemon/records/archive/": (FLOOR + STORE + ["daemon/base/", "daemon/core/recent/key_page.h", KEYSPACE, KEYS, DISK,
-                                                 ARCHIVE, PEER, "daemon/disk/data/data.h"], ANY_SYSTEM),
-    "daemon/records/archive/archive_thread.": (THREAD + ["daemon/core/recent/key_page.h"], ANY_SYSTEM),
-    "daemon/records/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
+    "daemon/archive/": (FLOOR + STORE + ["daemon/base/", "daemon/core/recent/key_page.h", KEYSPACE, KEYS, DISK,
+                                         ARCHIVE, PEER, "daemon/disk/data/data.h"], ANY_SYSTEM),
+    "daemon/archive/archive_thread.": (THREAD + ["daemon/core/recent/key_page.h"], ANY_SYSTEM),
+    "daemon/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
     "daemon/net/auth/auth_thread.": (THREAD + ["daemon/core/server/srv.h"], ANY_SYSTEM),
-    "daemon/records/backup/": (THREAD, ANY_SYSTEM),
-    "daemon/records/history/history_thread.": (THREAD + ["daemon/net/auth/auth_digest.h"], ANY_SYSTEM),
+    "daemon/backup/": (THREAD, ANY_SYSTEM),
+    "daemon/history/history_thread.": (THREAD + ["daemon/net/auth/auth_digest.h"], ANY_SYSTEM),
     "daemon/admin/admin_monitor.": (THREAD + ["daemon/net/http/http_server.h", DISK], ANY_SYSTEM),
     "daemon/front/page/": (FLOOR + ["daemon/net/http/http.h", "daemon/front/page/page_files.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
@@ -138,14 +139,14 @@ BENCH = ["tools/pando/bench/"]  # its own threads and sockets
 LIBRARIES = {
     "snappy-c.h": ["daemon/offline/zookeeper/"],
     "yaml.h": ["tools/config_file/"],
-    "sqlite3.h": ["daemon/disk/store/db/", "daemon/records/history/history_file.c"],
+    "sqlite3.h": ["daemon/disk/store/db/", "daemon/history/history_file.c"],
     "nghttp2/": ["daemon/front/etcd/"],
     "protobuf-c/": ["daemon/front/etcd/"],
     "event2/": ["daemon/front/v1/", "daemon/front/port/", "daemon/front/etcd/", "daemon/front/consul/",
                 "daemon/net/http/", "daemon/run/run_http.c", "daemon/admin/admin_monitor.c",
                 "daemon/net/transport/", "libclient/include/"],
-    "zstd.h": ["common/backup/", "daemon/records/history/history_block.c",
-               "daemon/records/history/history_delta.h"],
+    "zstd.h": ["common/backup/", "daemon/history/history_block.c",
+               "daemon/history/history_delta.h"],
     "openssl/": ["common/accounts/",
                  "common/pki/", "common/audit/", "common/backup/", "common/text/base64.c", "daemon/front/v1/",
                  "daemon/net/http/",
@@ -187,7 +188,8 @@ PURE_ARCHIVES = {
     "state": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors"],
     "recent": ["rt", "text", "base", "state"],
     "server": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors", "state", "recent"],
-    "dialect": ["rt", "wire", "keys"],
+    "etcd_core": ["rt", "wire", "keys"],
+    "consul_core": ["rt", "wire", "keys"],
     "node": ["rt", "text", "policy", "base", "wire", "disk", "peer", "errors", "raft", "state", "server"],
     "replica": ["rt", "base", "raft", "state", "recent", "server", "node"],
     "client_core": ["rt", "text", "past_decode", "wire", "keys", "errors"],

@@ -1,5 +1,5 @@
 /* A shard's question about changes that have left the key history, and the archive's answer
- * (daemon/records/archive/archive.h). It belongs to one thread at a time. */
+ * (daemon/archive/archive.h). It belongs to one thread at a time. */
 #ifndef PANDO_KEY_PAGE_H
 #define PANDO_KEY_PAGE_H
 

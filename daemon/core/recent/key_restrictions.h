@@ -1,5 +1,5 @@
 /* What protects a keyspace's past besides the ACL in each change and the live tree: ACLs that have ended, changes of
- * the roles, and purges. It is the evidence for the rule in daemon/core/server/srv_past.h. Pure.
+ * the roles, and purges. It is the evidence for the rule in daemon/core/server/srv_visibility.h. Pure.
  *
  * A deleted znode that only ever had its parent's ACL leaves no restriction, since the parent stands for it. So a
  * keyspace whose ACLs are left alone has none. */

@@ -13,7 +13,7 @@
  *             │  ▲              RUN    the ring's changes, except those that its index rules out
  *             ▼  │              CHECK  Stats again, for watches that still wait: when the ring has lost what they
  *            CHECK                     are owed, or when a node that the client believes in never was there */
-#include "daemon/core/server/srv_past.h"
+#include "daemon/core/server/srv_visibility.h"
 #include "daemon/core/server/srv_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -44,7 +44,7 @@ struct span {
 /* The judgement of the event that is being replayed, for all its watches. */
 struct replay_access {
 	uint64_t event_number;
-	struct past_case judged;
+	struct visibility judged;
 };
 
 struct renewal {
@@ -163,23 +163,23 @@ bool renew_told(struct srv *s, struct srv_conn *c, const struct event *e)
 	return r->first < c->renew.packets && watch_covers(s, c, e, r->first, c->renew.packets);
 }
 
-/* --- who may be told of the past: srv_past.h. The event itself has its node's ACL of that time. */
+/* --- who may be told of the past: srv_visibility.h. The event itself has its node's ACL of that time. */
 
-static void see_ended_acl(void *arg, struct past_case *k, struct srv_way level, const struct base_stat *live)
+static void see_ended_acl(void *arg, struct visibility *k, struct srv_way level, const struct base_stat *live)
 {
 	const struct event *e = arg;
 	bool is_known = live->czxid <= e->zxid && (live->aversion == 0 || level.len == e->path.len);
 	struct rt_slice ended = srv_ring_ended_acl(k->s->config.ring, (uint32_t)level.hash, e->zxid);
 	if (!is_known && ended.p != NULL)
-		past_see_acl(k, level.len, ended);
+		visibility_add_acl(k, level.len, ended);
 }
 
-static struct past_case judge_replay(struct srv *s, struct srv_conn *c, struct event e)
+static struct visibility judge_replay(struct srv *s, struct srv_conn *c, struct event e)
 {
-	struct past_case k = past_begin(s, c, c->renew.renewal->view, e.path);
-	past_see_tree(&k, see_ended_acl, &e);
+	struct visibility k = visibility_begin(s, c, c->renew.renewal->view, e.path);
+	visibility_add_tree(&k, see_ended_acl, &e);
 	if (srv_ring_roles_zxid(s->config.ring) > e.zxid)
-		past_see_other_roles(&k);
+		visibility_add_unknown_roles(&k);
 	s->turn_bytes += k.work_bytes;
 	return k;
 }
@@ -193,7 +193,7 @@ bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *
 		if (!conn_caller(s, c)->is_super)
 			r->access.judged = judge_replay(s, c, *e);
 	}
-	if (past_verdict(&r->access.judged, w->path->len) == PAST_SHOWN)
+	if (visibility_verdict(&r->access.judged, w->path->len) == VISIBILITY_SHOWN)
 		return true;
 	struct rt_slice watched = rt_slice_of(w->path->path, w->path->len);
 	const struct znode *top = read_find(r->view, watched);

@@ -11,7 +11,7 @@
 #ifndef PANDO_CONSUL_INT_H
 #define PANDO_CONSUL_INT_H
 
-#include "daemon/core/dialect/consul_query.h"
+#include "daemon/core/consul/consul_query.h"
 #include "daemon/front/consul/consul.h"
 #include "daemon/front/consul/consul_parse.h"
 #include "daemon/front/port/port_keys.h"

@@ -1,5 +1,5 @@
 /* Lock and Campaign, which drive a contender. */
-#include "daemon/core/dialect/etcd_contender.h"
+#include "daemon/core/etcd/etcd_contender.h"
 #include "daemon/front/etcd/etcd_int.h"
 
 #define RETRY_MS 250 /* a waiter keeps its place while the leader is lost */

@@ -1,7 +1,7 @@
 /* The steps that the history's routes share: points in time, and whole states. */
 #include "daemon/front/v1/api_history_int.h"
 
-#include "common/past/past_decode.h"
+#include "common/history/past_decode.h"
 #include "schema/runtime/rt_array.h"
 
 /* A page can be empty, so the number of nodes alone does not bound a call's work. */

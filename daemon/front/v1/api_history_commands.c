@@ -1,5 +1,5 @@
 /* GET /v1/history/commands: the recent commands and other acts in a subtree, with the ids that an undo takes. */
-#include "common/past/past_act.h"
+#include "common/history/past_act.h"
 #include "daemon/front/v1/api_history_int.h"
 
 enum { PAGES_MAX = 10, LIMIT_DEFAULT = 20, LIMIT_MAX = 100, ACT_BYTES = 600 };

@@ -2,7 +2,7 @@
 #ifndef PANDO_API_HISTORY_INT_H
 #define PANDO_API_HISTORY_INT_H
 
-#include "common/past/past_undo.h"
+#include "common/history/past_undo.h"
 #include "daemon/front/v1/api_int.h"
 
 /* What common/past needs to know of each change. */

@@ -1,5 +1,5 @@
 /* POST /v1/history/restore and /v1/history/undo: each runs a past_restore against a shard, in one transaction. */
-#include "common/past/past_restore.h"
+#include "common/history/past_restore.h"
 #include "daemon/front/v1/api_history_int.h"
 #include "schema/keys_gen.h"
 

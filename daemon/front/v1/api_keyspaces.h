@@ -2,7 +2,7 @@
 #ifndef PANDO_API_KEYSPACES_H
 #define PANDO_API_KEYSPACES_H
 
-#include "common/rules/key_spelling.h"
+#include "common/text/key_spelling.h"
 #include "daemon/front/v1/api_int.h"
 #include "schema/keys_gen.h"
 

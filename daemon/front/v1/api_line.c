@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "common/rules/key_spelling.h"
+#include "common/text/key_spelling.h"
 
 void line_done(struct line *line)
 {

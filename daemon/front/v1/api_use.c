@@ -1,6 +1,6 @@
 #include "daemon/front/v1/api_use.h"
 
-#include "common/past/past.h"
+#include "common/history/past.h"
 #include "schema/runtime/rt_array.h"
 
 static struct live_node live_node_of(const struct call *call, const struct owned_node *node)

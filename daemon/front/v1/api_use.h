@@ -2,7 +2,7 @@
 #ifndef PANDO_API_USE_H
 #define PANDO_API_USE_H
 
-#include "common/rules/node_use.h"
+#include "common/lock_guard/node_use.h"
 #include "daemon/front/v1/api_keyspaces.h"
 
 struct owned_node {

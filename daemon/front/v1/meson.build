@@ -1,7 +1,7 @@
 openapi_file = files('openapi.yaml')
 openapi_text = custom_target('openapi_text', input: openapi_file, output: 'openapi_text.h',
   command: [python, files('embed.py'), 'openapi_text', '@INPUT@', '@OUTPUT@'])
-api_deps = [port_dep, keys_dep, os_dep, settings_dep, locks_dep, rules_dep, dependency('libcrypto')]
+api_deps = [port_dep, keys_dep, os_dep, settings_dep, locks_dep, lock_guard_dep, dependency('libcrypto')]
 api_lib = static_library('pando_api',
   'api.c', 'api_answer.c', 'api_body.c', 'api_call.c', 'api_events.c', 'api_line.c', 'api_lock.c',
   'api_memory.c', 'api_params.c', 'api_parse.c', 'api_read.c', 'api_session.c', 'api_txn.c', 'api_wait.c',

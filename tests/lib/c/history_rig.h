@@ -5,7 +5,7 @@
 
 #include "daemon/core/server/srv.h"
 #include "daemon/core/state/state.h"
-#include "daemon/records/history/history.h"
+#include "daemon/history/history.h"
 #include "schema/errors_gen.h"
 #include "tests/lib/c/make.h"
 

@@ -3,7 +3,7 @@
 #ifndef PANDO_TOOL_ACTS_H
 #define PANDO_TOOL_ACTS_H
 
-#include "common/past/past_extent.h"
+#include "common/history/past_extent.h"
 #include "tools/pando/history/history_query.h"
 #include "tools/pando/tree/patterns.h"
 

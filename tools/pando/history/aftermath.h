@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_AFTERMATH_H
 #define PANDO_TOOL_AFTERMATH_H
 
-#include "common/past/past_restore.h"
+#include "common/history/past_restore.h"
 #include "tools/pando/cli/app.h"
 
 /* As lines, or as the keys "lostVersions" and "lostEphemerals". Asks which sessions still live, and where, as far as

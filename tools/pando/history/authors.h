@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_AUTHORS_H
 #define PANDO_TOOL_AUTHORS_H
 
-#include "common/past/past_undo.h"
+#include "common/history/past_undo.h"
 #include "tools/pando/cli/out.h"
 
 /* As lines, or as the keys "authors" and "authorsComplete". */

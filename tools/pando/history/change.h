@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_CHANGE_H
 #define PANDO_TOOL_CHANGE_H
 
-#include "common/past/past.h"
+#include "common/history/past.h"
 #include "tools/pando/cli/out.h"
 
 /* "2026-12-26 14:31:20.123" in local time, which --at accepts. */

@@ -5,7 +5,7 @@
 #ifndef PANDO_HISTORY_QUERY_H
 #define PANDO_HISTORY_QUERY_H
 
-#include "common/past/past.h"
+#include "common/history/past.h"
 #include "pando/history.h"
 #include "tools/pando/cli/app.h"
 

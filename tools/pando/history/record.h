@@ -3,7 +3,7 @@
 #ifndef PANDO_TOOL_RECORD_H
 #define PANDO_TOOL_RECORD_H
 
-#include "common/past/past_act.h"
+#include "common/history/past_act.h"
 #include "tools/pando/cli/app.h"
 
 /* Makes the client's later writes part of the command that is running. */

@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_RESTORE_RUN_H
 #define PANDO_TOOL_RESTORE_RUN_H
 
-#include "common/past/past_restore.h"
+#include "common/history/past_restore.h"
 #include "tools/pando/history/history_query.h"
 #include "tools/pando/tree/bulk.h"
 

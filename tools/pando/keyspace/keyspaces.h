@@ -4,7 +4,7 @@
 #ifndef PANDO_TOOL_KEYSPACES_H
 #define PANDO_TOOL_KEYSPACES_H
 
-#include "common/rules/key_spelling.h"
+#include "common/text/key_spelling.h"
 #include "schema/keys_gen.h"
 #include "tools/pando/cli/app.h"
 

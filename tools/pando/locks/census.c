@@ -2,8 +2,8 @@
 
 #include <pando/grant.h>
 
+#include "common/history/past.h"
 #include "common/locks/rc_places.h"
-#include "common/past/past.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/access/subtrees.h"
 #include "tools/pando/keyspace/leases.h"

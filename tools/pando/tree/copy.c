@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "common/past/past.h"
+#include "common/history/past.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/level.h"

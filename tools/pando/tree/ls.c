@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/past/past.h"
+#include "common/history/past.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/access/subtrees.h"
 #include "tools/pando/history/view.h"

@@ -2,7 +2,7 @@
 #ifndef PANDO_TREE_H
 #define PANDO_TREE_H
 
-#include "common/rules/node_use.h"
+#include "common/lock_guard/node_use.h"
 #include "tools/pando/tree/walk.h"
 
 /* The servers' own: not copied. */

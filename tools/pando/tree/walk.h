@@ -12,7 +12,7 @@
 #ifndef PANDO_WALK_H
 #define PANDO_WALK_H
 
-#include "common/past/node_class.h"
+#include "common/history/node_class.h"
 #include "tools/pando/cli/app.h"
 
 enum { WALK_DATA = 1, WALK_ACL = 2, WALK_FLAGS = 4, WALK_WHOLE = 7 };

@@ -1,7 +1,7 @@
 #include "tools/pando/tree/write_rules.h"
 
+#include "common/history/past.h"
 #include "common/locks/rc_places.h"
-#include "common/past/past.h"
 #include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/confirm.h"

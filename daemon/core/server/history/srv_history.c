@@ -17,7 +17,7 @@ static int32_t check_path(
 		return ZK_BAD_ARGUMENTS;
 	if (!access_allows(s, c, WIRE_PERM_READ, path))
 		return ZK_NO_AUTH;
-	if (past_permits_now(s, c, view, WIRE_PERM_READ, path))
+	if (visibility_permits_now(s, c, view, WIRE_PERM_READ, path))
 		return ZK_OK;
 	conn_audit_denied(s, c, "acl", path, false);
 	return ZK_NO_AUTH;

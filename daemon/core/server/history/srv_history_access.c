@@ -66,7 +66,7 @@ bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, st
 {
 	return (v->revoked & right) == 0 && had_role(v, right, path) &&
 	       conn_may(v->s, v->c, right, path, recorded(acl)) &&
-	       past_permits_now(v->s, v->c, v->view, right, path);
+	       visibility_permits_now(v->s, v->c, v->view, right, path);
 }
 
 struct rt_vec viewer_acl(
@@ -90,7 +90,7 @@ static struct rt_slice visible_part(struct srv *s, struct srv_conn *c, const str
 		bool is_known = g->gap.reason == WIRE_GAP_REASON_EXCLUDED ||
 				caller_passes_any_acl(conn_caller(s, c)) ||
 				(stat.czxid <= g->gap.after_zxid && stat.aversion == 0);
-		if (!is_known || !past_permits_now(s, c, view, WIRE_PERM_READ, up))
+		if (!is_known || !visibility_permits_now(s, c, view, WIRE_PERM_READ, up))
 			path = up;
 	}
 	return path;
@@ -132,7 +132,7 @@ static bool may_for_node(
 }
 
 static void note_new_acl(
-	void *arg, struct past_case *k, struct srv_way level, const struct base_stat *live)
+	void *arg, struct visibility *k, struct srv_way level, const struct base_stat *live)
 {
 	struct viewer *v = arg;
 	if (level.len >= v->query->top_len && level.len < k->path.len)
@@ -146,10 +146,10 @@ static bool is_reachable(struct viewer *v, struct rt_slice path, size_t *work_by
 {
 	if (path.len <= v->query->top_len)
 		return true;
-	struct past_case k = past_begin(v->s, v->c, v->view, path);
-	past_see_tree(&k, note_new_acl, v);
+	struct visibility k = visibility_begin(v->s, v->c, v->view, path);
+	visibility_add_tree(&k, note_new_acl, v);
 	*work_bytes += k.work_bytes;
-	return past_verdict(&k, v->query->top_len) == PAST_SHOWN;
+	return visibility_verdict(&k, v->query->top_len) == VISIBILITY_SHOWN;
 }
 
 /* Whether no gap hides an ACL that protects the current item. After is_reachable. */

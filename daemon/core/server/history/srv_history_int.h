@@ -3,7 +3,7 @@
 #define PANDO_SRV_HISTORY_INT_H
 
 #include "daemon/base/history_query.h"
-#include "daemon/core/server/srv_past.h"
+#include "daemon/core/server/srv_visibility.h"
 
 /* A caller, with its roles now and at the time of a page. */
 struct viewer {

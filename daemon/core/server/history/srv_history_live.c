@@ -33,7 +33,7 @@ static bool visit(struct walk *w, const struct znode *n, bool with_data)
 	state_node_stat(w->view, n, &stat);
 	if (stat.czxid > w->request->zxid)
 		return false;
-	bool readable = past_permits_now(w->s, w->c, w->view, WIRE_PERM_READ, path);
+	bool readable = visibility_permits_now(w->s, w->c, w->view, WIRE_PERM_READ, path);
 	with_data &= readable && (w->request->flags & WIRE_HISTORY_FLAG_DATA) != 0;
 	struct wire_history_node node = {
 		.path = path,

@@ -175,8 +175,8 @@ static inline struct rt_writer buf_writer(struct rt_buf *b, size_t bytes)
 int64_t pass_floor(const struct key_pass *pass);
 /* Whether the tree proves that no key of the span has changed after the revision. */
 bool pass_is_unchanged(struct key_pass *pass, struct keys_span span, int64_t revision);
-/* Whether a reader of the span may see the change (srv_past.h): KEY_FOUND, KEY_DENIED or KEY_FORGOTTEN. is_live: it was
- * watching when that happened. */
+/* Whether a reader of the span may see the change (srv_visibility.h): KEY_FOUND, KEY_DENIED or KEY_FORGOTTEN.
+ * is_live: it was watching when that happened. */
 enum key_outcome pass_check_change(
 	struct key_pass *pass, struct keys_span span, const struct key_change *ch, bool is_live);
 /* Asks the archive for changes up to the key history's floor. KEY_PAUSED until the same call gives the answer:
@@ -189,11 +189,11 @@ void pass_free_page(struct key_pass *pass, struct key_page *page);
 void page_slot_clear(struct page_slot *slot);
 
 /* srv_keys_scan.c: an iterator over a span as it was at a revision, which goes on across passes. */
-struct past_scan {
+struct revision_scan {
 	struct keys_span span; /* the caller's, for as long */
 	bool descending;
 	bool wants_pairs;
-	/* The caller may set these three after past_scan_begin. */
+	/* The caller may set these three after revision_scan_begin. */
 	bool skips_denied; /* instead of failing with KEY_DENIED */
 	bool needs_no_values;
 	uint64_t most_pairs; /* that it will take; 0 for all */
@@ -214,14 +214,14 @@ struct past_scan {
 	const struct rt_blob *last_block; /* or NULL */
 };
 /* All zeros is a scan that is done. Access to the span is the caller's to check first. */
-void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revision,
+void revision_scan_begin(struct revision_scan *scan, struct keys_span span, int64_t revision,
 	bool descending, bool wants_pairs);
-void past_scan_done(struct past_scan *scan);
+void revision_scan_done(struct revision_scan *scan);
 /* KEY_FOUND gives the next pair. The pass may only end after another outcome, or with the scan. */
-enum key_outcome past_scan_next(
-	struct past_scan *scan, struct key_pass *pass, struct keys_pair *ret);
+enum key_outcome revision_scan_next(
+	struct revision_scan *scan, struct key_pass *pass, struct keys_pair *ret);
 /* After KEY_FOUND in an ascending scan: goes on at a later key, which is the caller's like the span. */
-void past_scan_skip(struct past_scan *scan, struct key_pass *pass, struct rt_slice key);
+void revision_scan_skip(struct revision_scan *scan, struct key_pass *pass, struct rt_slice key);
 
 /* srv_keys_read.c and srv_keys_leases.c. They return SERVED, WAIT_VIEW for another slice, or
  * WAIT_ANSWER when the connection is ready for work that needs no view. */

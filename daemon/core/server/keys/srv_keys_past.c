@@ -1,7 +1,7 @@
 /* Past changes of keys: who may see one, and how those that have left the key history come from the archive. */
 #include "daemon/core/server/keys/srv_keys_int.h"
 
-#include "daemon/core/server/srv_past.h"
+#include "daemon/core/server/srv_visibility.h"
 
 /* A client that is sent to another member may have no other, or they may all lack its revision. */
 #define REFERRALS 10
@@ -40,7 +40,7 @@ static void note_forgotten(struct key_pass *pass, int64_t revision)
 }
 
 /* Changes are judged in order, so one parsed policy serves a long run of them. */
-static void see_roles(struct past_case *k, struct key_pass *pass, struct rt_slice text)
+static void see_roles(struct visibility *k, struct key_pass *pass, struct rt_slice text)
 {
 	struct shard_keys *keys = pass->s->keys;
 	if (text.len > 0 && !rt_slice_eq(text, rt_blob_slice(keys->old_policy_text))) {
@@ -51,14 +51,14 @@ static void see_roles(struct past_case *k, struct key_pass *pass, struct rt_slic
 		pass->steps -= text.len / PARSED_BYTES_PER_STEP;
 	}
 	if (text.len > 0 && keys->old_policy != NULL)
-		past_see_roles(k, keys->old_policy);
+		visibility_add_roles(k, keys->old_policy);
 	else if (text.len > 0 || text.p == NULL)
-		past_see_other_roles(k);
+		visibility_add_unknown_roles(k);
 }
 
 /* False if the change counts as forgotten. */
 static bool see_restriction(
-	struct past_case *k, struct key_pass *pass, const struct key_restriction *g, bool is_live)
+	struct visibility *k, struct key_pass *pass, const struct key_restriction *g, bool is_live)
 {
 	bool is_vague = g->acl.p == NULL || g->kind == RESTRICTION_OVERFLOW;
 	if (is_vague && g->kind != RESTRICTION_PURGE && is_live)
@@ -73,7 +73,8 @@ static bool see_restriction(
 	if (g->kind == RESTRICTION_ROLES)
 		see_roles(k, pass, g->acl);
 	else
-		past_see_acl(k, g->kind == RESTRICTION_OLD_ACL ? g->path.len : k->path.len, g->acl);
+		visibility_add_acl(
+			k, g->kind == RESTRICTION_OLD_ACL ? g->path.len : k->path.len, g->acl);
 	return true;
 }
 
@@ -87,9 +88,9 @@ enum key_outcome pass_check_change(
 	if (ch->revision > restrictions->revision)
 		return KEY_FOUND; /* pass_check_span has seen the rest */
 	uint32_t top_len = pass_path(pass, span).len;
-	struct past_case k = past_begin(pass->s, pass->c, pass->view,
+	struct visibility k = visibility_begin(pass->s, pass->c, pass->view,
 		pass_path(pass, (struct keys_span){ .key = key_change_key(ch) }));
-	past_see_tree(&k, NULL, NULL);
+	visibility_add_tree(&k, NULL, NULL);
 	bool is_kept = true, has_roles = false;
 	struct rt_reader list = rt_reader_of(restrictions->list.p, restrictions->list.len);
 	for (struct key_restriction g; key_restriction_next(&list, &g);) {
@@ -101,11 +102,11 @@ enum key_outcome pass_check_change(
 		has_roles |= g.kind == RESTRICTION_ROLES;
 	}
 	pass->steps -= (int64_t)((k.work_bytes + restrictions->list.len) / KEY_STEP_BYTES);
-	enum past_verdict verdict = past_verdict(&k, top_len);
-	if (verdict == PAST_SHOWN && is_kept)
+	enum visibility_verdict verdict = visibility_verdict(&k, top_len);
+	if (verdict == VISIBILITY_SHOWN && is_kept)
 		return KEY_FOUND;
 	note_forgotten(pass, ch->revision);
-	return verdict == PAST_DENIED ? KEY_DENIED : KEY_FORGOTTEN;
+	return verdict == VISIBILITY_DENIED ? KEY_DENIED : KEY_FORGOTTEN;
 }
 
 /* ---- referrals ---- */

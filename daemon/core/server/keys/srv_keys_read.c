@@ -52,7 +52,7 @@ struct key_read {
 	struct range_collector collector;
 	bool has_collector;
 	bool filters, has_reported; /* see pass_lists_key */
-	struct past_scan scan;
+	struct revision_scan scan;
 
 	bool lends;
 	struct keys_lending lending;       /* points into `body` */
@@ -79,7 +79,7 @@ void key_read_free(struct key_read *read)
 	if (read == NULL)
 		return;
 	drop_collector(read);
-	past_scan_done(&read->scan);
+	revision_scan_done(&read->scan);
 	key_loans_free(&read->loans);
 	rt_buf_done(&read->skip_key);
 	rt_buf_done(&read->answer);
@@ -208,8 +208,9 @@ static void begin_range(struct key_read *read, struct key_pass *pass)
 	if (read->lends)
 		read->loan = key_loan_new(
 			q->flags & KEYS_RANGE_FLAG_KEYS_ONLY ? KEY_LOAN_KEYS : KEY_LOAN_PAIRS);
-	past_scan_begin(&read->scan, q->span, q->revision > 0 ? q->revision : read->header.revision,
-		range_is_descending(q), (q->flags & KEYS_RANGE_FLAG_COUNT_ONLY) == 0);
+	revision_scan_begin(&read->scan, q->span,
+		q->revision > 0 ? q->revision : read->header.revision, range_is_descending(q),
+		(q->flags & KEYS_RANGE_FLAG_COUNT_ONLY) == 0);
 	read->scan.skips_denied = is_listing;
 	read->scan.needs_no_values = (q->flags & KEYS_RANGE_FLAG_KEYS_ONLY) &&
 				     q->sort == KEYS_TARGET_KEY;
@@ -241,7 +242,7 @@ static bool skip_group(struct key_read *read, struct key_pass *pass, struct rt_s
 	rt_buf_clear(next);
 	rt_buf_put(next, key.p, len);
 	next->p[len - 1]++;
-	past_scan_skip(&read->scan, pass, rt_slice_of(next->p, len));
+	revision_scan_skip(&read->scan, pass, rt_slice_of(next->p, len));
 	return true;
 }
 
@@ -343,7 +344,7 @@ static void next_compare(struct key_read *read, struct key_pass *pass)
 		fail_with_outcome(read, access);
 		return;
 	}
-	past_scan_begin(&read->scan, read->compare.span, read->header.revision, false, true);
+	revision_scan_begin(&read->scan, read->compare.span, read->header.revision, false, true);
 	read->compared = false;
 	read->phase = COMPARING;
 }
@@ -393,7 +394,7 @@ static void lose_revision(struct key_read *read, struct key_pass *pass)
 static bool take_pair(struct key_read *read, struct key_pass *pass)
 {
 	struct keys_pair pair;
-	enum key_outcome outcome = past_scan_next(&read->scan, pass, &pair);
+	enum key_outcome outcome = revision_scan_next(&read->scan, pass, &pair);
 	if (outcome == KEY_FORGOTTEN)
 		lose_revision(read, pass);
 	else if (outcome == KEY_TOO_LONG)

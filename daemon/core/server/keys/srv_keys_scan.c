@@ -15,11 +15,11 @@
 
 typedef struct rt_blob *block_ref;
 
-void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revision,
+void revision_scan_begin(struct revision_scan *scan, struct keys_span span, int64_t revision,
 	bool descending, bool wants_pairs)
 {
-	past_scan_done(scan);
-	*scan = (struct past_scan){ .span = span,
+	revision_scan_done(scan);
+	*scan = (struct revision_scan){ .span = span,
 		.descending = descending,
 		.wants_pairs = wants_pairs,
 		.revision = revision,
@@ -28,27 +28,28 @@ void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revi
 	rt_buf_init(&scan->last_key, SIZE_MAX);
 }
 
-static bool key_precedes(const struct past_scan *scan, struct rt_slice a, struct rt_slice b)
+static bool key_precedes(const struct revision_scan *scan, struct rt_slice a, struct rt_slice b)
 {
 	int order = keyspace_key_order(a, b);
 	return scan->descending ? order > 0 : order < 0;
 }
 
-static bool precedes(const struct past_scan *scan, const struct rt_blob *a, const struct rt_blob *b)
+static bool precedes(
+	const struct revision_scan *scan, const struct rt_blob *a, const struct rt_blob *b)
 {
 	return key_precedes(scan, keyspace_key(a), keyspace_key(b));
 }
 
 /* ---- the heap ---- */
 
-static block_ref *heap_of(const struct past_scan *scan) { return (void *)scan->replaced.p; }
+static block_ref *heap_of(const struct revision_scan *scan) { return (void *)scan->replaced.p; }
 
-static size_t heap_count(const struct past_scan *scan)
+static size_t heap_count(const struct revision_scan *scan)
 {
 	return scan->replaced.len / sizeof(block_ref);
 }
 
-static void heap_push(struct past_scan *scan, block_ref block)
+static void heap_push(struct revision_scan *scan, block_ref block)
 {
 	size_t at = heap_count(scan);
 	(void)rt_buf_grow(&scan->replaced, sizeof(block_ref));
@@ -58,7 +59,7 @@ static void heap_push(struct past_scan *scan, block_ref block)
 	heap[at] = block;
 }
 
-static block_ref heap_pop(struct past_scan *scan)
+static block_ref heap_pop(struct revision_scan *scan)
 {
 	scan->replaced.len -= sizeof(block_ref);
 	size_t count = heap_count(scan), at = 0;
@@ -74,14 +75,14 @@ static block_ref heap_pop(struct past_scan *scan)
 	return first;
 }
 
-static void heap_done(struct past_scan *scan)
+static void heap_done(struct revision_scan *scan)
 {
 	for (size_t i = 0; i < heap_count(scan); i++)
 		rt_blob_unref(heap_of(scan)[i]);
 	rt_buf_done(&scan->replaced);
 }
 
-void past_scan_done(struct past_scan *scan)
+void revision_scan_done(struct revision_scan *scan)
 {
 	heap_done(scan);
 	rt_blob_unref(scan->popped);
@@ -91,14 +92,14 @@ void past_scan_done(struct past_scan *scan)
 
 /* ---- the changes since the revision ---- */
 
-static struct rt_slice last_key_of(const struct past_scan *scan)
+static struct rt_slice last_key_of(const struct revision_scan *scan)
 {
 	return rt_slice_of(scan->last_key.p, scan->last_key.len);
 }
 
 /* KEY_FOUND unless the reader cannot be shown what the change replaced. */
 static enum key_outcome take_change(
-	struct past_scan *scan, struct key_pass *pass, const struct key_change *ch)
+	struct revision_scan *scan, struct key_pass *pass, const struct key_change *ch)
 {
 	struct rt_slice key = key_change_key(ch);
 	pass->steps -= 1 + key.len / KEY_STEP_BYTES;
@@ -119,7 +120,7 @@ static enum key_outcome take_change(
 }
 
 /* Keeps only what a page of a list can need. In order, they are a heap too. */
-static void trim_heap(struct past_scan *scan)
+static void trim_heap(struct revision_scan *scan)
 {
 	struct rt_buf first;
 	rt_buf_init(&first, SIZE_MAX);
@@ -134,7 +135,7 @@ static void trim_heap(struct past_scan *scan)
 }
 
 /* KEY_FOUND after each page. */
-static enum key_outcome take_page(struct past_scan *scan, struct key_pass *pass)
+static enum key_outcome take_page(struct revision_scan *scan, struct key_pass *pass)
 {
 	struct key_page *page = NULL;
 	enum key_outcome outcome = pass_take_page(pass, scan,
@@ -162,7 +163,7 @@ static enum key_outcome take_page(struct past_scan *scan, struct key_pass *pass)
 }
 
 /* KEY_END once it has seen them all. */
-static enum key_outcome catch_up(struct past_scan *scan, struct key_pass *pass)
+static enum key_outcome catch_up(struct revision_scan *scan, struct key_pass *pass)
 {
 	const struct key_history *history = pass->s->config.key_history;
 	enum key_outcome outcome;
@@ -192,7 +193,7 @@ static enum key_outcome catch_up(struct past_scan *scan, struct key_pass *pass)
 
 /* ---- the merge ---- */
 
-static void open_tree(struct past_scan *scan, struct key_pass *pass)
+static void open_tree(struct revision_scan *scan, struct key_pass *pass)
 {
 	struct rt_slice after = last_key_of(scan);
 	if (keyspace_span_is_single(scan->span)) { /* a lookup is cheaper than the index */
@@ -211,7 +212,7 @@ static void open_tree(struct past_scan *scan, struct key_pass *pass)
 	scan->last_block = NULL;
 }
 
-static enum key_outcome pause_scan(struct past_scan *scan)
+static enum key_outcome pause_scan(struct revision_scan *scan)
 {
 	if (scan->last_block != NULL) {
 		rt_buf_clear(&scan->last_key);
@@ -221,8 +222,8 @@ static enum key_outcome pause_scan(struct past_scan *scan)
 	return KEY_PAUSED;
 }
 
-enum key_outcome past_scan_next(
-	struct past_scan *scan, struct key_pass *pass, struct keys_pair *ret)
+enum key_outcome revision_scan_next(
+	struct revision_scan *scan, struct key_pass *pass, struct keys_pair *ret)
 {
 	if (!scan->is_open) {
 		enum key_outcome outcome = catch_up(scan, pass);
@@ -252,7 +253,7 @@ enum key_outcome past_scan_next(
 	return KEY_END;
 }
 
-void past_scan_skip(struct past_scan *scan, struct key_pass *pass, struct rt_slice key)
+void revision_scan_skip(struct revision_scan *scan, struct key_pass *pass, struct rt_slice key)
 {
 	ASSERT(scan->is_open && !scan->descending);
 	if (keyspace_span_is_single(scan->span))

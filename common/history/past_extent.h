@@ -1,0 +1,81 @@
+/* Finding what an id stands for: its author, and the smallest parts of the tree that hold its changes. An undo reads
+ * only those, so that it does not depend on what goes on beside them. There is no I/O here:
+ *
+ *     struct past_extent e = { .id = ..., .tops = ... };
+ *     while (past_extent_next(&e))
+ *             ... give the changes of e.query to past_extent_take, oldest first, and set the two answers ...
+ *     past_extent_done(&e);
+ */
+#ifndef PANDO_PAST_EXTENT_H
+#define PANDO_PAST_EXTENT_H
+
+#include "common/history/past_act.h"
+
+#define PAST_ELSEWHERE_NAMED 10
+
+struct past_extent {
+	/* The caller's. The tops must outlive the search, and selects_arg the extent. */
+	struct past_id id;
+	int64_t base; /* the newest zxid */
+	/* The subtrees to search, in path_order. One within another is searched only if that one is denied. */
+	char *const *tops;
+	size_t top_count;
+	bool has_system_nodes;
+	bool (*selects)(const void *arg, const char *path); /* the changes to undo; NULL for all */
+	const void *selects_arg;
+
+	/* Of the scope COMMAND if the id is a command's, and otherwise WRITER. */
+	struct past_extent_query {
+		const char *path;
+		int64_t key; /* its session_id */
+		int64_t after_zxid, last_zxid;
+		/* The caller's answers. */
+		bool is_denied;
+		size_t hidden_count;
+	} query;
+
+	/* The result. The act counts the selected changes, and has no author if no change was found. */
+	struct past_act act;
+	struct past_act creations, deletions; /* only their counts and tops; containers count too */
+	bool is_part_of_command;              /* the id is a range, and begins in this command: */
+	struct past_id command;
+	size_t unseen_count;    /* changes that the caller may not read, or that are not recorded */
+	size_t system_count;    /* changes in /zookeeper, which no undo writes */
+	size_t elsewhere_count; /* lasting changes that are not selected */
+	char *elsewhere[PAST_ELSEWHERE_NAMED];
+	bool deletes_elsewhere;
+	/* Those that get nodes back come first, so that wherever the undo of a move stops, each value is somewhere. */
+	struct past_region {
+		char *path;
+		size_t top_len;
+		bool is_subtree, has_acl_change, has_deletion;
+	} * regions;
+	char **paths; /* of the regions */
+	size_t region_count;
+	size_t bytes; /* of memory, roughly, for the caller to bound */
+
+	/* Private. */
+	bool has_author; /* the first pass over the tops, which finds the oldest change, is over */
+	size_t next_top;
+	const char *searched;
+	size_t seen_count, seen_in_top, total_count;
+	size_t deleted_directories;
+	bool creates_keys;
+};
+
+/* Sets the next query. False if the result is complete instead. */
+bool past_extent_next(struct past_extent *e);
+/* Returns whether more changes of this query are wanted. */
+bool past_extent_take(struct past_extent *e, const struct pando_change *change);
+/* Whether the id is that of a recorded mv. */
+bool past_extent_is_move(const struct past_extent *e);
+/* Whether it is, and the selected changes create more nodes than they delete. */
+bool past_extent_lacks_sources(const struct past_extent *e);
+/* Whether the region's parent is selected, and within the subtree that was searched. */
+bool past_extent_may_widen(const struct past_extent *e, size_t region);
+/* Replaces the region with its parent's subtree. That changes the paths, but never adds to their number. */
+void past_extent_widen(struct past_extent *e, size_t region);
+/* Zeroed memory may be done too. */
+void past_extent_done(struct past_extent *e);
+
+#endif

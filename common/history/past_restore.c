@@ -1,0 +1,507 @@
+/* The plan is made against the subtree at one zxid, the base. Each transaction compares the zxids of the nodes that it
+ * writes with the base, so nothing is overwritten unseen. Where they fit, it compares all other nodes too, which also
+ * catches a new child. Otherwise the history is asked for other writers before each transaction. A transaction that
+ * finds something changed leads to a new plan, unless that was such a writer.
+ *
+ * An undo of one author compares only the nodes that it writes, since the others are their writers' business.
+ *
+ * Each step below ends by stating a need and the step that follows it, or an outcome. */
+#include "common/history/past_restore.h"
+
+#include "schema/runtime/rt_mem.h"
+
+enum { ATTEMPTS_MAX = 8 };
+
+struct past_subtree {
+	struct past_state then, now;
+	struct past_undo undo;
+	struct past_plan plan;
+};
+
+typedef void step_fn(struct past_restore *x);
+static step_fn read_subtree, survey, write_next;
+
+static void need(struct past_restore *x, enum past_need what, step_fn *next)
+{
+	x->need = what;
+	x->next = next;
+}
+
+/* With past_restore_continue, this ends it. */
+static void object(struct past_restore *x, enum past_outcome outcome, const char *path)
+{
+	ASSERT(x->culprit == NULL);
+	x->outcome = outcome;
+	x->culprit = rt_strdup(path);
+}
+
+static void object_to_change(
+	struct past_restore *x, enum past_outcome outcome, const struct pando_change *change)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	past_describe(&text, change);
+	rt_buf_char(&text, 0);
+	object(x, outcome, change->path);
+	x->culprit_change = (char *)text.p;
+	x->culprit_zxid = change->zxid;
+}
+
+static bool has_system_nodes(const struct past_restore *x) { return x->options.chroot_len == 0; }
+
+static unsigned plan_flags(const struct past_restore *x)
+{
+	return (has_system_nodes(x) ? PAST_HAS_SYSTEM_NODES : 0U) |
+	       (x->options.can_amend ? PAST_CAN_AMEND : 0U);
+}
+
+static bool is_selected(const struct past_restore *x, const char *path)
+{
+	return x->options.selects == NULL || x->options.selects(x->options.selects_arg, path);
+}
+
+static bool is_own(const struct past_restore *x, const struct pando_change *change)
+{
+	return x->transactions > 0 && change->zxid > x->start_zxid &&
+	       change->session_id == x->options.session_id;
+}
+
+/* A question about the current subtree. */
+static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool with_values)
+{
+	const struct past_extent *extent = x->options.extent;
+	return (struct past_read){ x->options.paths[x->at], x->options.at, zxid,
+		.is_one_node = extent != NULL && !extent->regions[x->at].is_subtree,
+		.with_values = with_values };
+}
+
+/* Among the writes that are still to be made. */
+static size_t count_lost_versions(struct past_restore *x)
+{
+	size_t count = 0;
+	for (size_t i = x->done; i < x->plan.write_count; i++) {
+		const struct past_step *step = &x->plan.steps[i];
+		if (step->can_amend || !past_needs_amend(step))
+			continue;
+		count++;
+		x->lost_version = x->lost_version ?: rt_strdup(step->path);
+	}
+	return count;
+}
+
+static void drop_plan(struct past_restore *x)
+{
+	past_survey_done(&x->survey);
+	past_authors_done(&x->authors);
+	past_plan_done(&x->plan);
+	x->plan = (struct past_plan){ 0 };
+	for (size_t i = 0; i < x->options.path_count; i++) {
+		struct past_subtree *s = &x->subtrees[i];
+		past_plan_done(&s->plan);
+		past_undo_done(&s->undo);
+		rt_free(s->then.nodes);
+		rt_free(s->now.nodes);
+		*s = (struct past_subtree){ 0 };
+	}
+	x->at = x->change_count = 0;
+}
+
+/* ---- Other writers ---- */
+
+static bool allows_writers(const struct past_restore *x)
+{
+	return x->options.by != NULL && x->options.unchanged_since < 0;
+}
+
+static void take_recent(struct past_restore *x, const struct pando_change *change)
+{
+	/* The containers of a lock come and go with its contenders. */
+	bool is_of_lock = change->cause == PANDO_CAUSE_CONTAINER ||
+			  (past_is_bare_create(change) && change->after->stat->container);
+	if (!is_own(x, change) && !is_of_lock && past_interferes(change, has_system_nodes(x)))
+		object_to_change(x, PAST_WRITTEN_MEANWHILE, change);
+}
+
+static void check_unchanged(struct past_restore *x, step_fn *next)
+{
+	x->read = (struct past_read){ x->options.paths[0], x->checked_zxid, .zxid = -1 };
+	x->take = take_recent;
+	need(x, PAST_NEED_CHANGES, next);
+}
+
+static void plan_again(struct past_restore *x)
+{
+	if (++x->attempt == ATTEMPTS_MAX) {
+		object(x, PAST_WRITTEN_MEANWHILE, x->options.paths[0]);
+		return;
+	}
+	x->lost_versions -= count_lost_versions(x);
+	x->earlier_writes += x->done;
+	x->done = 0;
+	drop_plan(x);
+	need(x, PAST_NEED_PRESENT, read_subtree);
+}
+
+/* ---- Writing ---- */
+
+static struct past_txn txn_at(const struct past_restore *x, size_t first)
+{
+	return past_txn_at(&x->plan, first, x->budget, x->options.chroot_len);
+}
+
+size_t past_restore_transactions(const struct past_restore *x)
+{
+	size_t count = x->transactions;
+	for (size_t at = x->done; at < x->plan.write_count; at += txn_at(x, at).step_count)
+		count++;
+	return count;
+}
+
+static bool has_met_writer(const struct past_restore *x)
+{
+	return x->result == PANDO_BAD_VERSION || x->result == PANDO_NODE_EXISTS ||
+	       x->result == PANDO_NOT_EMPTY || x->result == PANDO_NO_NODE ||
+	       x->result == PANDO_NO_CHILDREN_FOR_EPHEMERALS;
+}
+
+/* False if the transaction cannot be made smaller. */
+static bool shrink(struct past_restore *x)
+{
+	if (x->txn.subtree != NULL)
+		x->is_subtree_too_large = true;
+	else
+		x->budget = x->txn.bytes / 2;
+	return x->txn.subtree != NULL || x->txn.step_count > 1;
+}
+
+static void on_written(struct past_restore *x)
+{
+	if (x->result == PANDO_OK) {
+		x->done += x->txn.step_count;
+		x->raised += x->txn.counter != NULL;
+		x->transactions++;
+		x->checked_zxid = x->previous_zxid ?: x->checked_zxid;
+		x->previous_zxid = x->zxid;
+		write_next(x);
+	} else if ((x->result == PANDO_TOO_LARGE || x->result == PANDO_OVER_LIMIT) && shrink(x)) {
+		write_next(x);
+	} else if (x->options.can_amend &&
+		   (x->result == PANDO_MARSHALLING_ERROR || x->result == PANDO_UNIMPLEMENTED)) {
+		x->options.can_amend = false;
+		plan_again(x);
+	} else if (!has_met_writer(x)) {
+		object(x, PAST_REFUSED, (x->failed_step ?: x->txn.steps)->path);
+	} else if (allows_writers(x)) {
+		plan_again(x);
+	} else {
+		check_unchanged(x, plan_again);
+	}
+}
+
+static void send_txn(struct past_restore *x) { need(x, PAST_NEED_WRITE, on_written); }
+
+/* A multi may raise one counter, so the others follow the restore. That has been made whatever becomes of them. */
+static void raise_next(struct past_restore *x)
+{
+	if (x->raised == x->plan.counter_count)
+		return;
+	x->txn.counter = &x->plan.counters[x->raised++];
+	need(x, PAST_NEED_WRITE, raise_next);
+}
+
+static void write_next(struct past_restore *x)
+{
+	const struct past_state *now = &x->subtrees[0].now;
+	x->txn = txn_at(x, x->done);
+	x->failed_step = NULL;
+	bool is_last = x->done + x->txn.step_count == x->plan.write_count;
+	/* So that a queue's producers never see it without its counter. */
+	if (is_last && x->plan.counter_count > 0 && x->plan.counters[0].permitted)
+		x->txn.counter = x->plan.counters;
+	if (x->txn.step_count == 0) {
+		raise_next(x);
+	} else if (!is_last && x->options.atomic) {
+		object(x, PAST_NOT_ATOMIC, x->options.paths[0]);
+	} else if (allows_writers(x)) {
+		send_txn(x);
+	} else if (x->done > 0 || !is_last || x->is_subtree_too_large ||
+		   x->txn.bytes + past_txn_subtree_bytes(now, x->options.chroot_len) > x->budget) {
+		check_unchanged(x, send_txn);
+	} else {
+		x->txn.subtree = now;
+		x->txn.path = x->options.paths[0];
+		x->txn.compares_children = x->attempt == 0;
+		send_txn(x);
+	}
+}
+
+/* ---- The whole plan ---- */
+
+/* Somebody who asks for an undo expects all of it. By id, that includes the nodes that others keep in place. */
+static bool is_conflict(const struct past_restore *x, const struct past_step *step)
+{
+	if (step->action >= PAST_SKIP_HELD)
+		return true;
+	/* A keyspace's directory belongs to whichever keys are in it. */
+	if (!x->options.is_undo || !node_is_durable(node_class_of(step->then)) ||
+		(step->then == NULL && step->now != NULL &&
+			step->now->key_role == PANDO_ROLE_DIRECTORY))
+		return false;
+	if (step->action == PAST_SKIP_CHANGED || x->options.extent == NULL)
+		return step->action == PAST_SKIP_CHANGED;
+	if (step->then == NULL)
+		return step->action == PAST_KEEP_PARENT;
+	return step->action == PAST_SKIP_BLOCKED ||
+	       (step->action == PAST_SKIP_UNKNOWN && step->then != step->now);
+}
+
+static void object_to_conflict(struct past_restore *x)
+{
+	const struct past_step *step = x->plan.steps;
+	while (!is_conflict(x, step))
+		step++;
+	x->failed_step = step;
+	object(x, x->attempt > 0 ? PAST_WRITTEN_MEANWHILE : PAST_HAS_CONFLICTS, step->path);
+}
+
+/* Whether the undo of a move would delete the only copy of a node, because its source is left out or skipped. */
+static bool loses_moved_nodes(const struct past_restore *x)
+{
+	const struct past_extent *e = x->options.extent;
+	if (e == NULL || !past_extent_is_move(e) || e->creations.created == 0 ||
+		past_plan_deletes(&x->plan) == 0)
+		return false;
+	for (size_t i = x->plan.write_count; x->options.skips_conflicts && i < x->plan.step_count;
+		i++) {
+		const struct past_step *step = &x->plan.steps[i];
+		if (is_conflict(x, step) && step->then != NULL &&
+			step->then->key_role != PANDO_ROLE_DIRECTORY)
+			return true;
+	}
+	return (e->deletes_elsewhere || e->unseen_count > 0) && past_extent_lacks_sources(e);
+}
+
+static void review(struct past_restore *x)
+{
+	const struct past_restore_options *o = &x->options;
+	x->lost_versions += count_lost_versions(x);
+	x->start_zxid = x->transactions > 0 ? x->start_zxid : x->base;
+	if (!o->dry_run && !o->force && past_needs_force(&x->plan, o->paths[0]))
+		object(x, PAST_NEEDS_FORCE, o->paths[0]);
+	else if (!o->dry_run && !o->skips_conflicts && x->plan.conflict_count > 0)
+		object_to_conflict(x);
+	else if (loses_moved_nodes(x))
+		object(x, PAST_LOSES_MOVED_NODES, o->extent->creations.top);
+	else if (o->atomic && past_restore_transactions(x) > 1)
+		object(x, PAST_NOT_ATOMIC, o->paths[0]);
+	need(x, PAST_NEED_REVIEW, o->dry_run ? NULL : write_next);
+}
+
+static void take_surveyed(struct past_restore *x, const struct pando_change *change)
+{
+	const struct past_who *by = x->options.by;
+	past_authors_add(&x->authors, change);
+	past_survey_add(&x->survey, change,
+		is_selected(x, change->path) &&
+			(by == NULL || past_match_who(by, change) != PAST_BY_OTHER));
+}
+
+/* The plan stands without the survey, so what cannot be read only makes the list of authors incomplete. */
+static void on_surveyed(struct past_restore *x)
+{
+	x->authors.incomplete |= x->read.is_incomplete || x->read.hidden_count > 0;
+	x->at++;
+	survey(x);
+}
+
+static void survey(struct past_restore *x)
+{
+	const struct past_restore_options *o = &x->options;
+	bool is_needed = x->survey.step_count > 0 || x->plan.step_count > x->plan.write_count ||
+			 (x->plan.write_count > 0 && (o->dry_run || o->is_undo));
+	if (x->at == o->path_count || !is_needed) {
+		review(x);
+		return;
+	}
+	x->read = read_of(x, x->base, false);
+	x->read.is_survey = true;
+	x->take = take_surveyed;
+	need(x, PAST_NEED_CHANGES, on_surveyed);
+}
+
+static void on_planned(struct past_restore *x)
+{
+	x->plan.conflict_count = 0;
+	for (size_t i = x->plan.write_count; i < x->plan.step_count; i++)
+		x->plan.conflict_count += is_conflict(x, &x->plan.steps[i]);
+	past_authors_init(&x->authors, &x->plan, x->options.by);
+	past_survey_init(&x->survey, &x->plan);
+	x->at = 0;
+	/* The conditions cover the time since the base, and the history the time before. */
+	if (!allows_writers(x) && x->checked_zxid < x->base)
+		check_unchanged(x, survey);
+	else
+		survey(x);
+}
+
+/* ---- The plan of one subtree ---- */
+
+static void next_subtree(struct past_restore *x)
+{
+	const struct past_plan *part = &x->subtrees[x->at].plan;
+	past_plan_append(&x->plan, part);
+	x->plan.deletes_root |= part->deletes_root;
+	if (++x->at < x->options.path_count)
+		read_subtree(x);
+	else
+		on_planned(x);
+}
+
+/* A parent that may not be read is left for the write to find. */
+static void on_parent(struct past_restore *x)
+{
+	struct past_extent *extent = x->options.extent;
+	size_t region = x->at;
+	if (x->result == PANDO_NO_NODE && extent != NULL && past_extent_may_widen(extent, region)) {
+		/* The parent's history says whether it comes back too, as an emptied container does. */
+		drop_plan(x);
+		past_extent_widen(extent, region);
+		past_restore_aim(&x->options, extent);
+		need(x, PAST_NEED_PRESENT, read_subtree);
+	} else if (x->result == PANDO_NO_NODE) {
+		object(x, PAST_NO_PARENT, x->read.path);
+	} else if (x->result == PANDO_OK && x->parent_owner != 0) {
+		x->result = PANDO_NO_CHILDREN_FOR_EPHEMERALS;
+		x->failed_step = NULL;
+		object(x, PAST_REFUSED, x->read.path);
+	} else {
+		next_subtree(x);
+	}
+}
+
+static void plan_subtree(struct past_restore *x)
+{
+	struct past_subtree *s = &x->subtrees[x->at];
+	const char *path = x->options.paths[x->at];
+	if (x->options.by != NULL)
+		past_undo_plan(&s->undo, path, &s->then, &s->now, &s->plan);
+	else
+		past_plan_init(&s->plan, &s->then, &s->now, plan_flags(x));
+	x->change_count += s->undo.change_count;
+	bool creates_root = s->now.count == 0 && s->plan.write_count > 0;
+	x->creates_root |= creates_root;
+	if (s->then.count + s->now.count + s->undo.change_count == 0 && !x->options.is_undo)
+		object(x, PAST_NEVER_EXISTED, path);
+	else if (s->plan.hidden != NULL)
+		object(x, PAST_HIDDEN_NODE, s->plan.hidden);
+	else if (creates_root && path[1] != 0 && !past_is_key_write(s->plan.steps))
+		need(x, PAST_NEED_PARENT, on_parent);
+	else
+		next_subtree(x);
+}
+
+static void take_undone(struct past_restore *x, const struct pando_change *change)
+{
+	const struct past_restore_options *o = &x->options;
+	struct past_undo *undo = &x->subtrees[x->at].undo;
+	if (!is_selected(x, change->path) || is_own(x, change))
+		return;
+	if (!past_undo_add(undo, change))
+		object_to_change(x, PAST_HIDDEN_AUTHOR, change);
+	else if (undo->bytes > o->undo_bytes_max)
+		object(x, PAST_UNDO_TOO_LARGE, x->read.path);
+}
+
+static void read_undone(struct past_restore *x)
+{
+	past_undo_init(&x->subtrees[x->at].undo, *x->options.by, plan_flags(x));
+	x->subtrees[x->at].undo.last_zxid = x->options.base;
+	x->read = read_of(x, x->base, true);
+	x->take = take_undone;
+	need(x, PAST_NEED_CHANGES, plan_subtree);
+}
+
+static void read_now(struct past_restore *x)
+{
+	x->read = read_of(x, x->base, true);
+	x->read.state = &x->subtrees[x->at].now;
+	need(x, PAST_NEED_STATE, x->options.by != NULL ? read_undone : plan_subtree);
+}
+
+/* An undo takes the old values from the changes. The old state only shows what is unknown, as an extent has done. */
+static void read_subtree(struct past_restore *x)
+{
+	if (x->options.extent != NULL) {
+		read_now(x);
+		return;
+	}
+	x->read = read_of(x, x->options.at, x->options.by == NULL);
+	x->read.state = &x->subtrees[x->at].then;
+	need(x, PAST_NEED_STATE, read_now);
+}
+
+/* ---- The interface ---- */
+
+void past_restore_aim(struct past_restore_options *options, struct past_extent *extent)
+{
+	ASSERT(extent->region_count > 0);
+	options->extent = extent;
+	options->paths = extent->paths;
+	options->path_count = extent->region_count;
+	options->at = extent->act.first_zxid - 1;
+	options->base = extent->base;
+	options->unchanged_since = -1;
+	options->by = &extent->act.who;
+	options->selects = extent->selects;
+	options->selects_arg = extent->selects_arg;
+	options->is_undo = options->force = true;
+}
+
+void past_restore_init(struct past_restore *x, const struct past_restore_options *options)
+{
+	*x = (struct past_restore){ .options = *options,
+		.base = options->base,
+		.subtrees = rt_calloc(options->path_count, sizeof *x->subtrees),
+		.budget = options->transaction_bytes,
+		.checked_zxid = options->unchanged_since >= 0 ? options->unchanged_since
+							      : options->base };
+	ASSERT(options->path_count == 1 || (options->path_count > 1 && allows_writers(x)));
+	read_subtree(x);
+}
+
+void past_restore_continue(struct past_restore *x)
+{
+	ASSERT(x->need != PAST_NEED_NOTHING);
+	step_fn *next = x->next;
+	if (x->need == PAST_NEED_CHANGES && x->outcome == PAST_RESTORED && !x->read.is_survey &&
+		x->read.hidden_count > 0)
+		object(x, x->take == take_undone ? PAST_HIDDEN_CHANGES : PAST_WRITTEN_MEANWHILE,
+			x->read.path);
+	need(x, PAST_NEED_NOTHING, NULL);
+	if (x->outcome == PAST_RESTORED && next != NULL)
+		next(x);
+}
+
+bool past_restore_take(struct past_restore *x, const struct pando_change *change)
+{
+	ASSERT(x->need == PAST_NEED_CHANGES && x->outcome == PAST_RESTORED);
+	x->take(x, change);
+	return x->outcome == PAST_RESTORED;
+}
+
+size_t past_restore_bytes(const struct past_restore *x)
+{
+	size_t bytes = x->survey.replaced.bytes;
+	for (size_t i = 0; i < x->options.path_count; i++)
+		bytes += x->subtrees[i].undo.bytes;
+	return bytes;
+}
+
+void past_restore_done(struct past_restore *x)
+{
+	drop_plan(x);
+	rt_free(x->subtrees);
+	rt_free(x->lost_version);
+	rt_free(x->culprit);
+	rt_free(x->culprit_change);
+}

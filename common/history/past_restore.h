@@ -1,0 +1,131 @@
+/* A restore or an undo from its first read to its last write, without I/O. The command and the HTTP API fetch what it
+ * needs, send its transactions, and put its outcome into their own words:
+ *
+ *     past_restore_init(&x, &options);
+ *     for (; x.need != PAST_NEED_NOTHING; past_restore_continue(&x))
+ *             ... meet x.need, or give up ...
+ *     past_restore_done(&x);
+ */
+#ifndef PANDO_PAST_RESTORE_H
+#define PANDO_PAST_RESTORE_H
+
+#include "common/history/past_extent.h"
+#include "common/history/past_survey.h"
+#include "common/history/past_txn.h"
+#include "common/history/past_undo.h"
+
+/* What it points to must outlive the restore. */
+struct past_restore_options {
+	char *const *paths; /* of separate subtrees; several only with `is_undo` */
+	size_t path_count;
+	int64_t at, base;          /* the zxid to return to, and the newest */
+	int64_t unchanged_since;   /* -1 for no such condition */
+	const struct past_who *by; /* whose changes are taken back; NULL for the whole state */
+	bool (*selects)(const void *arg, const char *path); /* which of those; NULL for all */
+	const void *selects_arg;
+	bool is_undo;               /* a node that somebody else has changed since is a conflict */
+	struct past_extent *extent; /* of an undo by id; see past_restore_aim */
+	bool dry_run, force, atomic, skips_conflicts;
+	int64_t session_id; /* that makes the writes */
+	bool can_amend;     /* as far as the caller knows */
+	size_t chroot_len;
+	size_t transaction_bytes; /* to try first */
+	size_t undo_bytes_max;
+};
+
+enum past_need {
+	PAST_NEED_NOTHING, /* see `outcome` */
+	PAST_NEED_PRESENT, /* set `base` to the newest zxid; the nodes read so far may be freed */
+	PAST_NEED_STATE,   /* fill *read.state, whose array the restore frees */
+	PAST_NEED_CHANGES, /* give them to past_restore_take, and set read.is_incomplete and read.hidden_count */
+	PAST_NEED_PARENT, /* set `result` to that of an exists of the parent of read.path, and `parent_owner` */
+	PAST_NEED_REVIEW, /* there is a new plan, which runs next unless `outcome` objects or this is a dry run */
+	PAST_NEED_WRITE, /* run `txn`, and set `result`, `failed_step` and `zxid` */
+};
+
+enum past_outcome {
+	PAST_RESTORED,
+	PAST_NEVER_EXISTED,
+	PAST_HIDDEN_NODE,
+	PAST_HIDDEN_AUTHOR,
+	PAST_HIDDEN_CHANGES,
+	PAST_UNDO_TOO_LARGE,
+	PAST_NO_PARENT,
+	PAST_NEEDS_FORCE,
+	PAST_HAS_CONFLICTS, /* `failed_step` is the first */
+	PAST_LOSES_MOVED_NODES,
+	PAST_NOT_ATOMIC,
+	PAST_WRITTEN_MEANWHILE,
+	PAST_REFUSED, /* with `result`, and perhaps `failed_step` */
+};
+
+/* A question about the subtree at `path`. */
+struct past_read {
+	const char *path;
+	int64_t after_zxid; /* of changes */
+	int64_t zxid;       /* of the state, or of the last change; -1 for an open end */
+	bool is_one_node;   /* without its descendants */
+	bool with_values;   /* data and ACLs */
+	/* Newest first, folds included, and as many as can be had. Otherwise oldest first, and the caller gives up
+	 * unless it can get them all. */
+	bool is_survey;
+	struct past_state *state;
+	bool is_incomplete;
+	size_t hidden_count;
+};
+
+struct past_restore {
+	struct past_restore_options options;
+	enum past_need need;
+	struct past_read read;
+	struct past_txn txn;
+
+	/* The caller's answers. */
+	int64_t base;
+	int result;                          /* PANDO_BAD_VERSION if a condition was false */
+	const struct past_step *failed_step; /* or NULL */
+	int64_t parent_owner;
+	int64_t zxid; /* of the last transaction that had steps */
+
+	enum past_outcome outcome;
+	char *culprit;        /* the path that the outcome is about */
+	char *culprit_change; /* from past_describe, or NULL */
+	int64_t culprit_zxid;
+	struct past_plan plan;
+	struct past_authors authors; /* of a dry run or an undo */
+	size_t change_count;         /* by options.by */
+	struct past_survey survey;
+	size_t lost_versions; /* nodes that come back with a lower version, by this plan or an earlier one */
+	char *lost_version;    /* the path of one */
+	int64_t start_zxid;    /* the base of the first plan that has written */
+	size_t earlier_writes; /* by earlier plans */
+	bool creates_root;
+	int attempt;         /* from 0 */
+	size_t done;         /* writes of the plan that are applied */
+	size_t transactions; /* that have applied writes */
+
+	/* Private. */
+	void (*next)(struct past_restore *x);
+	void (*take)(struct past_restore *x, const struct pando_change *change);
+	struct past_subtree *subtrees;
+	size_t at; /* among those */
+	size_t budget, raised;
+	int64_t checked_zxid, previous_zxid;
+	bool is_subtree_too_large; /* to compare */
+};
+
+/* Makes the options those of an undo of the extent, which is complete and has regions. */
+void past_restore_aim(struct past_restore_options *options, struct past_extent *extent);
+void past_restore_init(struct past_restore *x, const struct past_restore_options *options);
+/* After the need has been met. Sets the next one. */
+void past_restore_continue(struct past_restore *x);
+/* Returns whether more changes are wanted. */
+bool past_restore_take(struct past_restore *x, const struct pando_change *change);
+/* How many transactions it has made and still has to make. */
+size_t past_restore_transactions(const struct past_restore *x);
+/* The memory that it holds of changes, roughly. */
+size_t past_restore_bytes(const struct past_restore *x);
+/* At any point. Zeroed memory may be done too. */
+void past_restore_done(struct past_restore *x);
+
+#endif

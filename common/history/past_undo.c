@@ -1,0 +1,364 @@
+/* Undoing one author. The changes give the state that the subtree should have, and past_plan.c the way there.
+ *
+ * The target is a tree: each of its nodes but the root has a parent in it, which is not ephemeral.
+ * A node is written only if the author changed it and nobody else did afterwards, or if it is the missing parent of
+ * such a node, and the author or the server deleted it. */
+#include "common/history/past_undo.h"
+
+#include <search.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_mem.h"
+
+enum { ENTRY_OVERHEAD = 100 };
+
+/* A copy of a node, followed by its data. */
+struct version {
+	struct pando_past_node node;
+	struct pando_stat stat;
+	struct pando_acl *acl;
+	size_t bytes;
+};
+
+/* What the changes say about one path, which follows it in memory. */
+struct past_track {
+	const char *path;
+	bool by_author, by_other_since;
+	bool is_recreated; /* without a value after it was deleted; the server may have removed it again */
+	bool by_other_recreated;
+	bool is_unrecorded;     /* for part of the time, with all below it */
+	struct version *before; /* the author's first change */
+	struct version *retyped;
+	/* What the author left, once another has changed it, and whether the author has then changed it again. */
+	struct version *left;
+	bool has_left, is_interleaved;
+	struct version *
+		deleted; /* by the author or the server, if that was the last change; may be `before` */
+};
+
+static bool is_ephemeral(const struct pando_past_node *node)
+{
+	return node != NULL && node->stat->ephemeral_owner != 0 && node->key_role != PANDO_ROLE_KEY;
+}
+
+static const struct pando_past_node *node_of(const struct version *v)
+{
+	return v != NULL ? &v->node : NULL;
+}
+
+static const struct pando_past_node *restorable(const struct version *v)
+{
+	return is_ephemeral(node_of(v)) ? NULL : node_of(v);
+}
+
+/* ---- Taking changes ---- */
+
+static struct version *version_new(
+	struct past_undo *undo, const char *path, const struct pando_past_node *node)
+{
+	if (node == NULL)
+		return NULL;
+	struct version *v = rt_calloc(1, sizeof *v + node->data_len + 1);
+	*v = (struct version){ *node, *node->stat, past_copy_acl(node->acl),
+		sizeof *v + node->data_len };
+	v->node.path = path;
+	v->node.stat = &v->stat;
+	v->node.acl = v->acl;
+	v->node.data = node->data != NULL ? memcpy(v + 1, node->data, node->data_len) : NULL;
+	for (const struct pando_acl *e = v->acl; e != NULL && e->scheme != NULL; e++)
+		v->bytes += ENTRY_OVERHEAD + strlen(e->id);
+	undo->bytes += v->bytes;
+	return v;
+}
+
+static void version_free(struct past_undo *undo, struct version *v)
+{
+	if (v == NULL)
+		return;
+	undo->bytes -= v->bytes;
+	rt_free(v->acl);
+	rt_free(v);
+}
+
+static void forget_deleted(struct past_undo *undo, struct past_track *track)
+{
+	if (track->deleted != track->before)
+		version_free(undo, track->deleted);
+	track->deleted = NULL;
+}
+
+static int by_path(const void *a, const void *b)
+{
+	const struct past_track *x = a, *y = b;
+	return path_order(x->path, y->path);
+}
+
+/* NULL if there is none, unless it is to be created. */
+static struct past_track *track_of(struct past_undo *undo, const char *path, bool create)
+{
+	struct past_track **found =
+		tfind(&(struct past_track){ .path = path }, &undo->index, by_path);
+	if (found != NULL || !create)
+		return found != NULL ? *found : NULL;
+	size_t size = strlen(path) + 1;
+	struct past_track *track = rt_calloc(1, sizeof *track + size);
+	track->path = memcpy(track + 1, path, size);
+	found = tsearch(track, &undo->index, by_path);
+	ASSERT(found != NULL); /* out of memory, as in rt_alloc */
+	undo->tracks = rt_array_grow(undo->tracks, undo->track_count, sizeof(struct past_track *));
+	undo->bytes += ENTRY_OVERHEAD + size;
+	return undo->tracks[undo->track_count++] = track;
+}
+
+void past_undo_init(struct past_undo *undo, struct past_who who, unsigned flags)
+{
+	*undo = (struct past_undo){ .who = who, .flags = flags, .last_zxid = INT64_MAX };
+}
+
+void past_undo_done(struct past_undo *undo)
+{
+	for (size_t i = 0; i < undo->track_count; i++) {
+		struct past_track *track = undo->tracks[i];
+		tdelete(track, &undo->index, by_path);
+		forget_deleted(undo, track);
+		version_free(undo, track->before);
+		version_free(undo, track->retyped);
+		version_free(undo, track->left);
+		rt_free(track);
+	}
+	rt_free(undo->tracks);
+	*undo = (struct past_undo){ 0 };
+}
+
+/* Whether the change is an undo that returns the node to what the author left. The changes in between then no longer
+ * conflict, so that several commands can be undone from the newest to the oldest. */
+static bool cancels_others(struct past_undo *undo, struct past_track *track,
+	const struct pando_change *change, bool by_author)
+{
+	track->is_interleaved |= by_author && track->has_left;
+	if (undo->who.kind != PAST_WHO_ID || by_author || !track->by_author ||
+		track->is_interleaved)
+		return false;
+	if (!track->has_left)
+		track->left = version_new(undo, track->path, change->before);
+	track->has_left = true;
+	const struct pando_past_node *left = node_of(track->left);
+	return change->command != NULL && strcmp(change->command->verb, "undo") == 0 &&
+	       (left == change->after || past_compare(left, change->after) == 0);
+}
+
+bool past_undo_add(struct past_undo *undo, const struct pando_change *change)
+{
+	if (change->path == NULL ||
+		(undo->flags & PAST_HAS_SYSTEM_NODES && past_is_system_node(change->path)))
+		return true;
+	enum pando_key_role role =
+		(change->after != NULL ? change->after : change->before)->key_role;
+	if (role == PANDO_ROLE_RESERVED)
+		return true;
+	enum past_match match = change->zxid <= undo->last_zxid ? past_match_who(&undo->who, change)
+								: PAST_BY_OTHER;
+	/* An ephemeral node is never written, whoever has changed it. */
+	if (match == PAST_BY_REDACTED && (role == PANDO_ROLE_KEY || past_interferes(change, false)))
+		return false;
+	bool by_author = match == PAST_BY_AUTHOR;
+	/* A keyspace's directory goes with its last key, whoever deletes that. */
+	bool by_server = change->cause == PANDO_CAUSE_CONTAINER ||
+			 change->cause == PANDO_CAUSE_TTL ||
+			 (role == PANDO_ROLE_DIRECTORY && change->kind == PANDO_CHANGE_DELETED);
+	struct past_track *track = track_of(undo, change->path, by_author || by_server);
+	if (track == NULL)
+		return true;
+	if (cancels_others(undo, track, change, by_author)) {
+		track->by_other_since = track->is_recreated = track->by_other_recreated = false;
+		return true;
+	}
+	track->is_recreated = restorable(track->before) != NULL &&
+			      (past_is_bare_create(change) || (track->is_recreated && by_server));
+	if (track->is_recreated && !by_author) {
+		track->by_other_recreated = true;
+		return true;
+	}
+	forget_deleted(undo, track);
+	bool is_first = by_author && !track->by_author;
+	if (is_first)
+		track->before = version_new(undo, track->path, change->before);
+	if (change->kind == PANDO_CHANGE_DELETED && (by_author || by_server))
+		track->deleted = is_first ? track->before
+					  : version_new(undo, track->path, change->before);
+	track->by_other_since |= track->by_author && !by_author;
+	track->by_author |= by_author;
+	undo->change_count += by_author;
+	return true;
+}
+
+/* ---- The target ---- */
+
+/* A path that exists now, or has a track. */
+struct item {
+	const char *path;
+	const struct past_track *track; /* never NULL */
+	const struct pando_past_node *now, *target;
+	struct item *above;  /* the nearest ancestor that is an item */
+	struct item *parent; /* the same, if it is the parent */
+	bool is_unrecorded;
+	bool has_child;       /* in the target */
+	bool has_left_child;  /* or a descendant, which stays as it is */
+	bool is_kept;         /* for its children's sake */
+	bool is_in_ephemeral; /* it, or an ancestor, is ephemeral now */
+};
+
+static int by_pointed_path(const void *a, const void *b)
+{
+	return by_path(*(struct past_track *const *)a, *(struct past_track *const *)b);
+}
+
+static size_t merge(struct past_undo *undo, const struct past_state *now, struct item *ret)
+{
+	static const struct past_track untouched;
+	if (undo->track_count > 1)
+		qsort(undo->tracks, undo->track_count, sizeof(struct past_track *),
+			by_pointed_path);
+	size_t count = 0;
+	for (size_t i = 0, k = 0; i < undo->track_count || k < now->count; count++) {
+		int order = i == undo->track_count ? 1 : -1;
+		if (i < undo->track_count && k < now->count)
+			order = path_order(undo->tracks[i]->path, now->nodes[k]->path);
+		struct item *item = &ret[count];
+		item->path = order <= 0 ? undo->tracks[i]->path : now->nodes[k]->path;
+		item->track = order <= 0 ? undo->tracks[i++] : &untouched;
+		item->now = order >= 0 ? now->nodes[k++] : NULL;
+		struct item *above = count > 0 ? item - 1 : NULL;
+		while (above != NULL && !path_is_below(item->path, above->path))
+			above = above->above;
+		item->above = above;
+		if (above != NULL &&
+			strlen(above->path) == path_parent(rt_slice_str(item->path)).len)
+			item->parent = above;
+		item->is_unrecorded = item->track->is_unrecorded ||
+				      (above != NULL && above->is_unrecorded);
+		item->is_in_ephemeral = is_ephemeral(item->now) ||
+					(above != NULL && above->is_in_ephemeral);
+	}
+	return count;
+}
+
+/* An empty leaf may mean something, but clients create a parent only for what they need below it. */
+static bool is_changed_by_other(const struct item *item)
+{
+	const struct past_track *track = item->track;
+	if (track->by_other_since || !track->by_other_recreated || !track->is_recreated ||
+		item->now == NULL)
+		return track->by_other_since;
+	return !item->now->stat->container && item->now->stat->cversion == 0 &&
+	       track->before->stat.cversion == 0;
+}
+
+/* The old value and ACL of a recreated parent, with the type that it has now. */
+static const struct pando_past_node *retyped(struct past_undo *undo, const struct item *item)
+{
+	struct past_track *track = track_of(undo, item->path, false);
+	ASSERT(track != NULL && track->before != NULL);
+	track->retyped = version_new(undo, track->path, &track->before->node);
+	track->retyped->stat.container = item->now->stat->container;
+	track->retyped->stat.ttl_ms = item->now->stat->ttl_ms;
+	return &track->retyped->node;
+}
+
+/* After all of its descendants. A node of another type would be replaced, and its children with it. */
+static void choose_target(struct past_undo *undo, struct item *item)
+{
+	const struct past_track *track = item->track;
+	bool is_undone = track->by_author && !is_changed_by_other(item) && !item->is_unrecorded &&
+			 !is_ephemeral(item->now);
+	item->target = is_undone ? restorable(track->before) : item->now;
+	if (item->target == NULL)
+		item->is_kept = item->has_child;
+	else
+		item->is_kept = item->has_left_child &&
+				past_compare(item->target, item->now) & PAST_DIFF_TYPE &&
+				!past_can_persist(undo->flags, item->target, item->now);
+	if (item->is_kept && item->target != NULL && item->now != NULL && track->is_recreated)
+		item->target = retyped(undo, item);
+	else if (item->is_kept)
+		item->target = item->now != NULL ? item->now : restorable(track->deleted);
+	if (item->parent == NULL || item->target == NULL)
+		return;
+	item->parent->has_child = true;
+	item->parent->has_left_child |= item->has_left_child || item->target == item->now;
+}
+
+/* After its ancestors. */
+static void drop_orphan(struct item *item)
+{
+	const struct item *parent = item->parent;
+	if (parent != NULL && parent->target != NULL && !is_ephemeral(parent->target))
+		return;
+	if (item->now == NULL) {
+		item->target = NULL;
+		item->is_kept = false;
+	}
+}
+
+/* Why the node does not become what it was before the author's changes; false if it does. */
+static bool find_note(const struct item *item, enum past_action *ret)
+{
+	const struct past_track *track = item->track;
+	const struct pando_past_node *before = node_of(track->before);
+	if (item->is_unrecorded) {
+		*ret = PAST_SKIP_UNKNOWN; /* the planner reports what is still unknown now */
+		return track->is_unrecorded && (item->now == NULL || item->now->unknown == 0);
+	}
+	if (!track->by_author || before == item->target)
+		return false;
+	*ret = PAST_KEEP_VERSION;
+	if (past_compare(before, item->target) == 0)
+		return past_has_lower_version(before, item->target);
+	*ret = is_changed_by_other(item) ? PAST_SKIP_CHANGED
+	       : is_ephemeral(item->now) ? PAST_KEEP_EPHEMERAL
+	       : item->is_kept           ? PAST_KEEP_PARENT
+	       : is_ephemeral(before)    ? PAST_SKIP_EPHEMERAL
+	       : item->is_in_ephemeral   ? PAST_SKIP_BLOCKED
+					 : PAST_SKIP_CHANGED;
+	return true;
+}
+
+static void add_notes(struct past_plan *plan, const struct item *items, size_t count)
+{
+	plan->steps = rt_realloc(plan->steps, (plan->step_count + count + 1) * sizeof *plan->steps);
+	for (const struct item *item = items; item < items + count; item++) {
+		enum past_action action;
+		if (!find_note(item, &action))
+			continue;
+		plan->steps[plan->step_count++] = (struct past_step){ action, item->path,
+			node_of(item->track->before), .now = item->now };
+		plan->unknown_count += action == PAST_SKIP_UNKNOWN;
+	}
+}
+
+void past_undo_plan(struct past_undo *undo, const char *path, const struct past_state *then,
+	const struct past_state *now, struct past_plan *ret)
+{
+	for (size_t i = 0; i < then->count; i++)
+		if (then->nodes[i]->unknown & PANDO_UNKNOWN_SUBTREE)
+			track_of(undo, then->nodes[i]->path, true)->is_unrecorded = true;
+	struct item *items = rt_calloc(undo->track_count + now->count + 1, sizeof *items);
+	size_t count = merge(undo, now, items);
+	for (size_t i = count; i-- > 0;)
+		choose_target(undo, &items[i]);
+	struct past_state target = { rt_calloc(count + 1, sizeof(struct pando_past_node *)), 0 };
+	for (size_t i = 0; i < count; i++) {
+		if (strcmp(items[i].path, path) != 0)
+			drop_orphan(&items[i]);
+		if (items[i].target != NULL)
+			target.nodes[target.count++] = items[i].target;
+	}
+	past_plan_init(ret, &target, now, undo->flags);
+	if (ret->hidden == NULL)
+		add_notes(ret, items, count);
+	rt_free(target.nodes);
+	rt_free(items);
+}

@@ -1,0 +1,66 @@
+#include "common/lock_guard/node_use.h"
+
+#include "common/history/past.h"
+#include "common/locks/rc_places.h"
+
+enum node_class live_node_class(const struct live_node *node)
+{
+	bool has_root = node->root.path.len > 0;
+	const struct pando_stat stat = { .ephemeral_owner = node->owner };
+	struct pando_past_node version = {
+		.path = node->path, .stat = &stat, .is_consul = has_root && !node->root.is_slashed
+	};
+	if (has_root && key_path_is_reserved(node->root.path, rt_slice_str(node->path)))
+		version.key_role = PANDO_ROLE_RESERVED;
+	else if (has_root || (node->is_root_hidden && past_looks_leased(node->path, node->owner)))
+		version.key_role = names_a_key(node->path) ? PANDO_ROLE_KEY : PANDO_ROLE_DIRECTORY;
+	return node_class_of(&version);
+}
+
+bool live_node_names_lease(const struct live_node *node, struct rt_buf *out)
+{
+	if (node->root.path.len == 0 || live_node_class(node) != NODE_LEASED)
+		return false;
+	int64_t lease = key_path_lease(rt_slice_str(node->path));
+	if (lease == 0)
+		return false;
+	rt_buf_slice(out, node->root.path);
+	rt_buf_fmt(out, "/%s/%016llx%c", KEY_LEASES_NAME, (unsigned long long)lease, 0);
+	return true;
+}
+
+enum node_class live_node_exact_class(const struct live_node *node, int64_t lease_czxid)
+{
+	enum node_class class = live_node_class(node);
+	const char *slash = strrchr(node->path, '/');
+	if (class == NODE_EPHEMERAL && slash != node->path &&
+		rc_contender_of(slash + 1, -1).foreign)
+		return NODE_CONTENDER;
+	if (class != NODE_LEASED || lease_czxid == LEASE_MISSING)
+		return class;
+	/* A team may not read leases, and must not break its locks for that. */
+	return lease_czxid == LEASE_UNREADABLE || past_lease_owner(lease_czxid) == node->owner
+		       ? NODE_CONTENDER
+		       : class;
+}
+
+const char *live_node_objection(const struct live_node *node, enum node_class class)
+{
+	/* Without its keyspace, a lock of Consul's looks like a leased key of etcd's. */
+	if (class == NODE_LEASED && node->is_root_hidden)
+		return "locked or leased";
+	return node_is_of_lock(class) ? node_class_text(class) : NULL;
+}
+
+static bool contains(struct rt_slice text, struct rt_slice part)
+{
+	return text.len > 0 && memmem(text.p, text.len, part.p, part.len) != NULL;
+}
+
+bool key_contender_holds(
+	struct key_root root, size_t rank, struct rt_slice id, struct rt_slice semaphore)
+{
+	if (root.is_slashed)
+		return rank == 0;
+	return !contains(semaphore, rt_slice_str("\"Holders\"")) || contains(semaphore, id);
+}
