@@ -2,17 +2,37 @@
 
 import contextlib
 import json
+import os
+import pathlib
 import re
 import shutil
 
+import attached
 import debian
 import machines
 import pages
+import pandotest
 from machines import until
 
 USER = "ann"
 SECURED = ". prod/admin.env\n"
 RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
+PACKAGES = "PANDO_TEST_PACKAGES"
+
+
+def start(description):
+    """(the Runner, a work directory), in namespaces of their own, so that several tests can run at once."""
+    t = pandotest.Runner(*pandotest.arguments(description, lambda parser: parser.add_argument(
+        "--packages", metavar="DIR", type=pathlib.Path, help="use these packages instead of building them")))
+    machines.need("systemd-nspawn", "debootstrap", "ip", "git", "curl")
+    attached.need()
+    # Only outside is there a network.
+    if machines.INSIDE not in os.environ:
+        packages = t.options.packages or debian.current_packages()
+        debian.server_root(packages)
+        debian.released_packages(RELEASE_COMMIT)
+        os.environ[PACKAGES] = str(packages)
+    return t, machines.isolate()
 
 
 def blocks(guide, title, language="sh"):
@@ -34,10 +54,13 @@ def give_packages(host, directory):
 @contextlib.contextmanager
 def fresh_hosts(work, count=3):
     """(the administrator's host, the members). The former has this tree's packages, installed and at hand."""
+    packages = pathlib.Path(os.environ[PACKAGES])
+    root = debian.server_root(packages)
     with contextlib.ExitStack() as stack:
         hosts = []
         for name in [f"zoo{n}" for n in range(1, count + 1)] + ["admin"]:
-            machines.overlay(debian.CACHE / "server", work / name, work / f"{name}.overlay")
+            machines.overlay(root, work / name, work / f"{name}.overlay")
+            shutil.copytree(packages, work / name / "packages")
             hosts.append(stack.enter_context(machines.Host(name, work / name)))
             hosts[-1].must(f"useradd -m -s /bin/bash {USER}; echo '{USER} ALL=NOPASSWD: ALL' >/etc/sudoers.d/{USER}")
         *members, admin = hosts

@@ -1,78 +1,121 @@
-"""Debian's root file systems and pando's packages. What does not depend on this tree is kept in the cache."""
+"""Debian's root file systems and pando's packages, in a cache that tests share. An entry does not change once made."""
 
-import contextlib
+import fcntl
+import functools
+import hashlib
 import os
 import pathlib
+import re
 import shutil
 import subprocess
+import time
 
 import pandotest
 from machines import PATH, call
 
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"), "pando/hosts")
+SOURCES = ["meson*", "common", "daemon", "libclient", "man", "recipes", "schema", "tools"]
+INSTALLED = "systemd-sysv dbus cron sudo openssh-server curl iproute2 procps"
+INSTALLABLE = "krb5-kdc krb5-admin-server krb5-user libsasl2-modules-gssapi-mit"
+KEEP_PACKAGES_S = 24 * 3600
 
 
-@contextlib.contextmanager
-def building(target):
-    """A directory that becomes the target once it is complete."""
-    partial = target.with_suffix(".partial")
-    shutil.rmtree(partial, ignore_errors=True)
-    partial.mkdir(parents=True)
-    yield partial
-    partial.rename(target)
+def cached(name, fill):
+    """The directory KIND or KIND-DIGEST, which fill(directory) makes unless it exists.
+
+    All of a kind are made at the same path, one at a time, so that ccache recognises the files."""
+    target, partial = CACHE / name, CACHE / (name.split("-")[0] + ".partial")
+    if not target.exists():
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with open(partial.with_suffix(".lock"), "wb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not target.exists():
+                shutil.rmtree(partial, ignore_errors=True)
+                partial.mkdir()
+                fill(partial)
+                partial.rename(target)
+    return target
+
+
+def digest(data):
+    return hashlib.sha256(data).hexdigest()[:12]
 
 
 def minimal_root():
     """Debian 12 as in its image, with this system's settings for downloads."""
-    root = CACHE / "minimal"
-    if not root.exists():
-        with building(root) as partial:
-            call("unshare", "--mount", "debootstrap", "--variant=minbase", "bookworm", partial)
+    root = cached("minimal", functools.partial(call, "unshare", "--mount", "debootstrap", "--variant=minbase",
+                                               "bookworm"))
     settings = subprocess.check_output(["apt-config", "dump", "--no-empty", "Acquire"], text=True)
-    (root / "etc/apt/apt.conf.d/downloads").write_text(settings)
+    file = root / "etc/apt/apt.conf.d/downloads"
+    if not file.exists() or file.read_text() != settings:
+        file.write_text(settings)
     return root
 
 
 def apt(root, arguments):
-    for name in ("hosts", "resolv.conf"):
-        shutil.copy("/etc/" + name, root / "etc")
     call("unshare", "--mount", "--pid", "--fork", f"--root={root}", "--mount-proc", "sh", "-c",
-         f"apt-get -qq update && apt-get -qq -y {arguments}", stdout=subprocess.DEVNULL,
+         f"apt-get -qq -y {arguments}", stdout=subprocess.DEVNULL,
          env={**os.environ, "PATH": PATH, "TMPDIR": "/tmp", "DEBIAN_FRONTEND": "noninteractive"})
 
 
 def server_root(packages):
     """A server without pando. The hosts cannot download, so apt's cache has what these packages depend on."""
-    root = CACHE / "server"
-    if not root.exists():
-        with building(root) as partial:
-            call("cp", "-aT", minimal_root(), partial)
-            no_services = partial / "usr/sbin/policy-rc.d"
-            no_services.write_text("#!/bin/sh\nexit 101\n")
-            no_services.chmod(0o755)
-            apt(partial, "install --no-install-recommends systemd-sysv dbus cron sudo openssh-server")
-            no_services.unlink()
-            call("systemctl", f"--root={partial}", "mask", "apt-daily.timer", "apt-daily-upgrade.timer")
-    shutil.rmtree(root / "packages", ignore_errors=True)
-    shutil.copytree(packages, root / "packages")
-    apt(root, "install --download-only /packages/*.deb")
-    return root
+    def fill(root):
+        call("cp", "-aT", minimal_root(), root)
+        for name in ("hosts", "resolv.conf"):
+            shutil.copy("/etc/" + name, root / "etc")
+        no_services = root / "usr/sbin/policy-rc.d"
+        no_services.write_text("#!/bin/sh\nexit 101\n")
+        no_services.chmod(0o755)
+        apt(root, "update")
+        apt(root, f"install --no-install-recommends {INSTALLED}")
+        no_services.unlink()
+        call("systemctl", f"--root={root}", "mask", "apt-daily.timer", "apt-daily-upgrade.timer")
+        shutil.copytree(packages, root / "packages")
+        apt(root, f"install --download-only /packages/*.deb {INSTALLABLE}")
+        shutil.rmtree(root / "packages")
+        # apt would spend seconds of each installation on the list of all of Debian.
+        at_hand = {file.name.split("_")[0] for file in root.glob("var/cache/apt/archives/*.deb")}
+        for index in root.glob("var/lib/apt/lists/*_Packages"):
+            entries = index.read_text().strip().split("\n\n")
+            index.write_text("".join(entry + "\n\n" for entry in entries if entry.split(None, 2)[1] in at_hand))
+        for translation in root.glob("var/lib/apt/lists/*_Translation-*"):
+            translation.unlink()
+
+    needs = "".join(subprocess.check_output(["dpkg-deb", "-f", package, "Depends", "Recommends"], text=True)
+                    for package in sorted(packages.glob("*.deb")))
+    return cached("server-" + digest((INSTALLED + INSTALLABLE + re.sub(r"\(.*?\)", "", needs)).encode()), fill)
 
 
 def build_packages(source, out):
-    """Without optimisation, which would take most of the time."""
+    """Without optimisation, which would take most of the time. debhelper hides the home directory from ccache."""
     call(pathlib.Path(source, "tools/package"),
          env={**os.environ, "BUILD": str(out), "DEB_BUILD_OPTIONS": "noautodbgsym noopt", "DEB_CFLAGS_STRIP": "-g",
-              "DEBFULLNAME": "pando test", "DEBEMAIL": "test@example.org"})
-    return out
+              "DEBFULLNAME": "pando test", "DEBEMAIL": "test@example.org", "CCACHE_DIR": str(CACHE / "ccache"),
+              "CCACHE_MAXSIZE": "500M"})
+
+
+def current_packages():
+    """The directory with this tree's packages. A change to the tests or the guides does not rebuild them."""
+    names = subprocess.check_output(["git", "-C", pandotest.ROOT, "ls-files", "-co", "--exclude-standard", *SOURCES],
+                                    text=True).splitlines()
+    files = [pathlib.Path(pandotest.ROOT, name) for name in sorted(names)]
+
+    def fill(out):
+        for old in CACHE.glob("packages-*"):
+            if old.stat().st_mtime < time.time() - KEEP_PACKAGES_S:
+                shutil.rmtree(old)
+        build_packages(pandotest.ROOT, out)
+
+    return cached("packages-" + digest(b"".join(file.read_bytes() for file in files if file.is_file())), fill)
 
 
 def released_packages(commit):
     """The directory with the packages of that commit."""
-    if not (CACHE / commit).exists():
-        with building(CACHE / commit) as partial:
-            archive = subprocess.check_output(["git", "-C", pandotest.ROOT, "archive", "--prefix=source/", commit])
-            call("tar", "-xC", partial, input=archive)
-            build_packages(partial / "source", partial)
-            shutil.rmtree(partial / "source")
-    return CACHE / commit
+    def fill(out):
+        archive = subprocess.check_output(["git", "-C", pandotest.ROOT, "archive", "--prefix=source/", commit])
+        call("tar", "-xC", out, input=archive)
+        build_packages(out / "source", out)
+        shutil.rmtree(out / "source")
+
+    return cached(commit, fill)

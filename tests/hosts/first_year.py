@@ -2,20 +2,17 @@
 
 The ensemble and its setup directory come from the last release. Each procedure starts where the one before ended."""
 
-import contextlib
 import re
 import subprocess
 
-import attached
 import debian
 import machines
 from administrator import (RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, complaints, fresh_hosts, give_packages, home,
                            in_sync)
+from attached_site import AT_ADMIN, VOTERS, Site
 from command import expect
 from machines import until
 
-VOTERS = [f"zoo{n}.example.net" for n in (1, 2, 3)]
-AT_ADMIN = ["nsenter", "--net=/run/netns/admin"]
 (APPLY,) = blocks("deploying", "Change a setting")
 (RENEW,) = blocks("security", "Renew the certificates")
 TRUST_BOTH, DROP_OLD_CA = blocks("security", "Replace the CA")
@@ -32,68 +29,6 @@ for host in {' '.join(VOTERS)}; do
         sudo install -D -m 644 /dev/null /var/lib/pando/initialize &&
         sudo systemctl enable --now pandod'
 done"""
-
-
-class Site(contextlib.ExitStack):
-    def __init__(self, t, admin, hosts):
-        super().__init__()
-        self.t, self.admin, self.apps, self.rounds = t, admin, None, 0
-        *self.members, self.spare = hosts
-
-    def run(self, script):
-        return self.admin.run(SECURED + script, USER)
-
-    def must(self, script):
-        return self.admin.must(SECURED + script, USER)
-
-    def attach(self, names=VOTERS):
-        """Restarts the applications, with the present ca.crt."""
-        self.close()
-        self.must("cp prod/ca.crt .")
-        self.rounds += 1
-        self.apps = self.enter_context(attached.Applications(attached.Target(
-            *(",".join(f"{name}:{port}" for name in names) for port in (2181, 2379)), ca=home(self.admin) / "ca.crt",
-            login="shop:" + self.must("cat shop.password"), root=f"/shop/{self.rounds}", prefix=AT_ADMIN)))
-
-    def pids(self):
-        return [host.show("MainPID") for host in self.members]
-
-    def check(self, step, **expected):
-        in_sync(self.admin)
-        self.apps.check(step, **expected)
-
-    def doctor_is_content(self):
-        with contextlib.suppress(TimeoutError):
-            until("the members have reloaded their files", lambda: not complaints(self.admin))
-        self.t.eq(complaints(self.admin), [], "doctor")
-
-    @contextlib.contextmanager
-    def one_down(self):
-        """The first, so that a script has to go on after it."""
-        self.members[0].must("systemctl stop pandod ssh")
-        try:
-            until("the others serve", lambda: self.run("pando sync /")[0] == 0)
-            before = self.pids()
-            yield
-            self.t.eq(self.pids(), before, "no restart while a member is down")
-            self.apps.check("a run with a member down")
-        finally:
-            self.members[0].must("systemctl start pandod ssh")
-        in_sync(self.admin)
-
-    def thrice(self, script, *says_when_down):
-        """As in a terminal, the first run goes on after an error."""
-        with self.one_down():
-            expect(self.t, (0, self.run("set +e\n" + script)[1]), 0, *says_when_down)
-        self.twice(script)
-
-    def twice(self, script):
-        self.must(script)
-        self.check(script)
-        before = self.pids()
-        self.must(script)
-        self.check("a second run of " + script)
-        self.t.eq(self.pids(), before, "a second run restarts nobody")
 
 
 def upgrading(t, s):
@@ -251,7 +186,6 @@ def run(t, work):
     if not any((t.options.only or "") in name for name in names):
         return
     with fresh_hosts(work, 4) as (admin, hosts), Site(t, admin, hosts) as s:
-        machines.call("mount", "--bind", admin.root / "etc/hosts", "/etc/hosts")
         give_packages(admin, debian.released_packages(RELEASE_COMMIT))
         admin.must(RELEASED_SETUP, USER)
         in_sync(admin)

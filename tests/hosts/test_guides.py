@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """The guides' own blocks, run by an administrator with ssh and sudo on three Debian hosts, from the packages."""
 
-import os
 import pathlib
 import re
 import sys
@@ -9,14 +8,11 @@ import sys
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
 
-import attached  # noqa: E402
 import debian  # noqa: E402
 import first_year  # noqa: E402
-import machines  # noqa: E402
 import pages  # noqa: E402
-import pandotest  # noqa: E402
 from administrator import (RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, complaints, fresh_hosts,  # noqa: E402
-                           give_packages, in_sync)
+                           give_packages, in_sync, start)
 from command import expect  # noqa: E402
 from machines import until  # noqa: E402
 
@@ -190,14 +186,7 @@ def an_upgraded_ensemble(t, work):
 
 
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--packages", metavar="DIR", help="use these packages instead of building them")))
-    machines.need("systemd-nspawn", "debootstrap", "ip", "git", "curl")
-    attached.need()
-    if machines.INSIDE not in os.environ:  # where there is a network
-        debian.released_packages(RELEASE_COMMIT)
-        debian.server_root(t.options.packages or debian.build_packages(pandotest.ROOT, debian.CACHE / "current"))
-    work = machines.isolate()
+    t, work = start(__doc__)
     for case in (a_new_ensemble, one_host_grows_to_three, an_upgraded_ensemble):
         t.run(case.__name__, case, work / case.__name__)
     first_year.run(t, work / "first_year")
