@@ -139,7 +139,10 @@ int set_data_aside(const struct run_conf *conf)
 	if (log_is_elsewhere(conf) || !take_folder(conf, lock_fds))
 		return 1;
 	int number = aside_number(conf);
-	int rc = put_aside(run_conf_log_dir(conf), "log", number, &count);
+	/* A repeated bootstrap leaves this file, which would let the emptied server start a second tree. */
+	int rc = put_aside(conf->data_dir, FOLDER_INITIALIZE_NAME, number, &count);
+	if (rc == 0)
+		rc = put_aside(run_conf_log_dir(conf), "log", number, &count);
 	for (size_t i = 0; rc == 0 && i < sizeof names / sizeof names[0]; i++)
 		rc = put_aside(conf->data_dir, names[i], number, &count);
 	if (rc == 0)

@@ -167,10 +167,13 @@ def autocreate(t):
             open(marker, "wb").close()
         write(e.wait_whole(), "/only")
         t.eq([os.path.exists(marker) for marker in markers], [False, False], "the files are used up")
+        open(markers[0], "wb").close()
         for server in e:
             server.kill9()
+        e[1].wipe()
+        t.eq(pandod(e[2], "--set-aside", e[2].data).returncode, 0, "--set-aside")
+        t.ok(not os.path.exists(markers[0]), "the file of a repeated bootstrap goes with the data")
         for number in (1, 2):
-            e[number].wipe()
             e[number].start()
         waits_for(e[1], "initialize")
         waits_for(e[2], "initialize")
