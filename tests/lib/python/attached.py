@@ -37,6 +37,8 @@ from programs import Service
 PROGRAMS = pathlib.Path(__file__).resolve().parents[1] / "applications"
 PATIENCE = 120
 RECOVERY_S = 60
+# gRPC's pause between attempts to connect grows with an outage, up to two minutes and a fifth of jitter.
+GRPC_BACKOFF_S = 144
 TEAM = "shop"
 
 
@@ -65,6 +67,8 @@ class Target:
     timeout_s: int = 30
     # Words before each command, such as nsenter's. They must execute it in the same process.
     prefix: Sequence[str] = ()
+    # Whether outages can last minutes, so that etcd's clients need GRPC_BACKOFF_S more to recover.
+    long_outages: bool = False
 
     def environment(self):
         given = {"PANDO_SERVERS": self.servers, "PANDO_AUTH": self.login and "digest:" + self.login,
@@ -378,8 +382,9 @@ class Applications(contextlib.ExitStack):
         with self.writer.paused(step, back_to) if self.writer else contextlib.nullcontext() as stored:
             deadline = time.monotonic() + patience
             for application in self.elections + self.watches:
+                backs_off = sessions_end and self.target.long_outages and isinstance(application, (EtcdLock, EtcdWatch))
                 with application.blamed(step):
-                    application.check(stored, sessions_end, deadline)
+                    application.check(stored, sessions_end, deadline + GRPC_BACKOFF_S * backs_off)
 
     def hand_over(self, step="the last step"):
         """Has each leader resign, which shows that its standby was still waiting."""
