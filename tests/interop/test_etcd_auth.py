@@ -115,17 +115,18 @@ def its_bounds(t):
 def proxies(t):
     guide = (HERE.parents[1] / "docs/operate/security.md").read_text()
     with tempfile.TemporaryDirectory() as folder:
-        for line in "init pki", "issue pki server --member 127.0.0.1":
+        for line in "init prod", "issue prod server --member 127.0.0.1":
             expect(t, pando("cert", *line.split(), cwd=folder), 0)
-        subprocess.run(re.search(r"openssl req .*\\\n.*", guide)[0], shell=True, cwd=folder, check=True,
+        subprocess.run(re.search(r"openssl req (.*\\\n)*.*", guide)[0], shell=True, cwd=folder, check=True,
                        capture_output=True)
-        files = {"ssl.%sFile" % key: "%s/pki/%s" % (folder, name)
+        files = {"ssl.%sFile" % key: "%s/prod/%s" % (folder, name)
                  for key, name in (("ca", "ca.crt"), ("cert", "server.crt"), ("key", "server.key"))}
         port = web.Port()
         with etcd_cluster.pandod({**SETTINGS, **files, "etcdTls": "true", "etcdClientAuth": "want"}) as server, \
                 Service(["etcd", "grpc-proxy", "start", "--endpoints", "https://" + server.endpoint, "--listen-addr",
-                         port.address, "--advertise-client-url", port.address, "--cacert", "pki/ca.crt", "--cert",
-                         "proxy.crt", "--key", "proxy.key"], cwd=folder, env=etcd_cluster.environment()) as proxy:
+                         port.address, "--advertise-client-url", port.address, "--cacert", "ca.crt", "--cert",
+                         "proxy.crt", "--key", "proxy.key"], cwd=folder + "/prod",
+                        env=etcd_cluster.environment()) as proxy:
             run_as(t, server.hosts, "access close --force")
             shop = "shop:" + run_as(t, server.hosts, "team add shop").strip()
             front = types.SimpleNamespace(endpoints=port.address)
