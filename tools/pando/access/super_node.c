@@ -15,8 +15,8 @@ static int refused(struct app *a, const struct super_node_kind *kind, int result
 			kind->what, kind->page);
 	if (result == PANDO_INVALID_ACL || (result == PANDO_BAD_ARGUMENTS && level > kind->level))
 		return app_fail(a, FAILED,
-			"%s need pandod with feature version %u on all members; upgrade them, remove "
-			"entryLevel, and check zk_pando_entry_level",
+			"%s need pandod with feature version %u on all members; start any that is down, "
+			"upgrade them, remove entryLevel, and check zk_pando_entry_level",
 			level == POLICY_LEVEL          ? "roles"
 			: level == POLICY_LIMITS_LEVEL ? "limits"
 			: level == POLICY_RANGES_LEVEL ? "ranges"
