@@ -74,6 +74,8 @@ class Target:
         given = {"PANDO_SERVERS": self.servers, "PANDO_AUTH": self.login and "digest:" + self.login,
                  "PANDO_CA": self.ca, "PANDO_CERT": self.cert, "PANDO_KEY": self.key, "ETCDCTL_USER": self.login,
                  "ETCDCTL_CACERT": self.ca, "ETCDCTL_CERT": self.cert, "ETCDCTL_KEY": self.key}
+        # kazoo would otherwise parse all of the system's CAs at each attempt to connect.
+        given["SSL_CERT_FILE"] = self.ca
         inherited = dict(command.environment().items() & etcd_cluster.environment().items())
         return inherited | {name: str(value) for name, value in given.items() if value}
 
