@@ -21,8 +21,9 @@ import apps
 import command
 import image
 import kube
+import machines
 import pandotest
-from machines import INSIDE, call, need, until
+from machines import INSIDE, call, until
 
 ADDRESS, DNS, PODS = "10.244.0.1", "10.244.0.2", "10.244.0.0/16"
 IMAGE = "registry.example.net/pando"
@@ -92,12 +93,16 @@ def run_inside():
             env=env | {INSIDE: work, "TMPDIR": work}, check=False).returncode
 
 
+def need():
+    """Skips the test unless a node can run here."""
+    machines.need("containerd", "runc", "iptables", "conntrack", "nft", "etcd")
+    if not any(controllers == "memory" for controllers, _, _ in hierarchies()):
+        pandotest.skip("the kubelet's test needs cgroup v1")
+
+
 def isolate():
     """Runs this program again in new namespaces and cgroups, and returns only there."""
-    need("containerd", "runc", "iptables", "conntrack", "nft", "etcd")
     mounted = list(hierarchies())
-    if not any(controllers == "memory" for controllers, _, _ in mounted):
-        pandotest.skip("the kubelet's test needs cgroup v1")
     if INSIDE not in os.environ:
         sys.exit(run_inside())
     work = pathlib.Path(os.environ[INSIDE])
@@ -174,7 +179,7 @@ class Node(kube.ApiServer):
         alone = *login, "--secure-port", "0", "--leader-elect=false"
         self.run(kube.PROGRAMS / "kube-scheduler", *alone)
         self.run(kube.PROGRAMS / "kube-controller-manager", *alone, "--flex-volume-plugin-dir", "/run/plugins",
-                 "--node-monitor-grace-period", "1h")
+                 "--node-monitor-grace-period", "1h", "--pvclaimbinder-sync-period", "3s")
         self.kubelet = self.run(kube.PROGRAMS / "kubelet", *login, "--node-ip", ADDRESS, "--config", write(
             "/run/kubelet.json", {
                 "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",

@@ -1,15 +1,19 @@
 #!/usr/bin/env python3
 """The Kubernetes procedures of docs/operate/containers.md and the chart's advice, on a real node.
 
-Applications stay attached. Each case begins with an empty namespace at the Pod Security level "restricted"."""
+Applications stay attached while each procedure runs as printed, a second time, and with a member down. The cases mostly
+wait, so they run side by side. Each has a cluster of its own, at the Pod Security level "restricted"."""
 
+import concurrent.futures
 import contextlib
+import functools
 import ipaddress
 import json
 import logging
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -26,6 +30,7 @@ import pages  # noqa: E402
 import pandotest  # noqa: E402
 from command import expect, pando  # noqa: E402
 from machines import call, until  # noqa: E402
+from programs import Service  # noqa: E402
 
 RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
 CHART = "tools/deploy/container/chart"
@@ -33,10 +38,15 @@ RELEASED_CHART = "tools/container/chart"
 SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"
 ADMIN = "pando --ca pki/ca.crt --cert pki/admin.crt --key pki/admin.key --timeout 60s -s pando"
 ROLLOUT = "kubectl rollout status statefulset/pando"
+RESTART = "settings.maxClientCnxns=500"
+ONE_IS_MISSING = "Waiting for 1 pods to be ready"
+# `apply` is the guide's `change` without the wait.
+WITH_RELEASE = f'apply() {{ helm upgrade pando {CHART} --reuse-values --set "$1"; }}\n'
 # As Argo CD works, except that nothing is pruned and no hook is waited for.
-WITHOUT_RELEASE = f"""change() {{
-    helm template pando {CHART} --set "$(cat values),$1" | kubectl apply -f - && printf ,%s "$1" >>values && {ROLLOUT}
-}}\n"""
+WITHOUT_RELEASE = f"""apply() {{
+    helm template pando {CHART} -f secure.yaml --set "$(cat values),$1" | kubectl apply -f - && printf ,%s "$1" >>values
+}}
+change() {{ apply "$1" && {ROLLOUT}; }}\n"""
 
 
 def guide(text):
@@ -45,8 +55,19 @@ def guide(text):
     return block.replace(f"install pando {CHART}", f"install pando {CHART} --set {SMALL}")
 
 
-def members(count=3, port=2181):
-    return ",".join(f"pando-member-{i}:{port}" for i in range(count))
+def members(port=2181):
+    return ",".join(f"pando-member-{i}:{port}" for i in range(3))
+
+
+def advised(text):
+    """The values that a refusal or the notes name, in their order."""
+    return re.findall(r"\b(?:members|replicas|updateStrategy|maintenance)=\w+", text)
+
+
+def commands_in(notes):
+    found = re.findall(r"kubectl -n .*", notes)
+    assert found, notes
+    return found
 
 
 def is_ready(pod):
@@ -55,24 +76,40 @@ def is_ready(pod):
 
 
 class Cluster(kubelet.Node):
-    def reset(self):
-        self.kubectl("delete", "--ignore-not-found", "namespace/shop", "validatingadmissionpolicy/pando.shop")
+    def __init__(self, stack):
+        super().__init__(stack)
+        (self.folder / "tools").symlink_to(pages.ROOT / "tools")
         self.create({"apiVersion": "v1", "kind": "Namespace",
                      "metadata": {"name": "shop", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
         self.add_volumes(12)
-        self.functions = guide("change() {")
-        self.must("rm -rf pki")
+        self.functions = guide("change() {") + guide("offline() {") + WITH_RELEASE
+        self.has_release = True
+        self.place = {"cwd": self.folder,
+                      "env": image.environment({name: self.env[name] for name in ("HOME", "KUBECONFIG")})}
 
     def shell(self, script):
-        env = {name: self.env[name] for name in ("HOME", "KUBECONFIG")}
-        done = subprocess.run(["bash", "-ec", f"exec 2>&1\n{self.functions}{script}"], env=image.environment(env),
-                              cwd=self.folder, input="", stdout=subprocess.PIPE, text=True, timeout=1200, check=False)
+        """As if it were pasted: a command that fails does not stop the next."""
+        done = subprocess.run(["bash", "-c", f"exec 2>&1\n{self.functions}{script}"], input="", stdout=subprocess.PIPE,
+                              text=True, timeout=600, check=False, **self.place)
         return done.returncode, done.stdout
 
     def must(self, script):
-        status, text = self.shell(script)
+        status, text = self.shell("set -e\n" + script)
         assert status == 0, f"{script}\n{text}"
         return text
+
+    @contextlib.contextmanager
+    def waiting(self, script, says):
+        """Pastes a script that cannot finish yet, and yields its process once it says so. Leaving interrupts it."""
+        with Service(["bash", "-c", self.functions + script], start_new_session=True, **self.place) as shell:
+            shell.wait_until(lambda: says in shell.output.text(), says)
+            yield shell.process
+            if shell.process.poll() is None:
+                os.killpg(shell.process.pid, signal.SIGKILL)
+
+    def interrupt(self, script, says):
+        with self.waiting(script, says) as process:
+            assert process.poll() is None, f"{script} has ended"
 
     def eventually(self, script):
         until(script, lambda: self.shell(script)[0] == 0 or time.sleep(1))
@@ -87,173 +124,417 @@ class Cluster(kubelet.Node):
         self.must(f"kubectl wait --timeout=4m --for=jsonpath='{{.status.{field}}}'={count} statefulset/pando")
 
     def bootstrap(self, notes):
-        for line in re.findall(r"kubectl .*/data/initialize", notes):
-            self.eventually(line)
+        for line in commands_in(notes):
+            if "initialize" in line:
+                self.eventually(line)
+
+    def claim(self, name):
+        self.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
+                     "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
+        return self.volume(name)
 
     def volume(self, claim):
         return pathlib.Path("/var/lib/volumes", until(claim, lambda: self.get("pvc", claim)["spec"].get("volumeName")))
 
     @contextlib.contextmanager
     def down(self, pod):
-        """Its volume cannot be mounted meanwhile."""
-        volume = self.volume("data-" + pod)
+        """Meanwhile its volume cannot be mounted, and there is no other to be had. It need not exist yet."""
+        pods = self.pods()
+        volume = self.volume("data-" + pod) if pods else self.claim("data-" + pod)
         away = volume.rename(volume.with_suffix(".away"))
-        self.kubectl("delete", "pod", pod)
-        self.wait_for("readyReplicas", 2)
+        if pods:
+            spare = [one["metadata"]["name"] for one in self.get("pv")["items"] if "claimRef" not in one["spec"]]
+            self.kubectl("delete", "--wait=false", "pv", *spare)
+            self.kubectl("delete", "pod", pod)
+            self.wait_for("readyReplicas", len(pods) - 1)
         yield
         away.rename(volume)
+        self.add_volumes(6)
 
-    def step(self, applications, script, ready=2):
-        """Runs a script, during which so many pods must stay ready, and which must not harm the applications."""
+    @contextlib.contextmanager
+    def harmless(self, applications, what, ready=2):
+        """Meanwhile so many pods must stay ready, and the applications must come to no harm."""
         path = "/api/v1/namespaces/shop/pods?labelSelector=app.kubernetes.io/name=pando"
         before = json.loads(self.kubectl("get", "--raw", path))
         watch = self.watch(f"{path}&watch=1&resourceVersion={before['metadata']['resourceVersion']}")
-        text = self.must(script)
+        yield
         # Without any pod, sessions survive only if the kubelet is fast enough.
-        applications.check(script, sessions_end=ready == 0)
+        applications.check(what, sessions_end=ready == 0)
         assert watch.process.poll() is None, "the watch of the pods has ended"
         events = list(watch.output.lines)
         watch.kill()
         state = {pod["metadata"]["name"]: is_ready(pod) for pod in before["items"]}
         for pod in (json.loads(line)["object"] for line in events):
             state[pod["metadata"]["name"]] = is_ready(pod)
-            assert sum(state.values()) >= ready, f"too few pods were ready during {script}: {state}"
-        print("# done:", script.splitlines()[0], flush=True)
+            assert sum(state.values()) >= ready, f"too few pods were ready during {what}: {state}"
+        print("# done:", what.splitlines()[0], flush=True)
+
+    def step(self, applications, script, ready=2):
+        with self.harmless(applications, script, ready):
+            return self.must(script)
+
+    def changes_nothing(self, t, script, status, *says):
+        """No pod is replaced, and no claim deleted."""
+        before = self.uids()
+        text = expect(t, self.shell(script), status, *says)
+        t.eq(self.uids(), before, f"the pods after {script}")
+        t.ok("Terminating" not in self.kubectl("get", "pvc"), f"the claims after {script}")
         return text
 
     def refuses(self, t, values, *says):
-        before = self.uids()
-        text = expect(t, self.shell("change " + values), 1, *says)
-        t.eq(self.uids(), before, f"the pods after the refusal of {values}")
-        return text
+        return self.changes_nothing(t, "apply " + values, 1, *says)
 
     def wait_for_voters(self, count, client=ADMIN):
         self.eventually(f"[ $({client} members | grep -c :participant) = {count} ] && {client} status --strict")
 
 
-def install_secure(k, adapt=str):
-    """Returns how the applications reach it."""
+def install(k, values="members=3", adapt=str):
+    """With TLS and accounts, but no bootstrap. Returns the notes."""
     (k.folder / "secure.yaml").write_text(adapt(guide("superUser:")))
     (k.folder / "app.password").write_text("tulip")
-    k.bootstrap(k.must(adapt(guide("cert issue"))))
-    k.must(ROLLOUT)
+    script = adapt(guide("cert issue")).rstrip()
+    if k.has_release:
+        return k.must(f"{script} --set {values}")
+    k.must(script.split("helm install")[0] + "apply " + values)
+    k.eventually("kubectl patch --dry-run=server statefulset/pando -p 'spec: {replicas: 1}' 2>&1 | grep 'are voters'")
+    return None
+
+
+def add_team(k):
+    """Returns how the applications reach the ensemble."""
     password = k.must(f"{ADMIN} team add shop 2>/dev/null").strip()
     k.must(f"{ADMIN} access close --force")
-    return attached.Target(members(), etcd=members(port=2379), ca=k.folder / "pki/ca.crt", login="shop:" + password)
+    return attached.Target(members(), etcd=members(port=2379), ca=k.folder / "pki/ca.crt", login="shop:" + password,
+                           long_outages=True)
+
+
+def bootstrap_block():
+    return guide("/data/initialize").split("\n", 1)[1]
+
+
+def install_secure(k, **options):
+    install(k, **options)
+    k.must(bootstrap_block())
+    return add_team(k)
 
 
 def login(password):
     return f"PANDO_AUTH=digest:app:{password} pando --ca pki/ca.crt -s pando whoami"
 
 
-def changing_values(t, k):
-    with attached.Applications(install_secure(k)) as applications:
+def replace_certificate(k, more_names):
+    k.must("\n".join(guide("cert issue").splitlines()[1:3]).replace("pki server", "pki new") + f"""'{more_names}'
+        kubectl create secret generic pando-server --dry-run=client -o yaml \\
+            --from-file=pki/ca.crt,tls.crt=pki/new.crt,tls.key=pki/new.key | kubectl replace -f -""")
+
+
+def new_volume(*pods):
+    return re.sub(r"(\S+-)0", lambda name: " ".join(f"{name[1]}{n}" for n in pods), guide("--wait=false"))
+
+
+def without_release(case, t, k):
+    """The admission policy refuses in place of the chart."""
+    k.has_release = False
+    k.functions += WITHOUT_RELEASE
+    (k.folder / "values").write_text(SMALL)
+    case(t, k)
+
+
+def installing(t, k):
+    with k.down("pando-0"):
+        notes = install(k)
+        k.interrupt(bootstrap_block(), "rror")
+        k.bootstrap(notes.replace("exec pando-0", "exec pando-2"))
+        k.must(f"{ADMIN} create /early")
+        expect(t, k.shell(f"{ADMIN} team add shop"), 1, "start any that is down")
+    k.must(ROLLOUT)
+    k.eventually(login("tulip"))
+    target = add_team(k)
+    target.servers = re.search(r"\S+:2181", notes)[0]
+    target.etcd = re.search(r"only one can use (\S+)\.", notes)[1] + ":2379"
+    with attached.Applications(target) as applications:
+        with k.harmless(applications, "a second install", ready=3):
+            k.changes_nothing(t, guide("cert issue") + guide("/data/initialize"), 0, "still in use")
+        k.wait_for_voters(3)
         for url in "8443/readyz", "2379/version", "8500/v1/status/leader":
             k.must(f"curl -fsS --cacert pki/ca.crt https://pando:{url} https://pando-member-1:{url}")
         expect(t, k.shell("pando --ca pki/ca.crt -s pando ls /"), 7)
-        k.refuses(t, "settings.maxClientCnxn=500", "MAX_CLIENT_CNXN")
-        k.refuses(t, "memberNames=pods", "lacks the name pando-0.pando-peers")
-        k.eventually(login("tulip"))
+        with k.down("pando-0"), k.harmless(applications, "changed secrets"):
+            change_secrets(t, k)
+        applications.hand_over()
+
+
+def change_secrets(t, k):
+    def wait_until_set(count):
+        k.eventually(f"[ $(kubectl logs deploy/pando-accounts | grep -c 'app has the password') = {count} ]")
+
+    wait_until_set(1)
+    replace_certificate(k, ",renewed")
+    k.must("printf daisy >app.password\n" + guide("kubectl replace") * 2)
+    wait_until_set(2)
+    expect(t, k.shell(login("tulip")), 7)
+    k.must(f"printf lily >app.password; {ADMIN} user passwd --keep-old --file app.password app")
+    k.eventually(f"{login('daisy')} && {login('lily')}")
+    k.must(guide("kubectl replace"))
+    wait_until_set(3)
+    k.must(login("lily"))
+    expect(t, k.shell(login("daisy")), 7)
+    k.must(guide("kubectl replace").replace("=app=", "=other="))
+    k.eventually("kubectl logs deploy/pando-accounts | grep 'other has'")
+    k.must(f"{login('lily')}; {ADMIN} user delete app")
+    expect(t, k.shell(login("lily")), 7)
+    for n in 1, 2:
+        k.eventually(f"PANDO_TLS_NAME=renewed {ADMIN}-member-{n} --timeout 5s ls /")
+
+
+def changing_values(t, k):
+    with attached.Applications(install_secure(k, values="admissionPolicy=true")) as applications:
+        key = re.search(r"did you mean the key (\w+)", k.refuses(t, "settings.maxClientCnxn=500"))[1]
+        k.step(applications, f"change settings.{key}=400")
+        k.changes_nothing(t, f"change settings.{key}=400", 0)
+        k.refuses(t, "memberNames=pods", "lacks the name pando-0.pando-peers", "change memberNames")
+        k.refuses(t, "tls.secret=,replicas=0", "set tls.secret")
+        k.refuses(t, "accounts.superUserSecret=", "set accounts.superUser and accounts.superUserSecret")
+        k.changes_nothing(t, "change memberNames=services,tls.secret=pando-server,accounts.superUser=CN=admin,"
+                          "accounts.superUserSecret=pando-admin", 0)
+        with k.harmless(applications, "new values for a pod that is down"), contextlib.ExitStack() as stack:
+            with k.down("pando-0"):
+                for script in (f"change {RESTART}", "change image.tag=next", "change members=1,replicas=3",
+                               "kubectl rollout restart statefulset/pando", "helm rollback pando 1"):
+                    k.changes_nothing(t, script, 1, "updateStrategy=OnDelete")
+                repair = stack.enter_context(k.waiting(guide("updateStrategy=OnDelete,"), '"pando-0" deleted'))
+            t.eq(repair.wait(600), 0, "the status of the block")
+        k.step(applications, guide("updateStrategy=OnDelete,"))
+        t.eq({pod["spec"]["containers"][0]["resources"]["limits"]["memory"] for pod in k.pods().values()}, {"2Gi"},
+             "the limits")
+        applications.hand_over()
+
+
+def mistakes(t, k):
+    """No hook is waited for, so a typo reaches the last pod."""
+    with attached.Applications(install_secure(k)) as applications:
+        k.must("apply settings.maxClientCnxn=500")
+        k.eventually("kubectl logs pando-2 -c check | grep 'did you mean the key maxClientCnxns'")
+        k.shell("kubectl exec pando-0 -- bash -c 'kill 1'")
+        k.must("kubectl wait --timeout=4m --for=jsonpath='{.status.containerStatuses[0].restartCount}'=1 pod/pando-0")
+        applications.check("a typo, and the restart of another container")
+        k.wait_for("readyReplicas", 2)
+        (k.folder / "values").write_text(SMALL)
+        k.step(applications, "change members=3")
+        with k.harmless(applications, "new values for a pod that is down"):
+            with k.down("pando-0"):
+                first, last = advised(k.refuses(t, RESTART, "delete that pod"))
+                k.must(f"apply {RESTART},{first}; kubectl delete pod/pando-0")
+                k.refuses(t, last, "wait for it")
+            k.wait_for("readyReplicas", 3)
+            k.must("change " + last)
+        applications.hand_over()
+
+
+def stopping(t, k):
+    """The changes that need a stop, beginning with a mistake in the first install."""
+    install(k, "resources.requests.cpu=4000")
+    k.wait_for("replicas", 3)
+    stop, start = advised(k.refuses(t, "resources.requests.cpu=50m", "no pod is ready"))
+    notes = k.must(f"change resources.requests.cpu=50m,{stop}")
+    t.eq(advised(notes), [start] * k.has_release, "the advice in the notes")
+    (voters,) = advised(k.refuses(t, "members=1", "cannot drop voters"))
+    k.must(f"apply {voters},{start}\n" + bootstrap_block())
+
+    def follow_advice(values):
+        stop, start = advised(k.refuses(t, values, "cannot work together"))
+        return f"change {values},{stop}; change {start}"
+
+    with attached.Applications(add_team(k)) as applications:
+        k.must(follow_advice("tls.secret=,accounts.required=false,accounts.superUser=,accounts.passwordSecret="))
+        k.eventually(f"pando -s {members()} status")
+        k.step(applications, follow_advice("tls.secret=pando-server,accounts.required=true,accounts.superUser=CN=admin,"
+                                           "accounts.passwordSecret=pando-passwords"), ready=0)
+        with k.down("pando-0"), k.harmless(applications, "a stop while a member is down", ready=0):
+            k.interrupt(follow_advice("clusterDomain="), ONE_IS_MISSING)
+        k.step(applications, ROLLOUT)
+        k.wait_for_voters(3)
+        applications.hand_over()
+
+
+def volumes(t, k):
+    def sizes():
+        return {one["spec"]["resources"]["requests"]["storage"] for one in k.get("pvc")["items"]}
+
+    with attached.Applications(install_secure(k)) as applications:
+        for _ in range(2):
+            k.step(applications, new_volume(0) + ROLLOUT)
         with k.down("pando-0"):
-            for values in "settings.maxClientCnxns=500", "members=5,replicas=3", "members=1,replicas=3":
-                k.refuses(t, values, "updateStrategy=OnDelete")
-            (k.folder / "app.password").write_text("daisy")
-            k.step(applications, guide("kubectl replace") * 2)
-            k.eventually(login("daisy"))
-            expect(t, k.shell(login("tulip")), 7)
-        k.step(applications, guide("updateStrategy=OnDelete,") * 2)
-        k.step(applications, guide("--wait=false") + ROLLOUT)
-        with k.down("pando-0"):
-            k.step(applications, guide("--wait=false") + ROLLOUT)
-        before = k.uids()
-        k.step(applications, guide("--cascade=orphan") * 2, ready=3)
-        t.eq(k.uids(), before, "the pods after their volumes grew")
-        t.eq({one["spec"]["resources"]["requests"]["storage"] for one in k.get("pvc")["items"]}, {"20Gi"}, "claims")
+            k.add_volumes(3)
+            k.step(applications, new_volume(0) + ROLLOUT)
+        k.wait_for_voters(3)
+        with k.harmless(applications, "a lost volume while another member is down", ready=0):
+            with k.down("pando-2"):
+                k.add_volumes(1)
+                k.must(new_volume(0))
+                k.eventually("kubectl logs pando-0 | grep 'directory is empty'")
+                t.ok(k.shell(f"{ADMIN} -s {members()} --timeout 5s create /early")[0], "one volume is no quorum")
+            k.must(ROLLOUT)
+        k.wait_for_voters(3)
+        with k.harmless(applications, "larger volumes", ready=3):
+            for _ in range(2):
+                k.changes_nothing(t, "set -e\n" + guide("--cascade=orphan"), 0)
+        t.eq(sizes(), {"20Gi"}, "the claims")
+        with k.harmless(applications, "larger volumes while a member is down"):
+            with k.down("pando-0"):
+                before = k.uids()
+                k.interrupt(guide("--cascade=orphan").replace("20Gi", "30Gi"), ONE_IS_MISSING)
+            k.must(ROLLOUT)
+        t.eq((sizes(), k.uids()), ({"30Gi"}, before), "the claims and the pods")
         applications.hand_over()
 
 
 def scaling(t, k):
+    grow, shrink = guide("change replicas=5"), guide("change members=3,replicas=5")
     with attached.Applications(install_secure(k)) as applications:
-        k.step(applications, guide("change replicas=5"))
+        k.refuses(t, "members=5", "change members first, with replicas=3")
+        k.refuses(t, "replicas=5", "raise members first, with replicas=3")
+        with k.down("pando-0"):
+            k.changes_nothing(t, grow, 1, "wait for it")
+        k.step(applications, f"{ROLLOUT}\n{grow}")
         k.wait_for_voters(5)
-        k.refuses(t, "members=5,replicas=3", "are voters")
-        k.step(applications, guide("change members=3,replicas=5"))
+        k.changes_nothing(t, grow, 1, "lower members first, with replicas=5")
+        k.refuses(t, "members=3,replicas=3", "with replicas=5")
+        with k.down("pando-3"), k.harmless(applications, "shrinking while a member is down", ready=3):
+            with k.waiting(shrink, "Waiting for"):
+                k.wait_for("updatedReplicas", 2)
+            k.refuses(t, "replicas=3", "when the rollout has finished")
+        k.step(applications, shrink, ready=3)
         k.wait_for_voters(3)
-        k.refuses(t, "members=3,replicas=5", "raise members first")
+        k.changes_nothing(t, shrink, 1, "raise members first")
+        applications.hand_over()
+
+
+def reconfig(t, k):
+    with attached.Applications(install_secure(k, values="settings.reconfigEnabled=true")) as applications:
+        with k.harmless(applications, "a fourth member"):
+            k.must("change members=4,replicas=3; apply replicas=4")
+            line = k.get("configmap/pando")["data"]["ZOO_SERVERS"].split()[-1]
+            k.must(f"{ADMIN} members --add {line}\n{ROLLOUT}")
+        k.wait_for_voters(4)
+        k.step(applications, "change members=3,replicas=4", ready=3)
+        (strategy,) = advised(k.refuses(t, "replicas=3", "run pando members --remove"))
+        notes = k.step(applications, f"{ADMIN} members --remove 3; apply replicas=3,{strategy}", ready=3)
+        k.wait_for("replicas", 3)
+        k.step(applications, "change " + advised(notes)[0])
+        k.wait_for_voters(3)
+        applications.hand_over()
 
 
 def one_member(t, k):
     with attached.Applications(install_secure(k)) as applications:
-        advice = re.search(r"with (replicas=\d)", k.refuses(t, "members=1,replicas=1"))[1]
-        notes = k.step(applications, f"change members=1,{advice}")
-        k.must("\n".join(re.findall(r"kubectl -n .*", notes)))
-        k.step(applications, "change " + re.search(r"then set (replicas=\d)", notes)[1], ready=0)
+        (replicas,) = advised(k.refuses(t, "members=1,replicas=1"))
+        notes = k.step(applications, f"change members=1,{replicas}")
+        k.must("\n".join(commands_in(notes)))
+        k.step(applications, "change " + advised(notes)[0], ready=0)
         k.wait_for_voters(1)
         k.step(applications, "change members=3,replicas=1; change replicas=3", ready=0)
         k.wait_for_voters(3)
         applications.hand_over()
 
 
-def recovery(t, k):
+@contextlib.contextmanager
+def going_back(t, k, applications, what):
+    """Makes pando.backup, which is to be restored meanwhile. The hourly ones are older than the team's account."""
+    backed_up = applications.mark()
+    k.must(f"rm -f pando.backup; {ADMIN} backup pando.backup; {ADMIN} create /later")
+    yield
+    applications.check(what, sessions_end=True, back_to=backed_up)
+    t.ok("later" not in k.must(f"{ADMIN} ls /"), f"the tree is that of the backup after {what}")
+    print("# done:", what, flush=True)
+
+
+def restoring(t, k):
     with attached.Applications(install_secure(k)) as applications:
-        k.eventually(guide("backup --check"))
+        k.changes_nothing(t, f"! {{ {guide('--restore -')} }}", 0, "pando.backup")
+        for what in "a restore", "a second restore":
+            with going_back(t, k, applications, what):
+                k.must(guide("--restore -"))
+        k.eventually(f"{ADMIN} -s {members()} doctor | grep -E '^ok +backups'")
         report = k.shell(f"{ADMIN} -s {members()} doctor")[1]
-        for check in "members", "configuration", "backups", "security":
+        for check in "members", "configuration", "security":
             t.ok(re.search(rf"^ok +{check}", report, re.M), f"{check} in {report}")
-        backed_up = applications.mark()
-        k.must(f"rm pando.backup; {ADMIN} backup pando.backup")
-        k.must(f"{ADMIN} create /later\n" + guide("--restore -"))
-        applications.check("a restore", sessions_end=True, back_to=backed_up)
-        t.ok("later" not in k.must(f"{ADMIN} ls /"), "the tree is that of the backup")
-    k.must("helm uninstall pando; kubectl delete pvc --all\n" + guide("cert issue").splitlines()[-1])
-    k.must(guide("--restore -"))
-    expect(t, k.shell(f"{ADMIN} ls /"), 0, "shop")
+        applications.hand_over()
+
+
+def restoring_with_a_member_down(t, k):
+    copy, restore = guide("new.backup"), guide("--restore -")
+    with attached.Applications(install_secure(k)) as applications:
+        for n in range(3):
+            k.eventually(f"kubectl exec pando-{n} -- sh -c 'ls /data/backups/*.backup'")
+        for _ in range(2):
+            k.step(applications, copy, ready=3)
+        with k.down("pando-0"):
+            k.step(applications, copy)
+            with going_back(t, k, applications, "a restore while a member is down"):
+                k.interrupt(restore, 'Waiting for deployment "pando-volume-0"')
+                k.must("kubectl delete --wait=false pvc/data-pando-0")
+                # No pod runs, so this fails. It must leave the earlier copy alone.
+                expect(t, k.shell(copy.replace("exec", "exec --pod-running-timeout=1s")), 1)
+                k.interrupt(re.sub(r".*offline 0 --set.*\n", "", restore).replace("offline 0", "offline 1"),
+                            ONE_IS_MISSING)
+        k.step(applications, ROLLOUT)
+        k.wait_for_voters(3)
+        applications.hand_over()
+
+
+def restoring_on_a_new_install(t, k):
+    """That has no release, so nothing prunes."""
+    def restore(t, k):
+        prune = "kubectl delete deploy/pando-volume-{0,1,2} && "
+        k.must("apply members=3\n" + re.sub("(?=change maintenance=false)", prune, guide("--restore -")))
+
+    with attached.Applications(install_secure(k)) as applications:
+        with going_back(t, k, applications, "a restore on a new install"):
+            notes = k.must("change maintenance=true")
+            t.eq(advised(notes), ["maintenance=false"], "the advice in the notes")
+            k.eventually(*commands_in(notes))
+            k.must("helm uninstall pando; kubectl delete pvc --all")
+            without_release(restore, t, k)
+        k.wait_for_voters(3)
+        applications.hand_over()
+
+
+@contextlib.contextmanager
+def surviving(k, applications, what):
+    """What pando-2 has now must outlast the recovery."""
+    replicated = applications.mark()
+    k.must(f"{ADMIN} create '/{what}'; {ADMIN}-member-2 --linearizable get '/{what}'")
+    yield
+    applications.check(what, sessions_end=True, back_to=replicated)
+    k.must(f"{ADMIN} get '/{what}'")
+    print("# done:", what, flush=True)
 
 
 def survivor(t, k):
     with attached.Applications(install_secure(k)) as applications:
-        replicated = applications.mark()
-        k.must(f"{ADMIN} create /later; {ADMIN}-member-2 --linearizable get /later")
-        k.must(re.sub(r"\S+-0", lambda name: f"{name[0]} {name[0][:-1]}1", guide("--wait=false")))
-        k.must(re.sub(r"(.*kubectl exec.*\n)+", guide("--new-ensemble"), guide("--restore -")))
-        applications.check("the loss of two volumes", sessions_end=True, back_to=replicated)
-        k.must(f"{ADMIN} get /later")
+        with surviving(k, applications, "the loss of two volumes"):
+            k.must(new_volume(0, 1) + guide("--new-ensemble"))
         k.wait_for_voters(3)
+        k.must(bootstrap_block())
+        with surviving(k, applications, "a second bootstrap and recovery"):
+            k.must(guide("--new-ensemble"))
+        k.wait_for_voters(3)
+        applications.hand_over()
 
 
-def without_a_release(t, k):
-    k.functions = WITHOUT_RELEASE
-    (k.folder / "values").write_text(SMALL)
-    k.must(f"helm template pando {CHART} --set {SMALL},resources.requests.cpu=4000 | kubectl apply -f -")
-    k.eventually("! kubectl set env --dry-run=server statefulset/pando POLICY=active")
-    k.refuses(t, "resources.requests.cpu=50m", "with replicas=0, and then set replicas=3")
-    k.must("change replicas=0")
-    k.functions = WITHOUT_RELEASE.replace(ROLLOUT, "true")
-    k.must("change replicas=3")
-    k.bootstrap(guide("/data/initialize"))
-    k.must(ROLLOUT)
-    with attached.Applications(attached.Target(members())) as applications:
-        k.must("change settings.maxClientCnxn=500")
-        k.eventually("kubectl logs pando-2 | grep MAX_CLIENT_CNXN")
-        k.shell("kubectl exec pando-0 -- bash -c 'kill 1'")
-        k.must("kubectl wait --timeout=4m --for=jsonpath='{.status.containerStatuses[0].restartCount}'=1 pod/pando-0")
-        applications.check("a typo, and the restart of another container")
-        k.wait_for("readyReplicas", 2)
-        k.functions = WITHOUT_RELEASE
-        (k.folder / "values").write_text(SMALL)
-        k.step(applications, "change members=3")
-        k.refuses(t, "members=5", "with replicas=3")
-        k.refuses(t, "tls.secret=pando-server", "with replicas=0")
-        k.step(applications, guide("change replicas=5"))
-        k.wait_for_voters(5, "pando -s pando")
-        k.refuses(t, "members=3,replicas=3", "with replicas=5")
-        k.step(applications, guide("change members=3,replicas=5"))
-        k.wait_for_voters(3, "pando -s pando")
-    (k.folder / "app.password").write_text("tulip")
-    k.must(guide("cert issue").split("helm install")[0])
-    k.must("change tls.secret=pando-server,memberNames=services,replicas=0; change replicas=3")
-    k.wait_for_voters(3)
-    expect(t, k.shell(f"{ADMIN} ls /"), 0, "shop")
+def survivor_with_a_member_down(t, k):
+    with attached.Applications(install_secure(k)) as applications:
+        with k.down("pando-1"), surviving(k, applications, "the loss of two volumes"):
+            k.add_volumes(1)
+            k.must(new_volume(0))
+            k.eventually("kubectl logs pando-0 | grep 'directory is empty'")
+            k.must(new_volume(1))
+            k.interrupt(guide("--new-ensemble"), 'Waiting for deployment "pando-volume-1"')
+            k.interrupt(re.sub(r".*offline 1.*\n", "", guide("--new-ensemble")), ONE_IS_MISSING)
+        k.step(applications, ROLLOUT)
+        k.wait_for_voters(3)
+        applications.hand_over()
 
 
 def lose_a_node(t, k):
@@ -277,6 +558,7 @@ def install_neighbour(t, k):
     """Its pod gets the address of a pod that is down."""
     address = k.pods()["pando-0"]["status"]["podIP"]
     with k.down("pando-0"):
+        k.add_volumes(3)
         kubelet.write("/var/lib/cni/networks/pods/last_reserved_ip.0", str(ipaddress.ip_address(address) - 1))
         notes = k.must(f"helm install other {CHART} --set {SMALL},replicas=1")
         k.eventually("kubectl logs other-pando-0 | grep 'directory is empty'")
@@ -311,6 +593,9 @@ def released_neighbour(t, k):
 def released_plain(t, k):
     k.must(guide("/data/initialize").replace(CHART, "released/" + RELEASED_CHART))
     with attached.Applications(attached.Target("pando:2181")) as applications:
+        with k.down("pando-0"), k.harmless(applications, "an upgrade while a member is down"):
+            k.refuses(t, "members=3", "wait for it")
+            k.interrupt(guide("kill 1"), "timed out")
         k.step(applications, guide("kill 1") * 2)
         k.wait_for_voters(3, "pando -s pando")
         expect(t, k.shell("pando -s pando members"), 0, "pando-member-0")
@@ -319,69 +604,125 @@ def released_plain(t, k):
 
 def released_secure(t, k):
     pod_names = ",*.pando-peers.shop.svc.cluster.local"
-    target = install_secure(k, lambda text: text.replace(CHART, "released/" + RELEASED_CHART)
+    target = install_secure(k, adapt=lambda text: text.replace(CHART, "released/" + RELEASED_CHART)
                             .replace("memberNames: services", "").replace("$members", pod_names))
     target.servers, target.etcd = "pando:2181", "pando:2379"
     with attached.Applications(target) as applications:
-        k.step(applications, "change members=3")
+        k.step(applications, f"helm upgrade pando {RELEASED_CHART} --reuse-values; {ROLLOUT}")
+        k.changes_nothing(t, "change members=3", 0)
         t.ok(RELEASE not in k.must(f"{ADMIN} status"), "the members are upgraded")
         k.refuses(t, "memberNames=services", "lacks the name pando-member-0")
-        k.must("\n".join(guide("cert issue").splitlines()[1:3]).replace("pki server", "pki both") + f"""'{pod_names}'
-            kubectl create secret generic pando-server --dry-run=client -o yaml \\
-                --from-file=pki/ca.crt,tls.crt=pki/both.crt,tls.key=pki/both.key | kubectl replace -f -""")
-        k.step(applications, "change memberNames=services")
+        replace_certificate(k, pod_names)
+        with k.down("pando-0"):
+            k.refuses(t, "memberNames=services", "wait for it")
+        k.step(applications, f"{ROLLOUT}; change memberNames=services")
+        k.changes_nothing(t, "change memberNames=services", 0)
         k.wait_for_voters(3)
         k.must(login("tulip"))
         applications.hand_over()
 
 
-def importing(t, k):
-    (k.folder / "secure.yaml").write_text(guide("superUser:"))
-    (k.folder / "app.password").write_text("tulip")
-    k.must(guide("cert issue"))
-    k.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-zookeeper-0"},
-              "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
-    volume = k.volume("data-zookeeper-0")
-    call("cp", "-rT", image.zookeeper_volume(k.folder / "zookeeper"), volume)
+def prepare_import(k, data, member=0):
+    volume = k.claim("data-zookeeper-0")
+    call("cp", "-rT", data, volume)
     call("chown", "-R", "1000:1000", volume)
-    job = (image.FOLDER / "kubernetes-import.yaml").read_text()
-    (k.folder / "kubernetes-import.yaml").write_text(job.replace("image: pando", "image: " + kubelet.IMAGE))
-    k.must(guide("job/pando-import"))
-    imported = k.must(f"{ADMIN} ls /")
-    t.ok(len(imported.split()) > 1, f"the imported tree: {imported}")
+    job = (image.FOLDER / "kubernetes-import.yaml").read_text().replace("image: pando", "image: " + kubelet.IMAGE)
+    (k.folder / "kubernetes-import.yaml").write_text(re.sub(r'(data-pando-|value: ")0', rf"\g<1>{member}", job))
+
+
+def importing(t, k):
+    """The applications come along from a real ZooKeeper."""
+    k.must(guide("/data/initialize").splitlines()[0])
+    # Java 17 crashes on the cgroups that it sees here.
+    pandotest.ZooKeeper.java = ["-XX:-UseContainerSupport"]
+    with pandotest.ZooKeeper() as old, attached.Applications(attached.Target(f"{old.hosts},{members()}")) as moving:
+        old.terminate()
+        prepare_import(k, old.data)
+        k.step(moving, guide("job/pando-import"), ready=0)
+        text = k.step(moving, guide("job/pando-import"), ready=0)
+        t.ok("already" in text, f"the second import is refused: {text}")
+        moving.hand_over()
+
+
+def importing_with_a_member_down(t, k):
+    with contextlib.ExitStack() as stack:
+        with k.down("pando-0"):
+            install(k)
+            k.wait_for("replicas", 3)
+            prepare_import(k, image.zookeeper_volume(k.folder / "zookeeper"), member=1)
+            k.interrupt(guide("job/pando-import"), ONE_IS_MISSING)
+            imported = k.must(f"{ADMIN} ls /").split()
+            t.ok(len(imported) > 1, f"the imported tree: {imported}")
+            applications = stack.enter_context(attached.Applications(add_team(k)))
+        k.step(applications, ROLLOUT)
+        t.ok(set(imported) < set(k.must(f"{ADMIN}-member-0 ls /").split()), "the late member has that tree")
+        applications.hand_over()
+
+
+# The longest first.
+CASES = {case.__name__ + " without a release": functools.partial(without_release, case)
+         for case in (scaling, stopping, mistakes)} | {
+    case.__name__.replace("_", " "): case
+    for case in (scaling, restoring, survivor, reconfig, restoring_with_a_member_down, survivor_with_a_member_down,
+                 volumes, stopping, changing_values, released_secure, restoring_on_a_new_install, released_plain,
+                 one_member, installing, importing, importing_with_a_member_down, addresses, released_neighbour)}
+
+
+def load_release(k, packages):
+    released = k.folder / "released"
+    for package in packages.glob("*.deb"):
+        call("dpkg-deb", "--extract", package, released)
+    call("tar", "-xC", released,
+         input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, RELEASED_CHART]))
+    tag = re.search(r"^version: (.*)", (released / RELEASED_CHART / "Chart.yaml").read_text(), re.M)[1]
+    kubelet.load_pando(tag, released / "usr/sbin/pandod")
 
 
 def run_case(t, k, case):
-    k.reset()
     try:
         case(t, k)
-    except (AssertionError, TimeoutError, subprocess.TimeoutExpired):
-        print(k.shell("""kubectl get pods,pvc -o wide; kubectl events --types=Warning | tail
-            for pod in $(kubectl get pods -o name); do kubectl logs --prefix --tail=8 $pod || true; done""")[1])
+    except (AssertionError, TimeoutError, subprocess.TimeoutExpired) as error:
+        print(getattr(error, "output", ""), k.shell("""kubectl get pods,pvc; kubectl events --types=Warning | tail
+            for pod in $(kubectl get pods -o name); do kubectl logs --prefix --tail=8 $pod; done""")[1])
         raise
 
 
+def run_side_by_side(names, jobs):
+    def passes(name):
+        done = subprocess.run([sys.executable, *sys.argv, "--case", name], stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, check=False)
+        print(done.stdout, flush=True)
+        return done.returncode == 0
+
+    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
+        failed = [name for name, passed in zip(names, pool.map(passes, names)) if not passed]
+    print(f"in all: {len(names) - len(failed)} passed, {len(failed)} failed", *failed, sep="\n# ")
+    sys.exit(bool(failed or not names))
+
+
+def add_options(parser):
+    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30
+    parser.add_argument("--jobs", type=int, default=max(1, min(4 * len(os.sched_getaffinity(0)), memory_gib // 2)),
+                        help="cases at a time; each takes a quarter of a core and 1 GiB")
+    parser.add_argument("--case", choices=CASES, help="run exactly this one, and show its progress")
+
+
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
     attached.need()
+    kubelet.need()
     apps.prefer("kubernetes-helm")
     apps.prefer("kubernetes-client")
     packages = debian.released_packages(RELEASE_COMMIT)
+    name = t.options.case
+    if not name:
+        run_side_by_side([one for one in CASES if (t.options.only or "") in one], t.options.jobs)
     kubelet.isolate()
     with contextlib.ExitStack() as stack:
         k = Cluster(stack)
-        (k.folder / "tools").symlink_to(pages.ROOT / "tools")
-        released = k.folder / "released"
-        for package in packages.glob("*.deb"):
-            call("dpkg-deb", "--extract", package, released)
-        call("tar", "-xC", released,
-             input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, RELEASED_CHART]))
-        tag = re.search(r"^version: (.*)", (released / RELEASED_CHART / "Chart.yaml").read_text(), re.M)[1]
-        kubelet.load_pando(tag, released / "usr/sbin/pandod")
+        load_release(k, packages)
         kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], os.path.abspath(t.server_class.path))
-        for case in (changing_values, scaling, recovery, without_a_release, addresses, released_plain, released_secure,
-                     released_neighbour, one_member, survivor, importing):
-            t.run(case.__name__.replace("_", " "), run_case, k, case)
+        t.run(name, run_case, k, CASES[name])
     t.finish()
 
 
