@@ -10,7 +10,7 @@ import threading
 import time
 
 from kazoo.client import KazooClient, KazooState
-from kazoo.exceptions import CancelledError, ConnectionLoss, NoNodeError, SessionExpiredError
+from kazoo.exceptions import CancelledError, ConnectionLoss, NoNodeError, SessionExpiredError, SystemZookeeperError
 from kazoo.recipe.cache import TreeCache
 
 ROLE, SERVERS, ROOT, SESSION_S = sys.argv[1:]
@@ -90,9 +90,11 @@ def writer():
             return []
 
     requests, paused = os.fdopen(0, "rb", buffering=0), False
+    tolerated = ()
     while True:
         if not select.select([requests], [], [], None if paused else PAUSE_S)[0]:
-            client.retry(write)
+            with contextlib.suppress(tolerated):
+                client.retry(write)
             continue
         request = requests.readline().decode().strip()
         if not request:
@@ -100,6 +102,8 @@ def writer():
         if request in ("pause", "resume"):
             paused = request == "pause"
             client.retry(write)
+        elif request == "tolerate":
+            tolerated = SystemZookeeperError
         else:
             say("=", json.dumps(client.retry(children, f"{ROOT}/{request}")))
 

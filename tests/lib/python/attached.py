@@ -369,6 +369,10 @@ class Applications(contextlib.ExitStack):
     def watch_restarts(self):
         return sum(watch.restarts for watch in self.watches)
 
+    def expect_refusals(self):
+        """From now on a full ensemble may refuse the writer, except during a check."""
+        self.writer.programs[0].tell("tolerate")
+
     def mark(self):
         """Stands for the writes that have been acknowledged so far."""
         return len(self.writer.acknowledged())
