@@ -7,15 +7,15 @@ import threading
 class Proxy:
     """Usable in `with`. Clients connect to `hosts`; while the gate is shut they wait at it."""
 
-    def __init__(self, address):
+    def __init__(self, address, host="127.0.0.1"):
         self.address = address
         self.lock = threading.Lock()
         self.pairs = set()
         self.open = threading.Event()
         self.open.set()
         self.ended = False
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.hosts = "127.0.0.1:%d" % self.listener.getsockname()[1]
+        self.listener = socket.create_server((host, 0))
+        self.hosts = "%s:%d" % self.listener.getsockname()
         threading.Thread(target=self._accept, daemon=True).start()
 
     def __enter__(self):

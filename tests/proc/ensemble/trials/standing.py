@@ -2,11 +2,11 @@
 
 import json
 import os
-import re
 import subprocess
 
 import zkwire
 from command import pando
+from faulty_memory import flip
 from pandotest import wait_until
 from trials import rule
 from zkwire import EPHEMERAL
@@ -62,27 +62,6 @@ def sync(t, e):
         writer.must("delete", "/fresh")
 
 
-def flip(server, text):
-    """Memory that fails: changes a bit of every copy of that text in the process."""
-    found = 0
-    with open("/proc/%d/maps" % server.process.pid, encoding="ascii") as maps, \
-            open("/proc/%d/mem" % server.process.pid, "r+b", buffering=0) as memory:
-        for area in re.findall(r"^(\w+)-(\w+) rw.* 0 *(?:\[heap\])?$", maps.read(), re.M):
-            begin, end = (int(part, 16) for part in area)
-            if end - begin > 1 << 28:
-                continue  # a sanitizer's
-            try:
-                memory.seek(begin)
-                data = memory.read(end - begin)
-            except OSError:
-                continue
-            for match in re.finditer(re.escape(text), data):
-                memory.seek(begin + match.start())
-                memory.write(bytes([text[0] ^ 1]))
-                found += 1
-    return found
-
-
 @rule("standing: a server whose memory has failed serves nobody, also after a restart, until it is made anew", own=True)
 def differs(t):
     if t.real:
@@ -95,7 +74,7 @@ def differs(t):
             c.must("create", "/kept", secret)
             with wrong.client() as other:
                 other.must("sync", "/")
-            t.ok(flip(wrong, secret) > 0, "it is in its memory")
+            t.ok(flip(wrong.process.pid, secret) > 0, "it is in its memory")
             c.must("set", "/kept", b"last")  # one write is enough: a quiet ensemble compares too
         wait_until(lambda: "has diverged from the majority" in wrong.words("diag"), "it to find out")
         wait_until(lambda: "state.differs" in os.listdir(wrong.data), "the mark in its folder")
