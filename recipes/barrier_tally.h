@@ -17,8 +17,8 @@ struct tally {
 	const char *path, *ready, *node, *id;
 	const char *round; /* the data of `ready`: a heading, and a line for each participant */
 	void (*counted)(struct rc_op *op, int unfinished);
-	const char *
-		next; /* the first line whose participant may be at work; NULL until ours is recorded */
+	/* The first line whose participant may be at work; NULL until ours is recorded. */
+	const char *next;
 };
 
 /* The number of participants, or 0 unless all have TALLY_SUFFIX. round may be NULL. */

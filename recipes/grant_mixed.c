@@ -5,7 +5,7 @@
 /* Between two reads, so that many readers and a busy queue do not multiply. */
 #define PAUSE_MS 1000
 
-struct lookout {
+struct mixed_watch {
 	struct rc_op op;
 	struct pando_grant *grant;
 	struct pando_timer *pause;
@@ -24,9 +24,9 @@ void grant_mixed_check(struct pando_grant *g, const char *name)
 
 static bool on_foreign(const char *name, void *arg)
 {
-	struct lookout *lookout = arg;
-	struct pando_grant *g = lookout->grant;
-	rc_op_finish(&lookout->op, PANDO_OK);
+	struct mixed_watch *watcher = arg;
+	struct pando_grant *g = watcher->grant;
+	rc_op_finish(&watcher->op, PANDO_OK);
 	grant_mixed_check(g, name);
 	return false;
 }
@@ -35,54 +35,54 @@ static void on_no_foreign(int result, void *arg) {}
 
 static void on_page(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	struct lookout *lookout = (struct lookout *)rc_op_answered(arg, reply);
-	if (lookout == NULL)
+	struct mixed_watch *watcher = (struct mixed_watch *)rc_op_answered(arg, reply);
+	if (watcher == NULL)
 		return;
 	if (reply->result == PANDO_OK && reply->names_count == 0) {
-		if (reply->stat->num_children > 1 && lookout->foreign.running == NULL)
-			rc_foreign_start(c, &lookout->foreign);
+		if (reply->stat->num_children > 1 && watcher->foreign.running == NULL)
+			rc_foreign_start(c, &watcher->foreign);
 		return;
 	}
-	struct pando_grant *g = lookout->grant;
-	rc_op_finish(&lookout->op, reply->result);
+	struct pando_grant *g = watcher->grant;
+	rc_op_finish(&watcher->op, reply->result);
 	if (reply->result == PANDO_OK)
 		grant_mixed_check(g, reply->names[0]);
 }
 
 static void read_page(struct rc_op *op)
 {
-	struct lookout *lookout = (struct lookout *)op;
-	const struct pando_page page = { .marks = rc_foreign_infixes(lookout->grant->mixed.family),
+	struct mixed_watch *watcher = (struct mixed_watch *)op;
+	const struct pando_page page = { .marks = rc_foreign_infixes(watcher->grant->mixed.family),
 		.limit = 1,
 		.flags = PANDO_PAGE_BY_SEQUENCE };
-	rc_op_sent(op, pando_children_page_async(op->client, lookout->grant->path, &page, op->watch,
+	rc_op_sent(op, pando_children_page_async(op->client, watcher->grant->path, &page, op->watch,
 			       PANDO_FOREVER, on_page, op));
 }
 
 static void on_pause_over(struct pando *c, void *arg)
 {
-	struct lookout *lookout = arg;
-	lookout->next_read_ms = pando_now(c) + PAUSE_MS;
-	read_page(&lookout->op);
+	struct mixed_watch *watcher = arg;
+	watcher->next_read_ms = pando_now(c) + PAUSE_MS;
+	read_page(&watcher->op);
 }
 
 static void on_change(struct rc_op *op, const struct pando_event *event)
 {
-	struct lookout *lookout = (struct lookout *)op;
-	int64_t wait_ms = lookout->next_read_ms - pando_now(op->client);
+	struct mixed_watch *watcher = (struct mixed_watch *)op;
+	int64_t wait_ms = watcher->next_read_ms - pando_now(op->client);
 	if (event->type == PANDO_EVENT_ENDED)
 		rc_op_finish(op, PANDO_CLOSED);
 	else
-		pando_timer_start(lookout->pause, wait_ms > 0 ? wait_ms : 0);
+		pando_timer_start(watcher->pause, wait_ms > 0 ? wait_ms : 0);
 }
 
 static void on_ending(struct rc_op *op, int result)
 {
 	(void)result;
-	struct lookout *lookout = (struct lookout *)op;
-	pando_timer_free(lookout->pause);
-	rc_foreign_stop(&lookout->foreign);
-	lookout->grant->mixed.lookout = NULL;
+	struct mixed_watch *watcher = (struct mixed_watch *)op;
+	pando_timer_free(watcher->pause);
+	rc_foreign_stop(&watcher->foreign);
+	watcher->grant->mixed.lookout = NULL;
 }
 
 static void on_done(struct pando *c, int result, void *arg)
@@ -96,27 +96,27 @@ void grant_mixed_start(struct pando_grant *g)
 {
 	if (g->mixed.fn == NULL || g->mixed.reported || g->mixed.lookout != NULL)
 		return;
-	struct lookout *lookout = calloc(1, sizeof *lookout);
+	struct mixed_watch *watcher = calloc(1, sizeof *watcher);
 	struct pando_timer *pause =
-		lookout != NULL ? pando_timer_new(g->client, on_pause_over, lookout) : NULL;
+		watcher != NULL ? pando_timer_new(g->client, on_pause_over, watcher) : NULL;
 	if (pause == NULL) {
-		free(lookout);
+		free(watcher);
 		return;
 	}
-	lookout->pause = pause;
-	lookout->grant = g;
-	lookout->foreign = (struct rc_foreign){
-		.path = g->path, .found = on_foreign, .done = on_no_foreign, .arg = lookout
+	watcher->pause = pause;
+	watcher->grant = g;
+	watcher->foreign = (struct rc_foreign){
+		.path = g->path, .found = on_foreign, .done = on_no_foreign, .arg = watcher
 	};
-	lookout->op = (struct rc_op){ .client = g->client,
+	watcher->op = (struct rc_op){ .client = g->client,
 		.look = read_page,
 		.told = on_change,
 		.ending = on_ending,
 		.of_session = true,
 		.done = on_done };
-	g->mixed.lookout = &lookout->op;
+	g->mixed.lookout = &watcher->op;
 	/* With a closed client it is freed without on_ending. */
-	if (rc_op_start(&lookout->op, PANDO_FOREVER) != PANDO_OK && g->mixed.lookout != NULL) {
+	if (rc_op_start(&watcher->op, PANDO_FOREVER) != PANDO_OK && g->mixed.lookout != NULL) {
 		pando_timer_free(pause);
 		g->mixed.lookout = NULL;
 	}

@@ -1,4 +1,4 @@
-/* A holder's lookout for contenders that have another kind of name (enum rc_family). They do not see the
+/* A holder's watch for contenders that have another kind of name (enum rc_family). They do not see the
  * holder, and may arrive at any time behind it, where it would not look otherwise. */
 #ifndef PANDO_GRANT_MIXED_H
 #define PANDO_GRANT_MIXED_H
@@ -10,7 +10,7 @@
 /* Reports the contender with this name if it is of another kind, and none has been reported since the grant was
  * asked for. NULL is fine. */
 void grant_mixed_check(struct pando_grant *g, const char *name);
-/* Watches the queue until grant_mixed_stop or a report. A failure only ends the lookout. */
+/* Watches the queue until grant_mixed_stop or a report. A failure only ends the watch. */
 void grant_mixed_start(struct pando_grant *g);
 void grant_mixed_stop(struct pando_grant *g);
 

@@ -51,8 +51,8 @@ static struct pando_page page_of(const struct queue_scan *scan)
 struct pando_page queue_scan_entries_page(const struct queue_scan *scan)
 {
 	struct pando_page page = page_of(scan);
-	page.limit += page.limit >
-		      0; /* so one is left even if all of the other page are among them */
+	/* Ask for one more, so that one is left even if all names of the other page are among them. */
+	page.limit += page.limit > 0;
 	return page;
 }
 

@@ -10,8 +10,8 @@
 struct rc_foreign {
 	const char *path;
 	bool for_semaphore;
-	const int64_t
-		*czxid; /* only older nodes count; first read after a reply. NULL: all count */
+	/* Only nodes older than this count, or all if it is NULL. The value is first read after a reply. */
+	const int64_t *czxid;
 	/* Returns whether to wait until that contender has gone, and then go on. It may stop the search. */
 	bool (*found)(const char *name, void *arg);
 	/* PANDO_OK: none is left. PANDO_TIMED_OUT: `found` did not want to wait. Not called if the session ends. */

@@ -66,8 +66,8 @@ struct rc_class {
 	/* Sends the first requests: at the start, in each new session and after a failure. */
 	void (*start)(struct rc_object *object);
 	void (*session_ended)(struct rc_object *object); /* may be NULL */
-	void (*failed)(
-		struct rc_object *object, int result); /* not for a repetition; may be NULL */
+	/* Is not called again when the same failure repeats. May be NULL. */
+	void (*failed)(struct rc_object *object, int result);
 	/* Repeats each rc_object_report that still applies; may be NULL. */
 	void (*report_all)(struct rc_object *object);
 	void (*stop)(struct rc_object *object);    /* L2, for its own watches */

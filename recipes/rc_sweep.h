@@ -8,9 +8,9 @@
 /* The removals of an object that wants to know how they go. */
 struct rc_sweeps {
 	struct rc_refs *owner;
-	void (*changed)(
-		struct rc_refs *owner); /* after each attempt; it must not call the program */
-	struct rc_sweeps *parent;       /* counts them instead; may be NULL */
+	/* Called after each attempt. It must not call back into the program. */
+	void (*changed)(struct rc_refs *owner);
+	struct rc_sweeps *parent; /* counts them instead; may be NULL */
 	unsigned pending;
 	int result; /* the latest refusal, until the last removal has succeeded */
 };

@@ -11,8 +11,8 @@
 
 #define KNOWN_FLAGS ((uint32_t)(BACKUP_FLAG_ZSTD | BACKUP_FLAG_AES_GCM))
 #define TIME_MAX_MS INT64_C(253402300799999) /* the end of the year 9999 */
-#define BOLT_MAGIC                                                                                 \
-	0xedda0cedu /* of etcd's database, in the byte order of a little-endian machine */
+/* The magic number of etcd's database, in the byte order of a little-endian machine. */
+#define BOLT_MAGIC 0xedda0cedu
 #define BOLT_MAGIC_AT 16u
 #define USE_ANOTHER "use another copy or an older backup"
 

@@ -161,8 +161,8 @@ enum past_difference_bit {
 	PAST_DIFF_TYPE = 16,    /* persistent, container, TTL, or ephemeral and whose */
 	PAST_DIFF_HIDDEN = 32,  /* it may differ in something that the caller may not read */
 	PAST_DIFF_UNKNOWN = 64, /* it may differ in what the history does not know */
-	PAST_DIFF_ATTRIBUTES =
-		128, /* a key's lease or flags; with PAST_DIFF_DATA, since a put sets them */
+	/* A key's lease or flags differ. PAST_DIFF_DATA is set too, since it takes a put to change them. */
+	PAST_DIFF_ATTRIBUTES = 128,
 };
 
 struct past_difference {
@@ -253,8 +253,8 @@ size_t past_plan_deletes(const struct past_plan *plan);
 bool past_needs_force(const struct past_plan *plan, const char *path);
 
 enum past_plan_flag {
-	PAST_HAS_SYSTEM_NODES =
-		1, /* there is no chroot, so /zookeeper is the server's, and is left alone */
+	/* There is no chroot, so /zookeeper belongs to the server and is left alone. */
+	PAST_HAS_SYSTEM_NODES = 1,
 	PAST_CAN_AMEND = 2, /* the server has pando_multi_amend */
 };
 

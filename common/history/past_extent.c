@@ -112,7 +112,7 @@ void past_extent_widen(struct past_extent *e, size_t region)
 
 bool past_extent_is_move(const struct past_extent *e)
 {
-	return e->act.verb != NULL && strcmp(e->act.verb, "mv") == 0;
+	return e->changeset.verb != NULL && strcmp(e->changeset.verb, "mv") == 0;
 }
 
 /* Directories that leave their keyspace become ordinary nodes, so they count as sources then. */
@@ -126,10 +126,10 @@ bool past_extent_lacks_sources(const struct past_extent *e)
 
 static void take_oldest(struct past_extent *e, const struct pando_change *change)
 {
-	if (e->act.author != NULL && e->act.first_zxid <= change->zxid)
+	if (e->changeset.author != NULL && e->changeset.first_zxid <= change->zxid)
 		return;
-	past_act_done(&e->act);
-	past_act_init(&e->act, e->id, change);
+	past_changeset_done(&e->changeset);
+	past_changeset_init(&e->changeset, e->id, change);
 	e->is_part_of_command = !e->id.is_command && change->command != NULL;
 	e->command = past_id_of(change);
 }
@@ -140,13 +140,13 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 		e->system_count++;
 	} else if (is_selected(e, change->path)) {
 		if (past_is_lasting(change))
-			past_act_count(&e->act, change);
+			past_changeset_count(&e->changeset, change);
 		enum pando_key_role role = (change->after ?: change->before)->key_role;
 		e->creates_keys |= change->before == NULL && role == PANDO_ROLE_KEY;
 		if (role == PANDO_ROLE_DIRECTORY)
 			e->deleted_directories += change->after == NULL;
 		else if (change->before == NULL || change->after == NULL)
-			past_act_count(
+			past_changeset_count(
 				change->after != NULL ? &e->creations : &e->deletions, change);
 		e->regions = rt_array_grow(e->regions, e->region_count, sizeof *e->regions);
 		e->regions[e->region_count++] = (struct past_region){ rt_strdup(change->path),
@@ -165,14 +165,14 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 
 bool past_extent_take(struct past_extent *e, const struct pando_change *change)
 {
-	e->seen_in_top++;
+	e->seen_in_subtree++;
 	if (change->path == NULL || !past_id_covers(e->id, change))
 		return true;
 	if (!e->has_author) {
 		take_oldest(e, change);
 		return false;
 	}
-	if (past_match_who(&e->act.who, change) != PAST_BY_OTHER &&
+	if (past_match_who(&e->changeset.who, change) != PAST_BY_OTHER &&
 		(change->after ?: change->before)->key_role != PANDO_ROLE_RESERVED)
 		take_own(e, change);
 	return true;
@@ -183,39 +183,40 @@ static void end_query(struct past_extent *e)
 {
 	if (e->query.path == NULL || e->query.is_denied)
 		return;
-	size_t total = e->seen_in_top + e->query.hidden_count;
+	size_t total = e->seen_in_subtree + e->query.hidden_count;
 	if (e->searched == NULL || total < e->total_count)
 		e->total_count = total;
-	e->seen_count += e->seen_in_top;
+	e->seen_count += e->seen_in_subtree;
 	e->searched = e->query.path;
-	while (e->next_top < e->top_count &&
-		path_is_within(rt_slice_str(e->tops[e->next_top]), rt_slice_str(e->searched)))
-		e->next_top++;
+	while (e->next_subtree < e->subtree_count &&
+		path_is_within(
+			rt_slice_str(e->subtrees[e->next_subtree]), rt_slice_str(e->searched)))
+		e->next_subtree++;
 }
 
 bool past_extent_next(struct past_extent *e)
 {
 	end_query(e);
-	if (e->next_top == e->top_count && !e->has_author && e->act.author != NULL) {
+	if (e->next_subtree == e->subtree_count && !e->has_author && e->changeset.author != NULL) {
 		e->has_author = true;
-		e->next_top = e->seen_count = 0;
+		e->next_subtree = e->seen_count = 0;
 		e->searched = NULL;
 	}
-	if (e->next_top == e->top_count || e->id.after_zxid >= e->base) {
+	if (e->next_subtree == e->subtree_count || e->id.after_zxid >= e->base) {
 		e->unseen_count = e->total_count > e->seen_count ? e->total_count - e->seen_count
 								 : 0;
 		bound_regions(e);
 		return false;
 	}
-	e->seen_in_top = 0;
-	e->query = (struct past_extent_query){ .path = e->tops[e->next_top++],
+	e->seen_in_subtree = 0;
+	e->query = (struct past_extent_query){ .path = e->subtrees[e->next_subtree++],
 		.after_zxid = e->id.after_zxid,
 		.last_zxid = e->id.after_zxid + 1 };
 	if (e->id.is_command) {
 		e->query.key = command_key(e->id.after_zxid, e->id.nonce);
 		e->query.last_zxid = e->base;
-	} else if (e->has_author && e->act.who.session_id != 0) {
-		e->query.key = e->act.who.session_id;
+	} else if (e->has_author && e->changeset.who.session_id != 0) {
+		e->query.key = e->changeset.who.session_id;
 		e->query.last_zxid = e->id.last_zxid;
 	}
 	return true;
@@ -229,8 +230,8 @@ void past_extent_done(struct past_extent *e)
 		rt_free(e->elsewhere[i]);
 	rt_free(e->regions);
 	rt_free(e->paths);
-	past_act_done(&e->act);
-	past_act_done(&e->creations);
-	past_act_done(&e->deletions);
+	past_changeset_done(&e->changeset);
+	past_changeset_done(&e->creations);
+	past_changeset_done(&e->deletions);
 	*e = (struct past_extent){ 0 };
 }

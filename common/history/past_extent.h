@@ -1,7 +1,7 @@
 /* Finding what an id stands for: its author, and the smallest parts of the tree that hold its changes. An undo reads
  * only those, so that it does not depend on what goes on beside them. There is no I/O here:
  *
- *     struct past_extent e = { .id = ..., .tops = ... };
+ *     struct past_extent e = { .id = ..., .subtrees = ... };
  *     while (past_extent_next(&e))
  *             ... give the changes of e.query to past_extent_take, oldest first, and set the two answers ...
  *     past_extent_done(&e);
@@ -9,17 +9,17 @@
 #ifndef PANDO_PAST_EXTENT_H
 #define PANDO_PAST_EXTENT_H
 
-#include "common/history/past_act.h"
+#include "common/history/past_changeset.h"
 
 #define PAST_ELSEWHERE_NAMED 10
 
 struct past_extent {
-	/* The caller's. The tops must outlive the search, and selects_arg the extent. */
+	/* The caller's. The subtrees must outlive the search, and selects_arg the extent. */
 	struct past_id id;
 	int64_t base; /* the newest zxid */
 	/* The subtrees to search, in path_order. One within another is searched only if that one is denied. */
-	char *const *tops;
-	size_t top_count;
+	char *const *subtrees;
+	size_t subtree_count;
 	bool has_system_nodes;
 	bool (*selects)(const void *arg, const char *path); /* the changes to undo; NULL for all */
 	const void *selects_arg;
@@ -34,10 +34,11 @@ struct past_extent {
 		size_t hidden_count;
 	} query;
 
-	/* The result. The act counts the selected changes, and has no author if no change was found. */
-	struct past_act act;
-	struct past_act creations, deletions; /* only their counts and tops; containers count too */
-	bool is_part_of_command;              /* the id is a range, and begins in this command: */
+	/* The result. The changeset counts the selected changes, and has no author if no change was found. */
+	struct past_changeset changeset;
+	/* Only the counts and `top` of these are set. Containers count too. */
+	struct past_changeset creations, deletions;
+	bool is_part_of_command; /* the id is a range, and begins in this command: */
 	struct past_id command;
 	size_t unseen_count;    /* changes that the caller may not read, or that are not recorded */
 	size_t system_count;    /* changes in /zookeeper, which no undo writes */
@@ -55,10 +56,10 @@ struct past_extent {
 	size_t bytes; /* of memory, roughly, for the caller to bound */
 
 	/* Private. */
-	bool has_author; /* the first pass over the tops, which finds the oldest change, is over */
-	size_t next_top;
+	bool has_author; /* the first pass over the subtrees, which finds the oldest change, is over */
+	size_t next_subtree;
 	const char *searched;
-	size_t seen_count, seen_in_top, total_count;
+	size_t seen_count, seen_in_subtree, total_count;
 	size_t deleted_directories;
 	bool creates_keys;
 };

@@ -448,10 +448,10 @@ void past_restore_aim(struct past_restore_options *options, struct past_extent *
 	options->extent = extent;
 	options->paths = extent->paths;
 	options->path_count = extent->region_count;
-	options->at = extent->act.first_zxid - 1;
+	options->at = extent->changeset.first_zxid - 1;
 	options->base = extent->base;
 	options->unchanged_since = -1;
-	options->by = &extent->act.who;
+	options->by = &extent->changeset.who;
 	options->selects = extent->selects;
 	options->selects_arg = extent->selects_arg;
 	options->is_undo = options->force = true;

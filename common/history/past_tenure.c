@@ -63,8 +63,8 @@ size_t past_drop_requeues(const struct pando_change **changes, size_t count,
 {
 	uintptr_t *dropped = rt_calloc(2 * tenure_count + 1, sizeof *dropped);
 	size_t dropped_count = 0, kept = 0;
-	int64_t reader_zxid =
-		INT64_MAX; /* at which the next reader joined, whom a waiter may delay */
+	/* The zxid at which the next reader joined. A waiter may delay that reader. */
+	int64_t reader_zxid = INT64_MAX;
 	for (size_t i = tenure_count; i-- > 0 && tenures[i].joined != NULL;) {
 		const struct past_tenure *t = &tenures[i];
 		if (!t->held && t->ended != NULL && t->ended->zxid < reader_zxid) {

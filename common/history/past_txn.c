@@ -15,8 +15,8 @@ static size_t guard_bytes(const char *path, size_t chroot_len)
 static size_t write_bytes(const struct past_step *step, size_t chroot_len)
 {
 	size_t bytes = OPERATION_BYTES + chroot_len + strlen(step->path);
-	if (past_is_key_write(step) ||
-		past_amends(step)) /* a second operation names the path again */
+	/* These steps need a second operation, which names the path again. */
+	if (past_is_key_write(step) || past_amends(step))
 		bytes *= 2;
 	if (step->action == PAST_CREATE || step->action == PAST_SET_DATA)
 		bytes += step->then->data_len;

@@ -35,8 +35,8 @@ struct past_track {
 	/* What the author left, once another has changed it, and whether the author has then changed it again. */
 	struct version *left;
 	bool has_left, is_interleaved;
-	struct version *
-		deleted; /* by the author or the server, if that was the last change; may be `before` */
+	/* The version that the author or the server deleted, if that was the last change. It may be `before`. */
+	struct version *deleted;
 };
 
 static bool is_ephemeral(const struct pando_past_node *node)

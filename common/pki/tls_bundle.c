@@ -81,8 +81,8 @@ static int give_password(char *out, int size, int encrypting, void *arg)
 	size_t len = password != NULL ? strlen(password) : 0;
 	if (password == NULL || len > (size_t)size)
 		return -1;
-	memcpy(out, password,
-		len); /* NOLINT(bugprone-not-null-terminated-result): it has a length */
+	/* NOLINTNEXTLINE(bugprone-not-null-terminated-result): the length is returned */
+	memcpy(out, password, len);
 	return (int)len;
 }
 

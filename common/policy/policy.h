@@ -33,9 +33,9 @@
 /* Every request may be compared with all of these. */
 #define POLICY_RANGES_MAX 256
 #define POLICY_BINDINGS_MAX 4096
-#define POLICY_ADDRESSES_MAX                                                                       \
-	256                /* of the bindings: every request may be compared with all of these */
-#define POLICY_NAME_MAX 64 /* of a role */
+/* The addresses in all bindings together. Every request may be compared with each of them. */
+#define POLICY_ADDRESSES_MAX 256
+#define POLICY_NAME_MAX 64     /* of a role */
 #define POLICY_TARGET_MAX 1024 /* of a prefix or an identity */
 #define POLICY_LIMITED_ROLES_MAX 256
 #define POLICY_LIMIT_MAX 1000000000000

@@ -14,13 +14,13 @@
 #define CIPHER_VERSION "1:"
 
 enum {
-	CIPHER_NAME_MAX =
-		32, /* shorter than a key's digits, so that no key is ever quoted as a name */
+	/* A name is shorter than a key's digits, so that no key is ever quoted as a name. */
+	CIPHER_NAME_MAX = 32,
 	CIPHER_ID_BYTES = 4,
 	CIPHER_NONCE_BYTES = 12,
 	CIPHER_TAG_BYTES = 16,
-	CIPHER_BLOCK_BYTES =
-		32, /* a clear text is padded to a multiple, which hides its exact length */
+	/* A clear text is padded to a multiple of this, which hides its exact length. */
+	CIPHER_BLOCK_BYTES = 32,
 	CIPHER_OVERHEAD_BYTES = CIPHER_ID_BYTES + CIPHER_NONCE_BYTES + CIPHER_TAG_BYTES,
 	CIPHER_LABEL_SIZE = 64,
 };

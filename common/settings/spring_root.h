@@ -16,12 +16,12 @@
 #define SPRING_NOTE "$pando."
 #define SPRING_MARK SPRING_NOTE "rules" /* in every layer: SPRING_RULES */
 #define SPRING_RULES "spring"
-#define SPRING_BRANCH                                                                              \
-	SPRING_NOTE "branch" /* in a branch's `application`, for as long as it exists */
-#define SPRING_DOCUMENTS                                                                           \
-	SPRING_NOTE "documents" /* in a file's first: their number, if there are several */
-#define SPRING_TYPED                                                                               \
-	SPRING_NOTE "types" /* the values that look like numbers and booleans are such */
+/* Set in a branch's `application` layer for as long as the branch exists. */
+#define SPRING_BRANCH SPRING_NOTE "branch"
+/* If a file has several documents, this note in the first gives their number. */
+#define SPRING_DOCUMENTS SPRING_NOTE "documents"
+/* Says that values which look like numbers or booleans have those types. */
+#define SPRING_TYPED SPRING_NOTE "types"
 #define SPRING_TEXT SPRING_NOTE "text." /* before a key: except this one */
 /* In the default branch's `application`: the label of the Git branch that was last imported there. */
 #define SPRING_CHECKOUT SPRING_NOTE "checkout"

@@ -11,8 +11,8 @@
 enum { SPELLINGS_MAX = 6 };
 
 struct spellings {
-	char *path
-		[SPELLINGS_MAX]; /* all different; the first is the path without slashes at its end */
+	/* The paths are all different. The first is the given one without its trailing slashes. */
+	char *path[SPELLINGS_MAX];
 	size_t count;
 };
 
@@ -34,8 +34,8 @@ char *key_spelling_of_new(struct key_root root, const char *path, bool is_key, b
 
 /* Indexes of spellings. */
 struct spelling_choice {
-	size_t meant; /* 0 if none fits */
-	size_t rival; /* fits as well, so the user has to choose; 0 for none */
+	size_t meant;       /* 0 if none fits */
+	size_t alternative; /* fits as well, so the user has to choose; 0 for none */
 };
 
 /* Chooses among those that exist. With wants_key only keys fit. The path as it was given wins, and then a directory. */

@@ -29,8 +29,8 @@ struct command {
 	const char *word;
 	bool always; /* is also answered by a server that does not serve, or has not started */
 	void (*part)(struct srv *shard, struct rt_buf *lines); /* or NULL */
-	void (*capture)(const struct state *state, struct command_page page,
-		struct rt_buf *out); /* or NULL */
+	/* May be NULL. */
+	void (*capture)(const struct state *state, struct command_page page, struct rt_buf *out);
 	void (*fill)(const struct command_input *in, json_t *reply);
 };
 

@@ -28,8 +28,8 @@ enum metric_flags {
 	METRIC_LEADER = 4,      /* only on the leader */
 	METRIC_EACH_MEMBER = 8, /* on the leader, for each other member; N in `mntr` is its id */
 	METRIC_TEXT = 16, /* Prometheus gets 1, with the text in the label that `name` ends with */
-	METRIC_HISTOGRAMS =
-		32, /* one for each index until it is absent; `name` ends with the label */
+	/* One histogram for each index, up to the first that is absent. `name` ends with the label. */
+	METRIC_HISTOGRAMS = 32,
 	METRIC_CLIENT_TLS = 64, /* only with a certificate for clients */
 	METRIC_PEER_TLS = 128,  /* only if the peer port takes TLS */
 	METRIC_ETCD_NAME = 256, /* only with etcdAddress, and served there too */

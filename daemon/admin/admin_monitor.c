@@ -201,8 +201,8 @@ static void submit(struct monitor *m, struct http_request *req, struct query que
 	if (!m->started) {
 		struct admin_report report;
 		m->source.report(m->source.arg, false, &report);
-		if (report.status.not_serving ==
-			NULL) /* but its figures are not ours to read yet */
+		/* The server may be serving already, but this thread cannot read its figures yet. */
+		if (report.status.not_serving == NULL)
 			report.status.not_serving = "the server is starting";
 		report.status.may_read = false;
 		struct reply reply = render(m, &query, &report, (struct rt_slice){ 0 }, true);

@@ -66,8 +66,8 @@ struct admin_report {
 	const struct tenant_usage *tenants; /* the roles with limits */
 	size_t tenant_count;
 	uint64_t key_history_bytes;
-	uint64_t
-		watch_history_bytes; /* the watch history's size, and the zxid that it starts after */
+	/* The watch history's size, and the zxid that it starts after. */
+	uint64_t watch_history_bytes;
 	int64_t history_floor;
 	struct admin_tree tree; /* for a report that outlives the lock, and so has no `state` */
 };

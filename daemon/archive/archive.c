@@ -180,8 +180,8 @@ static void redact(
 {
 	struct rt_reader frames;
 	ASSERT(a->out.len == 0);
-	(void)segment_read(
-		a, index, &frames); /* its marks stay, so it is no more whole than before */
+	/* The segment's marks are kept, so the rewrite does not hide that changes are missing. */
+	(void)segment_read(a, index, &frames);
 	bool differs = rt_left(&frames) != a->segments[index].bytes;
 	const uint8_t *frame = frames.p;
 	for (struct record r; record_next(&frames, &r); frame = frames.p) {

@@ -39,8 +39,8 @@ struct archive_load {
 	struct rt_buf changes; /* of struct key_change, with references */
 	uint64_t bytes;        /* of memory that those may keep in use */
 	int64_t revision, compacted;
-	struct rt_blob
-		*restrictions;  /* the list of key_restrictions.h if it has changed; else NULL */
+	/* The list described in key_restrictions.h if it has changed, or else NULL. */
+	struct rt_blob *restrictions;
 	struct rt_blob *purges; /* likewise, state_purges */
 };
 void archive_load_free(struct archive_load *load);

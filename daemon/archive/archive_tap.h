@@ -10,8 +10,8 @@
 struct archive_tap {
 	/* The driver's, before archive_tap_add. */
 	struct archive_options options;
-	void (*send)(
-		struct archive_tap *tap, struct archive_load *load); /* for archive_tap_write */
+	/* Passes a load to the thread that calls archive_tap_write. */
+	void (*send)(struct archive_tap *tap, struct archive_load *load);
 
 	struct archive *archive; /* from start_recover on; the driver's to use */
 	atomic_ullong written_number, queued_bytes;

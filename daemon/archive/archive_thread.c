@@ -74,7 +74,8 @@ static void send_load(struct archive_tap *tap, struct archive_load *load)
 }
 
 /* Answers a peer's message, or without one asks them all. */
-static void talk(struct archive_thread *t, uint32_t peer, const struct rt_blob *message)
+static void exchange_with_peers(
+	struct archive_thread *t, uint32_t peer, const struct rt_blob *message)
 {
 	struct rt_buf out;
 	rt_buf_init(&out, SIZE_MAX);
@@ -99,7 +100,7 @@ static bool read_letters(struct archive_thread *t, struct run_letter *letters)
 		else if (letter->page != NULL)
 			rt_list_append(&t->pages, &letter->page->link);
 		else if (letter->message != NULL)
-			talk(t, letter->peer, letter->message);
+			exchange_with_peers(t, letter->peer, letter->message);
 		else
 			goes_on = false;
 		rt_blob_unref(letter->message);
@@ -113,7 +114,7 @@ static void maintain(struct archive_thread *t)
 	data_await_space(t->tap.data);
 	archive_maintain(t->tap.archive, run_wall_ms());
 	publish(t);
-	talk(t, MEMBER_ID_NONE, NULL);
+	exchange_with_peers(t, MEMBER_ID_NONE, NULL);
 	int error = archive_take_error(t->tap.archive);
 	if (error != 0)
 		say_limited(&t->failures, run_now_ms(), RUN_CONF_WARN,

@@ -26,8 +26,8 @@
 /* What the shard has decided about one item of a page. */
 struct history_verdict {
 	uint32_t denied; /* rights */
-	struct rt_slice
-		recheck_path; /* points into the answer; empty if the item needs no recheck */
+	/* Points into the answer. It is empty if the item needs no recheck. */
+	struct rt_slice recheck_path;
 };
 
 /* An ACL that has ended, and protects one item of a page: a deleted node's last, or one of the item's time. */
@@ -48,8 +48,8 @@ struct history_query {
 	struct rt_buf request; /* the body, which is valid */
 	int64_t zxid;          /* of the tree when it was asked; the answer covers at least this */
 	int64_t top_czxid;     /* of the node that a query for changes names; 0 if there is none */
-	uint32_t
-		top_len; /* of such a query: ancestors with a path this long or longer protect names */
+	/* In a query for changes, ancestors whose paths are at least this long protect their children's names. */
+	uint32_t top_len;
 	int64_t wait_until_ms; /* monotonic: a query for changes waits this long for one */
 	/* Of a query for nodes: the live nodes that existed at its zxid, as wire_history_node in path order. They begin
 	 * with the cursor's ancestors, and are complete up to live_end; if that is empty, to the end. */
@@ -66,8 +66,8 @@ struct history_query {
 	/* From the recorder. */
 	int32_t err;          /* codes zk */
 	struct rt_buf answer; /* the operation's response, unfiltered */
-	struct rt_buf
-		policy; /* the text of the access policy that was in force for all of the page */
+	/* The text of the access policy that was in force throughout the page. */
+	struct rt_buf policy;
 	bool has_policy;
 	struct history_last_acl *last_acls; /* in the order of the items */
 	size_t last_acl_count;

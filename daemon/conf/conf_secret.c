@@ -1,4 +1,4 @@
-/* Secret keys. Each has a twin, its name followed by "Path", which names a file with the value; that
+/* Secret keys. Each has a second key, its name followed by "Path", which names a file with the value; that
  * is ZooKeeper's convention for ssl.keyStore.passwordPath. */
 #include "daemon/conf/conf_int.h"
 

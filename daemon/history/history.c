@@ -223,8 +223,8 @@ static void read_lists(struct history *h)
 		file_corrupt(h->file, TABLE_META, SUBTREE_GAPS_ID);
 	for (size_t i = 0; i < h->subtree_gaps.count; i++) {
 		struct wire_history_gap *gap = &h->subtree_gaps.v[i].gap;
-		if (gap->last_zxid ==
-			SUBTREE_GAP_OPEN) { /* history_open reopens those that are still excluded */
+		/* history_open reopens the gaps of subtrees that are still excluded. */
+		if (gap->last_zxid == SUBTREE_GAP_OPEN) {
 			gap->last_zxid = h->meta.zxid;
 			gap->last_time_ms = h->meta.time_ms;
 		}

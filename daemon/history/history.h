@@ -27,8 +27,8 @@ struct history_options {
 	const char *exclude; /* as history.exclude; may be NULL */
 	int64_t max_age_ms;  /* 0 for no bound */
 	size_t query_bytes;  /* memory for queries of past trees that take several requests */
-	uint64_t
-		work_bytes; /* of records that one request may read; 0 for LIMIT_HISTORY_WORK_BYTES */
+	/* How many bytes of records one request may read; 0 for LIMIT_HISTORY_WORK_BYTES. */
+	uint64_t work_bytes;
 	uint64_t hash_seed; /* random; for a new file */
 	uint32_t server_id;
 	bool unsafe_no_sync;

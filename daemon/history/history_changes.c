@@ -332,8 +332,8 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 		.next = backwards ? p.scan.to : p.scan.from,
 		.gap = p.stop == WIRE_HISTORY_STOP_GAP ? p.gap : (struct wire_history_gap){ 0 },
 	};
-	if (p.count ==
-		0) { /* or every waiting query would hold a copy of the policy, outside the budget */
+	/* Otherwise every waiting query would hold a copy of the policy, outside the budget. */
+	if (p.count == 0) {
 		rt_buf_done(&q->policy);
 		rt_buf_init(&q->policy, SIZE_MAX);
 		q->has_policy = false;

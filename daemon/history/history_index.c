@@ -250,8 +250,8 @@ static void load_sealed(struct history *h)
 			folds.used_end_block <= row.id || folds.used_end_block > s.end_block)
 			break;
 		struct disk_history_segment_size size;
-		if (disk_history_segment_size_decode(&row.head, &size) !=
-			0) /* guess that it was full */
+		/* A segment without a recorded size is assumed to have been full. */
+		if (disk_history_segment_size_decode(&row.head, &size) != 0)
 			size.bytes = h->allowed_bytes / SEGMENTS_MIN /
 				     (uint64_t)(s.end_block - row.id) *
 				     (uint64_t)(folds.used_end_block - row.id);

@@ -132,8 +132,8 @@ struct postings {
 /* Records that are not yet in a block. */
 struct block_writer {
 	struct rt_buf records;
-	struct disk_history_block
-		head; /* has the newest record's position and time, also after the block is written */
+	/* Holds the newest record's position and time, even after the block has been written. */
+	struct disk_history_block head;
 	struct disk_history_block_folds folds;
 	bool has_short_records;
 	/* The sums of record_value_bytes, and of the space that the records' new values took. */
@@ -159,8 +159,8 @@ struct history {
 	struct wire_history_gap gaps[LIMIT_HISTORY_GAPS];
 	uint32_t gap_count;
 	struct subtree_gaps subtree_gaps;
-	struct subtree_gaps
-		acl_gaps; /* the parts of those in which ACLs that protect the past were lost */
+	/* The parts of subtree_gaps in which ACLs that protect the past were lost. */
+	struct subtree_gaps acl_gaps;
 	int64_t acl_block; /* the first whose ACL changes are not among the tombstones yet; 0 for none */
 	int64_t unchecked_names_zxid;
 	struct disk_history_step steps[LIMIT_HISTORY_STEPS];
@@ -420,8 +420,8 @@ struct tombstone_search {
 	struct history_query *query; /* gets the last ACLs */
 	uint32_t item;               /* the next of its page */
 	bool has_any;
-	int64_t multi_zxid,
-		multi_block; /* the last transaction that was looked up, and its first block */
+	/* The last transaction that was looked up, and its first block. */
+	int64_t multi_zxid, multi_block;
 	size_t work_bytes;
 	struct tombstone_miss {
 		uint64_t key;
@@ -507,8 +507,8 @@ struct overlay_node {
 	uint32_t offset;
 	bool has_counters;
 	uint8_t marks; /* what folds make unknown of it */
-	struct disk_history_record
-		counters; /* from the first creation or deletion of a child since */
+	/* Taken from the first later creation or deletion of a child. */
+	struct disk_history_record counters;
 	struct rt_slice path;
 	uint8_t path_bytes[];
 };

@@ -230,9 +230,9 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 		m.live_zxid = 0; /* the present of an excluded subtree itself is known */
 	if (err == ZK_OK && gap_marks(&m, request.path) == WIRE_HISTORY_MARK_UNKNOWN_SUBTREE)
 		err = ZK_HISTORY_GAP;
-	if (err == ZK_OK &&
-		request.zxid < q->zxid) { /* else the live nodes and policy are the answer */
-		ASSERT(h->file != NULL);  /* H1 */
+	/* A query of the present is answered from the live nodes and policy alone. */
+	if (err == ZK_OK && request.zxid < q->zxid) {
+		ASSERT(h->file != NULL); /* H1 */
 		query_set_policy(h, q, request.zxid);
 		err = overlay_open(h, &request, q->zxid, now_ms, &m.overlay);
 	}

@@ -156,8 +156,8 @@ static struct overlay_node *node_of(struct overlay *w, struct rt_slice path)
 
 static void bound(struct overlay *w)
 {
-	size_t most =
-		w->history->options.query_bytes / (OVERLAYS + 2); /* one share is the index's */
+	/* One of the shares is for the index. */
+	size_t most = w->history->options.query_bytes / (OVERLAYS + 2);
 	if (w->bytes > most)
 		shrink(w, most / 2);
 }

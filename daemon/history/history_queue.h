@@ -99,8 +99,8 @@ struct history_queue {
 	struct rt_buf policy;    /* the current one's text */
 	bool has_policy;
 	bool policy_is_queued; /* since the last gap */
-	struct rt_buf proved,
-		identities; /* of the last entry: as it has them, and as they are recorded */
+	/* The last entry's identities, in the entry's own form and in the form in which they are recorded. */
+	struct rt_buf proved, identities;
 	int32_t identity_count;
 	bool is_of_command; /* that entry */
 	bool may_shorten;   /* the level allows the short form */

@@ -10,9 +10,9 @@ struct history_stats {
 	uint64_t last_gap_ms; /* the wall time at which the newest gap ends; 0 without one */
 	uint64_t bytes;
 	uint64_t oldest_zxid;
-	uint64_t
-		committed_zxid; /* accounted for in the file, as far as a crash of the process goes */
-	uint64_t gaps;          /* within what is kept */
+	/* The file accounts for everything up to this zxid, even if the process crashes. */
+	uint64_t committed_zxid;
+	uint64_t gaps; /* within what is kept */
 	uint64_t queries;
 	/* These are the queue's. */
 	uint64_t queued_bytes, recorded_changes, folded_changes, dropped_changes;

@@ -138,8 +138,8 @@ static bool offer(struct tombstone_search *s, const struct disk_history_tombston
 	if (position_compare(at, from) < 0)
 		return true;
 	bool goes_on = lookup == LAST_ACLS || t->zxid == c->zxid;
-	if (goes_on || lookup == ACL_THEN ||
-		t->entries.len == 0) /* an empty one may stand for earlier ones */
+	/* An empty tombstone may stand for earlier ones. */
+	if (goes_on || lookup == ACL_THEN || t->entries.len == 0)
 		history_query_add_last_acl(s->query, s->item, is_own, t->entries);
 	return goes_on;
 }

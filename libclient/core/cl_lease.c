@@ -125,8 +125,8 @@ int64_t lease_ping_due_ms(const struct cl *cl)
  * request must get through in the end, so the patience doubles with every connection that was given up. */
 static int64_t patience_ms(const struct cl *cl)
 {
-	int parts = lease_needs_syncs(cl) ? 4
-					  : 3; /* a round begins with only half of the lease left */
+	/* A round of syncs begins with only half of the lease left. */
+	int parts = lease_needs_syncs(cl) ? 4 : 3;
 	int64_t ms = (int64_t)(lease_length_ms(cl) / parts) << cl->lease.doublings;
 	return ms < cl->timeout_ms / 3 ? ms : cl->timeout_ms / 3;
 }

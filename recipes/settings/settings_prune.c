@@ -19,9 +19,9 @@
 #include "recipes/settings/settings_acl.h"
 #include "recipes/settings/settings_record.h"
 
-#define CUTOFF_BYTES_MAX                                                                           \
-	((size_t)900 * 1024) /* every client can read it with the default jute.maxbuffer */
-#define DELETES_MAX 200      /* in one multi */
+/* Every client can read a record of this size with the default jute.maxbuffer. */
+#define CUTOFF_BYTES_MAX ((size_t)900 * 1024)
+#define DELETES_MAX 200 /* in one multi */
 #define ROUND_CHANGES 1000
 
 struct prune {
@@ -40,8 +40,8 @@ struct prune {
 	size_t read;          /* how many were read; the last of them is the cutoff so far */
 	char *cutoff_text;    /* its record */
 	struct layer *layers; /* its state */
-	struct layer
-		*checked; /* the next whose record's ACL is compared; NULL for the cutoff's own */
+	/* The next layer whose record's ACL is compared; NULL for the cutoff's own record. */
+	struct layer *checked;
 	struct common_acl cutoff_acl;
 	bool readers_differ;
 	bool fold;          /* the next multi writes cutoff_text */
@@ -94,8 +94,8 @@ static int64_t limit_of(const struct pairs *limits, const char *key)
 	char *end;
 	errno = 0;
 	long long value = strtoll(text, &end, 10);
-	return errno == 0 && *end == 0 && value > 0 ? value
-						    : 0; /* a mistyped limit deletes nothing */
+	/* A mistyped limit deletes nothing. */
+	return errno == 0 && *end == 0 && value > 0 ? value : 0;
 }
 
 static int limits_read(struct prune *p, const struct pando_reply *reply)

@@ -249,8 +249,8 @@ static void suspend(void)
 	struct pando_timer *timer = pando_timer_new(client, count_timer, NULL);
 	pando_timer_start(timer, 300);
 	count_wait_kind(&events, 0, 1);
-	CHECK(pando_state(client) ==
-		PANDO_STATE_CONNECTED); /* it was not the server that woke it */
+	/* It was not the server that woke the client. */
+	CHECK(pando_state(client) == PANDO_STATE_CONNECTED);
 }
 
 int main(int argc, char **argv)

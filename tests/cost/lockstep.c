@@ -79,8 +79,8 @@ static struct thread threads[THREADS_MAX];
 static size_t thread_count;
 static struct file files[FILES_MAX];
 static int64_t now_ns;
-static struct dl_find_object
-	nghttp2; /* whose allocations differ between its releases, and are left out */
+/* This library's allocations differ between its releases, so they are not counted. */
+static struct dl_find_object nghttp2;
 /* NULL for a thread that takes no part. */
 static __thread struct thread *self __attribute__((tls_model("initial-exec")));
 

@@ -257,12 +257,12 @@ TEST(test_heavy_writes_enter_the_log_one_at_a_time)
 	keys_send_delete(ann, "/a", "/b");
 	for (int i = 0; i < 10; i++) {
 		(void)inproc_io(p, 0);
-		(void)inproc_core(
-			p); /* which learns that none of them is quiet; nothing is synced */
+		/* The core learns that none of them is quiet. Nothing is synced. */
+		(void)inproc_core(p);
 	}
 	ck_assert_uint_eq(shard_stats().outstanding, 2);
-	srv_withdraw(
-		gone->link->conn, WIRE_OP_PANDO_KEYS_WRITE); /* which this client uses as its xid */
+	/* This client uses the opcode as its xid. */
+	srv_withdraw(gone->link->conn, WIRE_OP_PANDO_KEYS_WRITE);
 	ck_heard(bob, "OK\n");
 	ck_heard(gone, "CONNECTION_LOSS\n");
 	ck_assert_str_eq(range(bob, (struct keys_range){ .span = ALL_KEYS }), "OK /k=0 of 1\n");

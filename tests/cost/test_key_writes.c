@@ -37,7 +37,7 @@ static void begin_consul(void) { begin(KEYS_DIALECT_CONSUL); }
 
 static void end(void)
 {
-	if (rig.twin != NULL)
+	if (rig.replica != NULL)
 		rig_reload(&rig);
 	rig_done(&rig);
 }
@@ -111,7 +111,7 @@ TEST(test_a_delete_is_refused_before_it_begins, .to = 2)
 	ck_assert(!has_touched_keys());
 }
 
-TEST(test_a_rehearsal_changes_no_outcome, .to = 2)
+TEST(test_a_dry_run_changes_no_outcome, .to = 2)
 {
 	fill();
 	IS(RUN(DELETE("/d/", "/d0"), PUT(S("/k"), .lease = 2)), KEYS_STATUS_LEASE_NOT_FOUND);
@@ -144,8 +144,8 @@ TEST(test_a_small_write_stays_small)
 	IS(RUN(DELETE("/d/", "/d0")), KEYS_STATUS_NOT_SMALL);
 	OK(rig_set_acl(&rig, "/etcd/d/0001/a/k=", 31, "al").err);
 	rig.level = DISK_LEASE_CHECK_LEVEL - 1;
-	IS(RUN(PUT(S("/k"), .lease = 1)),
-		KEYS_STATUS_NOT_SMALL); /* it would check each key's ACL */
+	/* The put would have to check each key's ACL. */
+	IS(RUN(PUT(S("/k"), .lease = 1)), KEYS_STATUS_NOT_SMALL);
 	IS(key_count(), KEYS + 1);
 	OK(RUN(DELETE("/d/", "/d/1")));
 }
@@ -201,8 +201,8 @@ TEST(test_a_queue_is_searched_as_it_would_be_sorted)
 			const char *name = names[rt_rand_below(&rand, 4)];
 			struct rt_slice key =
 				rig_text("%s/%x", name, (unsigned)rt_rand_below(&rand, 60));
-			uint64_t draw = rt_rand_below(
-				&rand, 200); /* a few have no lease, or one that fails */
+			/* A few have no lease, or one that fails. */
+			uint64_t draw = rt_rand_below(&rand, 200);
 			ops[j] = draw >= 120 ? DELETE((const char *)key.p, "")
 					     : PUT(key, .lease = draw == 0 ? 0 : 1 + (draw < 9));
 		}

@@ -44,23 +44,23 @@ static void use_nodes(const struct pando_history *h)
 	rt_free(nodes);
 }
 
-static void use_acts(const struct pando_history *h)
+static void use_changesets(const struct pando_history *h)
 {
 	static char root[] = "/";
-	struct past_acts acts = { 0 };
+	struct past_changesets changesets = { 0 };
 	for (size_t i = h->change_count; i-- > 0;)
-		past_acts_add(&acts, h->changes[i]);
-	past_acts_end(&acts);
+		past_changesets_add(&changesets, h->changes[i]);
+	past_changesets_end(&changesets);
 	struct past_extent e = {
-		.base = INT64_MAX - 1, .tops = (char *[]){ root }, .top_count = 1
+		.base = INT64_MAX - 1, .subtrees = (char *[]){ root }, .subtree_count = 1
 	};
-	if (acts.count > 0)
-		e.id = acts.all[0]->who.id;
+	if (changesets.count > 0)
+		e.id = changesets.all[0]->who.id;
 	while (past_extent_next(&e))
 		for (size_t i = 0; i < h->change_count && past_extent_take(&e, h->changes[i]); i++)
 			continue;
 	past_extent_done(&e);
-	past_acts_done(&acts);
+	past_changesets_done(&changesets);
 }
 
 static void parse_point(const uint8_t *data, size_t size)
@@ -86,7 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			   rt_alloc, &h) == PANDO_OK) {
 		use_changes(h);
 		use_nodes(h);
-		use_acts(h);
+		use_changesets(h);
 		rt_free(h);
 	}
 	return 0;

@@ -189,12 +189,12 @@ func services() {
 	elections := v3electionpb.NewElectionClient(s.Client().ActiveConnection())
 	won := must(elections.Campaign(forever,
 		&v3electionpb.CampaignRequest{Name: []byte("/vote"), Lease: int64(s.Lease()), Value: []byte("served")}))
-	rival := concurrency.NewElection(other, "/vote")
-	expect(string(must(rival.Leader(forever)).Kvs[0].Value) == "served", "the server's leader")
+	waiter := concurrency.NewElection(other, "/vote")
+	expect(string(must(waiter.Leader(forever)).Kvs[0].Value) == "served", "the server's leader")
 	must(elections.Resign(forever, &v3electionpb.ResignRequest{Leader: won.Leader}))
-	expect(rival.Campaign(forever, "rival") == nil, "the campaign after the server's resignation")
+	expect(waiter.Campaign(forever, "waiter") == nil, "the campaign after the server's resignation")
 	leader := must(elections.Leader(forever, &v3electionpb.LeaderRequest{Name: []byte("/vote")}))
-	expect(string(leader.Kv.Value) == "rival", "the server sees the leader %v", leader.Kv)
+	expect(string(leader.Kv.Value) == "waiter", "the server sees the leader %v", leader.Kv)
 }
 
 func main() {

@@ -61,8 +61,8 @@ def across_a_failover(t):
         first, second = (member for member in cluster if member is not cluster.wait_leader())
         c, other = client_of(first), client_of(second)
         keys(t, c)
-        holder, rival = (client.session.create(ttl=600, lock_delay=60) for client in (c, other))
-        t.eq([c.kv.put("lock", "", acquire=holder), other.kv.put("lock", "", acquire=rival)], [True, False], "a lock")
+        holder, waiter = (client.session.create(ttl=600, lock_delay=60) for client in (c, other))
+        t.eq([c.kv.put("lock", "", acquire=holder), other.kv.put("lock", "", acquire=waiter)], [True, False], "a lock")
         one, two = patroni(first, "one", 1200), patroni(second, "two", 1200)
         t.eq([bool(store.initialize(sysid="42")) for store in (one, two)], [True, False], "one Patroni bootstraps")
         t.ok(one.touch_member({"state": "running"}) and two.touch_member({"state": "running"}), "the members' keys")
@@ -76,7 +76,7 @@ def across_a_failover(t):
         other.kv.delete("app/b", recurse=True)
         t.eq([entry["Key"] for entry in waiting.result()[1]], ["app/a"], "a blocking query")
         t.ok(c.session.destroy(holder), "the holder's session ends")
-        t.eq((other.kv.get("lock")[1].get("Session"), other.kv.put("lock", "", acquire=rival)), (None, False),
+        t.eq((other.kv.get("lock")[1].get("Session"), other.kv.put("lock", "", acquire=waiter)), (None, False),
              "its lock is free, and delayed")
 
         t.eq([leader_for(one), leader_for(two)], ["one", "one"], "Patroni's leader")

@@ -255,8 +255,8 @@ def more_spellings(t, server):
     tool.must("multi", data=b"if data /etcd/k = again\nif children /etcd/bare = 1\nset /etcd/k last")
     t.eq(pairs(server, "/"), {b"/k": (b"last", 0), b"/new/k": (b"first", 0)}, "the conditions of a multi")
     tool.must("multi", data=b"create /etcd/brief v\nset /etcd/brief w\ndelete /etcd/brief")
-    tool.fails(EXISTS, "exists", "create", "/etcd/bare/pw", "twin")
-    tool.fails(EXISTS, "exists", "multi", data=b"create /etcd/bare/pw twin")
+    tool.fails(EXISTS, "exists", "create", "/etcd/bare/pw", "duplicate")
+    tool.fails(EXISTS, "exists", "multi", data=b"create /etcd/bare/pw duplicate")
     tool.run(*ring, "key", "new")
     tool.run(*ring, "set", "--encrypt", "/etcd/bare/pw", data=b"tulip")
     for old, new in ("/etcd/bare/pw", "/etcd/dir/pw"), ("/etcd/dir", "/etcd/50%"):

@@ -175,7 +175,7 @@ def downgrade_by_curator(t, server):
 def warns_of_curator(t, server):
     """Curator decides: there is a warning exactly if it gets in, and it waits for the command that is named."""
     commands = ["lock", "lock -r", "lock -x", "elect"]
-    with subprocess.Popen(jvm.command(os.path.join(HERE, "Rival.java"), server.hosts), stdin=subprocess.PIPE,
+    with subprocess.Popen(jvm.command(os.path.join(HERE, "Contender.java"), server.hosts), stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE, bufsize=0) as java, server.client() as client:
         holds = pandotest.Output(java.stdout)
         for recipe in "mutex", "selector", "latch", "writer":
@@ -305,7 +305,7 @@ def first_node(client, path):
 
 def revoking_other_clients(t, server):
     """Each holder has a standby of its own kind."""
-    with subprocess.Popen(jvm.command(os.path.join(HERE, "Rival.java"), server.hosts), stdin=subprocess.PIPE,
+    with subprocess.Popen(jvm.command(os.path.join(HERE, "Contender.java"), server.hosts), stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE, bufsize=0) as java, server.client() as client, kazoo(server) as other:
         holds, leads = pandotest.Output(java.stdout), threading.Event()
         paths = {recipe: "/revoke-" + recipe for recipe in ("revocable", "mutex", "selector", "latch", "writer")}

@@ -127,8 +127,8 @@ static void drain_without_requests(void)
 			PANDO_OK);
 		pando_grant_drop(grants[i]);
 		int result = await(pando_sync_async(client, dir, 0, on_marker, grants[i + 1]));
-		if (getenv("PANDO_TEST_CUTS") ==
-			NULL) /* else the settling may have been too short */
+		/* With cut connections, the time to settle may have been too short. */
+		if (getenv("PANDO_TEST_CUTS") == NULL)
 			CHECK_IS(result, PANDO_OK);
 	}
 }

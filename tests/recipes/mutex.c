@@ -197,12 +197,12 @@ static void test_bad_arguments(struct pando *c)
 	const struct pando_settings_scope scope = { .application = "a@b" };
 	CHECK_FAILS(pando_settings_new(c, "/a", &scope, NULL, NULL), PANDO_INVALID, "scope");
 	CHECK_FAILS(pando_listener_new(c, NULL, NULL), PANDO_INVALID, "callback");
-	struct pando_grant *twins[] = { pando_lock_new(c, "/a", NULL),
+	struct pando_grant *duplicates[] = { pando_lock_new(c, "/a", NULL),
 		pando_lock_new(c, "/a", NULL) };
-	CHECK_FAILS(pando_all_new(twins, 0, NULL), PANDO_INVALID, "at least one");
-	CHECK_FAILS(pando_all_new(twins, 2, NULL), PANDO_INVALID, "different paths");
-	pando_grant_free(twins[0]);
-	pando_grant_free(twins[1]);
+	CHECK_FAILS(pando_all_new(duplicates, 0, NULL), PANDO_INVALID, "at least one");
+	CHECK_FAILS(pando_all_new(duplicates, 2, NULL), PANDO_INVALID, "different paths");
+	pando_grant_free(duplicates[0]);
+	pando_grant_free(duplicates[1]);
 	in_another_thread(expect_no_error, NULL);
 }
 

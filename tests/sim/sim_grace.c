@@ -46,8 +46,8 @@ void grace_fault(struct sim *sim, struct sim_client *c)
 	if (kind == PAUSED) {
 		timeline_fault(sim, 0, "client pauses");
 		client_pause(c, sim_draw(&sim->faults, 3 * SECOND));
-		sim_at(sim, &c->act,
-			c->asleep_us + 100 * MS); /* it wakes in the middle of its work */
+		/* The client wakes in the middle of its work. */
+		sim_at(sim, &c->act, c->asleep_us + 100 * MS);
 		return;
 	}
 	if (c->conn == NULL || !c->tap.open)

@@ -78,8 +78,8 @@ void memory_check(struct sim_server *s, const struct node_status *st, uint64_t l
 	struct sim *sim = s->sim;
 	struct state_counts counts;
 	state_counts(node_state(s->p->node), &counts);
-	counts.index_bytes =
-		0; /* a reader adds to these, which the node sees only at its next tick */
+	/* A reader adds to the indexes, which the node sees only at its next tick. */
+	counts.index_bytes = 0;
 	uint64_t tree_bytes = budget_tree_bytes(&counts);
 	s->memory.limit_bytes = limit_bytes;
 	for (uint32_t id = 1; id <= SIM_SERVERS; id++)

@@ -231,9 +231,9 @@ void operator_sees_founding(struct sim_server *s)
 void operator_sees_start(struct sim_server *s, const uint8_t ensemble_id[MEET_ID_BYTES])
 {
 	struct sim *sim = s->sim;
+	/* Invariant O3. */
 	if (s->has_history && memcmp(ensemble_id, s->ensemble_id, MEET_ID_BYTES) != 0)
-		sim_fail(sim, "server %u's history is replaced by another ensemble's",
-			s->id); /* O3 */
+		sim_fail(sim, "server %u's history is replaced by another ensemble's", s->id);
 	memcpy(s->ensemble_id, ensemble_id, MEET_ID_BYTES);
 	s->calm_us = sim->now_us;
 	if (sim->ops.false_start) {

@@ -7,8 +7,8 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_recorder.h"
 
-#define PAUSE_US                                                                                   \
-	(800 * MS) /* as a client's pause_us, at least: more steps would cost much and find little */
+/* The minimum for a client's pause_us. More steps would cost much and find little. */
+#define PAUSE_US (800 * MS)
 
 /* Those with the most code are there twice. */
 static const struct recipe *const recipes[] = { &semaphore_recipe, &rwlock_recipe, &locks_recipe,

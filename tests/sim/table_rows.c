@@ -10,12 +10,12 @@
 
 #include "tests/sim/table.h"
 
-#define RIVAL "/A-lock-0000000000" /* before any contender of the subject's */
+#define BLOCKER "/A-lock-0000000000" /* before any contender of the subject's */
 
 /* What the subject has been told. */
 static struct told {
 	bool arranged;
-	const char *rival; /* the node that the grant waits for */
+	const char *blocker; /* the node that the grant waits for */
 	bool holds, there, has_set, inside;
 	int failures; /* that are not over */
 	int64_t number;
@@ -68,21 +68,21 @@ static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg
 
 /* --- grants ----------------------------------------------------------------------------------- */
 
-static void arrange_rival(const char *path)
+static void arrange_blocker(const char *path)
 {
-	told.rival = path;
+	told.blocker = path;
 	if (is_first_time())
-		admin_put(path, "rival");
+		admin_put(path, "blocker");
 	if (table.stage == 1)
 		admin_delete(path);
 }
 
-static void arrange_lock(void) { arrange_rival(PATH RIVAL); }
-static void arrange_locks(void) { arrange_rival(PATH "/b" RIVAL); }
+static void arrange_lock(void) { arrange_blocker(PATH BLOCKER); }
+static void arrange_locks(void) { arrange_blocker(PATH "/b" BLOCKER); }
 
 static void arrange_semaphore(void)
 {
-	arrange_rival(PATH "/leases/A-lease-0000000000");
+	arrange_blocker(PATH "/leases/A-lease-0000000000");
 	const struct pando_node one = { .data = "\0\0\0\1", .data_len = 4 };
 	ADMIN_CALL(create_with_parents, PATH "/count", &one, NULL);
 }
@@ -91,7 +91,7 @@ static void on_grant(struct pando_grant *g, enum pando_grant_event event, void *
 {
 	if (event == PANDO_GRANT_TAKEN || event == PANDO_GRANT_LOST) {
 		EXPECT(told.holds == (event == PANDO_GRANT_LOST));
-		EXPECT(told.rival == NULL || table.stage == 1 || table.damaged);
+		EXPECT(told.blocker == NULL || table.stage == 1 || table.damaged);
 		told.holds = !told.holds;
 	}
 	if (event == PANDO_GRANT_TAKEN)
@@ -129,7 +129,7 @@ static void *open_locks(struct pando *c)
 
 static bool holds_unless_blocked(void)
 {
-	return told.holds == !admin_exists(told.rival) &&
+	return told.holds == !admin_exists(told.blocker) &&
 	       told.holds == pando_grant_held(table.object);
 }
 
@@ -165,15 +165,16 @@ static bool value_is_right(void) { return table.damaged || admin_has(PATH "/valu
 static void arrange_leader(void)
 {
 	if (table.stage == 0)
-		admin_put(PATH RIVAL, "old");
+		admin_put(PATH BLOCKER, "old");
 	else
-		admin_delete(PATH RIVAL);
+		admin_delete(PATH BLOCKER);
 	admin_put(PATH "/A-latch-0000000001", "new");
 }
 
 static int64_t leader_fence(void)
 {
-	return ADMIN_CALL(exists, table.stage == 0 ? PATH RIVAL : PATH "/A-latch-0000000001", NULL)
+	return ADMIN_CALL(
+		exists, table.stage == 0 ? PATH BLOCKER : PATH "/A-latch-0000000001", NULL)
 		->stat->czxid;
 }
 
@@ -202,7 +203,7 @@ static int call_holders(struct pando *c)
 
 /* --- barriers and counters -------------------------------------------------------------------- */
 
-static void arrange_barrier(void) { arrange_rival(PATH); }
+static void arrange_barrier(void) { arrange_blocker(PATH); }
 static bool barrier_is_right(void)
 {
 	return table.damaged || admin_exists(PATH) == (table.stage == 0);

@@ -31,8 +31,8 @@ struct budget {
 	uint64_t audit_bytes;       /* audit.bufferBytes; 0 without an audit log */
 	uint64_t http_bytes;        /* see run_conf_http_limits; 0 without an HTTP port */
 	uint64_t cache_bytes;       /* of applied entries, kept for slow followers */
-	uint64_t
-		window_bytes; /* of entries in flight to one follower, or forwarded to the leader */
+	/* Limits the entries that are in flight to one follower, or forwarded to the leader. */
+	uint64_t window_bytes;
 	uint64_t queue_bytes; /* of messages queued for one peer */
 };
 
@@ -89,8 +89,8 @@ struct budget_verdict {
 	bool full;              /* no write may grow the tree */
 	bool low;               /* that is near */
 	uint64_t request_bytes; /* a larger request may not grow it either */
-	uint64_t
-		in_flight_bytes; /* of one server's writes; they bound how far the limit is overshot */
+	/* Limits one server's writes in flight, and so how far the tree can overshoot its limit. */
+	uint64_t in_flight_bytes;
 };
 /* limit_bytes: 0 for none. Both flags clear a little below where they were set, going by `before`. */
 struct budget_verdict budget_judge(

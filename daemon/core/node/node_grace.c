@@ -16,8 +16,8 @@
  * too old to know it, the session timeout applies. */
 #include "daemon/core/node/node_int.h"
 
-#define DRIFT_SHARE                                                                                \
-	16 /* the leader waits this fraction longer, in case its clock is the faster one */
+/* The leader waits this fraction longer, in case its clock is the faster one. */
+#define DRIFT_SHARE 16
 #define REPORTS_PER_GRACE 4
 #define REPORT_INTERVAL_MIN_MS 100
 #define REPORT_SESSIONS_MAX 4096 /* in one message */

@@ -7,8 +7,8 @@
 
 #define PROBE_EVERY_MS 1000
 #define DEAF_MS 3000 /* without a byte from a member */
-#define STALE_MS                                                                                   \
-	3000 /* on top of two round trips: a member that has not answered since does not count */
+/* A member does not count if it has not answered for this long plus two round trips. */
+#define STALE_MS 3000
 #define WALL_LIMIT_MS (INT64_C(1) << 60)
 
 /* A member's last quorum contact is this many round trips and heartbeats old at worst: see raft_lead.c. */

@@ -199,9 +199,9 @@ static void begin(struct node *n, struct pending *p)
 	find_revocations(n);
 	for (uint32_t i = 0; i < p->query->count; i++) {
 		const struct lease_item *item = &p->query->items[i];
+		/* The entry that grants or ends the lease may not have been applied yet. */
 		if (serve_item(n, item) == LEASE_UNCONFIRMED || may_be_revoked(n, item->lease.id))
-			p->index =
-				raft_last_index(n->raft); /* its grant or its end is on the way */
+			p->index = raft_last_index(n->raft);
 	}
 }
 

@@ -12,8 +12,8 @@
 
 #define WINDOW_FIRST_BYTES (64U << 10)
 #define WINDOW_MIN_BYTES (8U << 10)
-#define CHUNK_BYTES                                                                                \
-	(16U << 10) /* at least, where four fit the window: each repeats the member list */
+/* Each chunk repeats the member list, so chunks are at least this large as long as four fit the window. */
+#define CHUNK_BYTES (16U << 10)
 #define WINDOW_CHUNKS 8U
 #define CATCH_UP_PATIENCE_MS 30000 /* without progress, after which the log is kept no longer */
 #define CATCH_UP_REJECTIONS 2U     /* likewise */

@@ -318,8 +318,8 @@ void key_history_add(
 			space_changed(h, &ch->keyspace);
 		if (!change_is_node(ch) || ch->kind == CHANGE_STAT)
 			continue;
-		changes_znodes |=
-			!ch->node.is_summarised; /* a PRUNE follows a large revision at once */
+		/* A PRUNE follows a large revision at once. */
+		changes_znodes |= !ch->node.is_summarised;
 		node_changed(h, ch, i, state);
 	}
 	learn_policy(h, state);

@@ -143,7 +143,7 @@ static void log_refusal(struct srv *s, const char *peer, struct rt_vec identitie
 		rt_buf_fmt(line, ", which the command %s needs", command);
 }
 
-static void count_doubtful(void *count, const struct policy_warning *warning)
+static void count_warnings(void *count, const struct policy_warning *warning)
 {
 	*(uint32_t *)count += !warning->unfinished;
 }
@@ -161,13 +161,13 @@ void access_result(struct srv *s, const struct srv_conn *c, const struct result 
 	if (line != NULL)
 		rt_buf_fmt(line, ": changed the access policy at zxid 0x%llx; its mode is %s",
 			(unsigned long long)r->zxid, policy_mode_name(policy_mode(s->policy)));
-	uint32_t doubtful = 0;
+	uint32_t warnings = 0;
 	if (line != NULL && s->policy != NULL)
-		policy_each_warning(s->policy, count_doubtful, &doubtful);
-	if (doubtful > 0)
+		policy_each_warning(s->policy, count_warnings, &warnings);
+	if (warnings > 0)
 		rt_buf_fmt(line,
 			"; %u of its lines cannot mean what they seem to: see pando access list",
-			doubtful);
+			warnings);
 }
 
 /* --- verdicts */

@@ -269,8 +269,8 @@ static void review(struct srv *s, struct srv_conn *c)
 				accounts_find_subject(s->accounts, key);
 			has_changed |= account == NULL || account->map_hash != l->map_hash;
 		} else {
-			has_changed |= !admits(
-				s, l->kind, key); /* its password may be the new account's */
+			/* The login's password may be that of the new account. */
+			has_changed |= !admits(s, l->kind, key);
 		}
 	}
 	if (has_changed && c->phase != CONN_FINISHED)

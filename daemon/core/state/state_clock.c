@@ -86,8 +86,8 @@ static void begin_epoch(const struct op_context *c)
 	ASSERT(k->count < DISK_CLOCK_EPOCHS);
 	k->epochs[k->count++] = epoch;
 	k->time_ms = epoch.time_ms;
-	ASSERT(state_elapsed_ms(s, k->time_ms) ==
-		epoch.elapsed_ms); /* no time elapses across a step */
+	/* No time elapses across a step of the clock. */
+	ASSERT(state_elapsed_ms(s, k->time_ms) == epoch.elapsed_ms);
 
 	size_t bytes = (size_t)k->count * DISK_CLOCK_EPOCH_BYTES;
 	struct rt_writer w = rt_writer_of(feed_alloc(c->fb, bytes), bytes);

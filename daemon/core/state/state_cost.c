@@ -196,8 +196,9 @@ void txn_expand(struct txn_expansion *sum, const struct write *w)
 				   path_is_within(w->q.path, rt_slice_str(QUOTA_ROOT));
 	if (cost == OP_COST_PARENTS) {
 		sum->parents += parents_bytes(&w->q.parents);
-		expand_acl(sum, w->q.parents.node.acl,
-			2); /* the node is tried before its parents too */
+		/* The node's ACL counts twice, since its creation is tried both before and after that of its
+		 * parents. */
+		expand_acl(sum, w->q.parents.node.acl, 2);
 		expand_acl(sum, w->q.parents.parent_acl, path_levels(w->q.path));
 	} else if (op_creates(w->op)) {
 		expand_acl(sum, w->q.create.acl, 1);

@@ -66,16 +66,16 @@ static void remember(
 
 static bool is_valid(const struct wire_delegation *d)
 {
-	if (d->op ==
-		WIRE_OP_CLOSE_SESSION) /* its own results would take the row that a key needs */
+	/* A close cannot have an idempotency key: its own results would take the row that the key needs. */
+	if (d->op == WIRE_OP_CLOSE_SESSION)
 		return d->session_id != 0 && d->key.len == 0;
 	return d->op != WIRE_OP_PANDO_DELEGATED && (d->key.len == 0 || d->key.len == PASSWD_BYTES);
 }
 
 void apply_delegated(const struct op_context *carrier, struct rt_slice body, struct result *r)
 {
-	ASSERT(!carrier->undo &&
-		carrier->if_mzxid == NULL); /* inside neither a multi nor another */
+	/* A delegated request is never inside a multi or another delegated request. */
+	ASSERT(!carrier->undo && carrier->if_mzxid == NULL);
 	struct rt_reader reader = rt_reader_of(body.p, body.len);
 	struct wire_delegation d;
 	if (wire_delegation_decode(&reader, &d) != 0 || !is_valid(&d)) {

@@ -10,8 +10,8 @@
 #include "schema/runtime/rt_mem.h"
 
 #define WASTE_BYTES_MIN (1u << 20)
-#define QUIET_MS                                                                                   \
-	2000 /* after the tree last shrank: rows that are about to go are not worth moving */
+/* How long to wait after the tree last shrank. Rows that are about to be deleted are not worth moving. */
+#define QUIET_MS 2000
 #define RETRY_MS 10000
 #define REMIND_MS 600000
 

@@ -16,8 +16,8 @@ struct auth_edit {
 	struct rt_slice root;
 	const struct etcd_options *options;
 	const struct etcd_access *ensemble;
-	const struct etcd_hasher
-		*hasher; /* that has finished; NULL until the edit has asked for one */
+	/* A hasher that has finished, or NULL until the edit has asked for one. */
+	const struct etcd_hasher *hasher;
 	Etcdserverpb__ResponseHeader *header;
 	struct accounts_draft users;
 	struct policy_draft roles;

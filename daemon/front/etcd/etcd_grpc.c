@@ -197,8 +197,8 @@ static void serve_streams(struct session *session)
 	while (!rt_list_empty(&session->waiting) &&
 		grpc_stream_admit(rt_list_entry(session->waiting.next, struct stream, waiting)))
 		continue;
-	if (session->unconsumed > 0 &&
-		port_client_bytes(session->client) < session->budget) { /* G2 */
+	/* Invariant G2. */
+	if (session->unconsumed > 0 && port_client_bytes(session->client) < session->budget) {
 		MUST(nghttp2_session_consume_connection(session->h2, session->unconsumed) == 0);
 		session->unconsumed = 0;
 	}

@@ -433,8 +433,8 @@ static bool take_next_message(struct stream *stream)
 		return false;
 	}
 	if (grpc_session_rests(stream->session)) {
-		rt_list_append(
-			&stream->session->ready, &stream->ready); /* for when it has rested */
+		/* The stream is served when the session's pause is over. */
+		rt_list_append(&stream->session->ready, &stream->ready);
 		return false;
 	}
 	stream->in_at += PREFIX_BYTES + len;

@@ -96,8 +96,8 @@ struct rpc {
 	bool needs_leader; /* the metadata `hasleader` */
 	bool from_python;  /* by gRPC's user-agent */
 	bool has_request, requests_ended;
-	struct port_body
-		out;    /* replies that the client has not taken; it outlasts the call's end */
+	/* The replies that the client has not read yet. They are kept after the call has ended. */
+	struct port_body out;
 	bool congested; /* those are too many */
 
 	/* The handler's. */

@@ -132,8 +132,8 @@ static struct etcd_status translate_op(
 	t->other_ops += !stale;
 	PORT_PUT(t->out, keys_op, .kind = kind, .body = rt_slice_str(""));
 	size_t body_at = t->out->len;
-	struct etcd_status status =
-		etcd_status_of_keys(KEYS_STATUS_KEY_NOT_FOUND); /* as etcd has it */
+	/* This is etcd's answer to an operation of no known kind. */
+	struct etcd_status status = etcd_status_of_keys(KEYS_STATUS_KEY_NOT_FOUND);
 	if (kind == KEYS_OP_KIND_RANGE)
 		status = translate_range(t, op->request_range);
 	else if (kind == KEYS_OP_KIND_PUT)

@@ -11,8 +11,8 @@
 #include "schema/runtime/rt_mem.h"
 
 #define COPIED_BYTES 2048u /* a shorter value or loan is cheaper to copy than to refer to */
-#define EXPANDED_BYTES                                                                             \
-	12288u             /* at a time; a multiple of 3, so that pieces of base64 fit together */
+/* How much is expanded at a time. It is a multiple of 3, so that the pieces of base64 fit together. */
+#define EXPANDED_BYTES 12288u
 #define PIECE_BYTES 32000u /* that HTTP/1 gets ahead of its socket */
 #define WEIGH_MS 50
 #define WEIGH_STEPS 32768u /* about 2 ms */

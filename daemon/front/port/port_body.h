@@ -14,8 +14,8 @@ struct port_scale *port_scale_new(struct event_base *base);
 void port_scale_free(struct port_scale *scale);
 
 struct port_body {
-	struct rt_buf
-		text; /* the end of the queue, to which the owner appends; it may set a maximum */
+	/* The end of the queue. The owner appends to this buffer, and may set its maximum size. */
+	struct rt_buf text;
 
 	struct rt_list parts, kept;
 	uint64_t parts_bytes;

@@ -67,7 +67,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 static void take_message(struct port_conn *conn, struct rt_reader body)
 {
 	struct wire_reply_header header = { 0 };
-	if (!conn->shakes_hands)
+	if (!conn->in_handshake)
 		PORT_DECODE(&body, wire_reply_header, &header);
 	conn->heard_tick = conn->hub->ticks;
 	if (port_refuses_caller(header.err) ||
@@ -78,7 +78,7 @@ static void take_message(struct port_conn *conn, struct rt_reader body)
 	} else if (header.xid == WIRE_XID_AUTH) {
 		if (rt_left(&body) > 0 && conn->hooks->on_token != NULL)
 			conn->hooks->on_token(conn, &header, body);
-	} else if (header.xid > 0 || conn->shakes_hands) {
+	} else if (header.xid > 0 || conn->in_handshake) {
 		ASSERT(conn->unanswered > 0);
 		if (--conn->unanswered == 0)
 			rt_list_remove(&conn->waiting);
@@ -225,7 +225,7 @@ void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct r
 void port_conn_handshake(struct port_conn *conn, struct rt_slice request)
 {
 	ASSERT(conn->unanswered == 0);
-	conn->shakes_hands = true;
+	conn->in_handshake = true;
 	port_conn_send(conn, request, (struct rt_slice){ 0 });
 }
 

@@ -87,7 +87,7 @@ struct port_conn {
 	size_t unanswered;
 	struct rt_list waiting; /* in the hub while there are any */
 	uint64_t heard_tick;
-	bool paused, shakes_hands;
+	bool paused, in_handshake;
 	bool wrote_nothing; /* the shard has ended it before any of its writes was proposed */
 };
 

@@ -62,8 +62,8 @@ struct lane {
 	struct port_login *login;
 	struct rt_list in_client, waiting, deferring;
 	struct rt_list pending, deferred;
-	struct rt_list *
-		withdrawn; /* the last of `pending` that the shard is to skip, or the list itself */
+	/* The last request in `pending` that the shard is to skip, or the list's head if there is none. */
+	struct rt_list *withdrawn;
 	int32_t last_xid;
 	bool paused; /* by its watcher */
 };

@@ -1,30 +1,30 @@
-/* GET /v1/history/commands: the recent commands and other acts in a subtree, with the ids that an undo takes. */
-#include "common/history/past_act.h"
+/* GET /v1/history/commands: the recent commands and other changesets in a subtree, with the ids that an undo takes. */
+#include "common/history/past_changeset.h"
 #include "daemon/front/v1/api_history_int.h"
 
-enum { PAGES_MAX = 10, LIMIT_DEFAULT = 20, LIMIT_MAX = 100, ACT_BYTES = 600 };
+enum { PAGES_MAX = 10, LIMIT_DEFAULT = 20, LIMIT_MAX = 100, CHANGESET_BYTES = 600 };
 
 struct commands_call {
 	struct history_call history;
-	struct past_acts acts;
+	struct past_changesets changesets;
 	int64_t limit;
 	int pages;
 };
 
 static struct commands_call *commands_of(struct call *call) { return (struct commands_call *)call; }
 
-static json_t *act_json(const struct past_act *act)
+static json_t *changeset_json(const struct past_changeset *changeset)
 {
-	json_t *object = api_json_at(rt_slice_str(act->top));
+	json_t *object = api_json_at(rt_slice_str(changeset->top));
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
-	past_act_describe(&text, act);
-	os_json_set(object, "id", json_string(past_id_format(act->who.id).text));
-	if (act->verb != NULL)
-		os_json_set(object, "verb", json_string(act->verb));
-	os_json_set(object, "zxid", json_integer(act->last_zxid));
-	os_json_set(object, "time", json_integer(act->last_ms));
-	os_json_set(object, "author", os_json_text(rt_slice_str(act->author)));
+	past_changeset_describe(&text, changeset);
+	os_json_set(object, "id", json_string(past_id_format(changeset->who.id).text));
+	if (changeset->verb != NULL)
+		os_json_set(object, "verb", json_string(changeset->verb));
+	os_json_set(object, "zxid", json_integer(changeset->last_zxid));
+	os_json_set(object, "time", json_integer(changeset->last_ms));
+	os_json_set(object, "author", os_json_text(rt_slice_str(changeset->author)));
 	os_json_set(object, "text", os_json_text(rt_slice_of(text.p, text.len)));
 	rt_buf_done(&text);
 	return object;
@@ -34,18 +34,18 @@ static json_t *act_json(const struct past_act *act)
 static void answer(struct call *call, bool is_complete)
 {
 	struct commands_call *s = commands_of(call);
-	const struct past_act *listed[LIMIT_MAX];
+	const struct past_changeset *listed[LIMIT_MAX];
 	size_t count = 0;
-	past_acts_end(&s->acts);
+	past_changesets_end(&s->changesets);
 	call_list_begin(call, json_object(), "commands");
-	for (size_t i = 0; i < s->acts.count && count < (size_t)s->limit; i++) {
-		if (past_act_repeats(s->acts.all[i], listed, count))
+	for (size_t i = 0; i < s->changesets.count && count < (size_t)s->limit; i++) {
+		if (past_changeset_repeats(s->changesets.all[i], listed, count))
 			continue;
-		listed[count++] = s->acts.all[i];
-		call_list_add(call, act_json(s->acts.all[i]));
+		listed[count++] = s->changesets.all[i];
+		call_list_add(call, changeset_json(s->changesets.all[i]));
 	}
 	json_t *rest = json_object();
-	os_json_set(rest, "more", json_boolean(!is_complete || count < s->acts.count));
+	os_json_set(rest, "more", json_boolean(!is_complete || count < s->changesets.count));
 	call_list_answer(call, rest);
 }
 
@@ -67,11 +67,11 @@ static void on_changes(struct call *call, struct reply *reply)
 	if (!call_expect_ok(call, reply))
 		return;
 	struct pando_history *page = history_decode(reply);
-	size_t before = s->acts.count;
+	size_t before = s->changesets.count;
 	for (size_t i = 0; i < page->change_count; i++)
 		if (!past_is_system_node(page->changes[i]->path))
-			past_acts_add(&s->acts, page->changes[i]);
-	call->collected += rt_left(&reply->body) + (s->acts.count - before) * ACT_BYTES;
+			past_changesets_add(&s->changesets, page->changes[i]);
+	call->collected += rt_left(&reply->body) + (s->changesets.count - before) * CHANGESET_BYTES;
 	if (page->stop == PANDO_STOP_MORE && ++s->pages < PAGES_MAX)
 		ask_changes(call, page->next);
 	else
@@ -81,7 +81,7 @@ static void on_changes(struct call *call, struct reply *reply)
 
 static void clean(struct call *call)
 {
-	past_acts_done(&commands_of(call)->acts);
+	past_changesets_done(&commands_of(call)->changesets);
 	history_clean(call);
 }
 

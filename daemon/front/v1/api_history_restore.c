@@ -5,16 +5,16 @@
 
 #define SCAN_PAGES_MAX 1000 /* of changes */
 #define SURVEY_PAGES_MAX 100
-#define TOPS_MAX 16
+#define SUBTREES_MAX 16
 
 struct restore_call {
 	struct history_call history;
 	struct past_who by;
 	struct past_restore_options options;
 	struct past_restore x;
-	/* Of an undo. The tops are the path and its ancestors; the highest readable one is searched. */
+	/* Of an undo. The subtrees are the path and its ancestors; the highest readable one is searched. */
 	struct past_extent extent;
-	char *tops[TOPS_MAX];
+	char *subtrees[SUBTREES_MAX];
 	int scan_pages, survey_pages;
 };
 
@@ -463,8 +463,8 @@ static void clean(struct call *call)
 {
 	past_restore_done(&restore_of(call)->x);
 	past_extent_done(&restore_of(call)->extent);
-	for (size_t i = 0; i < TOPS_MAX; i++)
-		rt_free(restore_of(call)->tops[i]);
+	for (size_t i = 0; i < SUBTREES_MAX; i++)
+		rt_free(restore_of(call)->subtrees[i]);
 	history_clean(call);
 }
 
@@ -591,13 +591,15 @@ void api_post_history_undo(struct http_request *req, void *arg)
 		return;
 	struct call *call = &s->history.call;
 	struct past_extent *e = &s->extent;
-	*e = (struct past_extent){ .tops = s->tops, .has_system_nodes = true };
+	*e = (struct past_extent){ .subtrees = s->subtrees, .has_system_nodes = true };
 	if (!past_id_parse(http_query(req, "id") ?: "", &e->id)) {
 		call_refuse(call, "?id must be an id from /v1/history/commands");
 		return;
 	}
-	for (size_t len = 1, end = strlen(call->path); len <= end && e->top_count < TOPS_MAX; len++)
+	for (size_t len = 1, end = strlen(call->path);
+		len <= end && e->subtree_count < SUBTREES_MAX; len++)
 		if (len == 1 || len == end || call->path[len] == '/')
-			s->tops[e->top_count++] = memcpy(rt_calloc(1, len + 1), call->path, len);
+			s->subtrees[e->subtree_count++] =
+				memcpy(rt_calloc(1, len + 1), call->path, len);
 	history_resolve(call, find_extent);
 }

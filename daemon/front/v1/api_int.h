@@ -81,8 +81,8 @@ struct call {
 
 	struct api_token token;
 	int64_t if_mzxid; /* for setACL the czxid; -1 for no such condition */
-	const char *
-		verb; /* of the command that its writes are to be recorded as, until the first; or NULL */
+	/* The verb of the command under which the call's writes are recorded, or NULL. The first write clears it. */
+	const char *verb;
 	bool has_key;
 	uint8_t key[2 * API_HASH_BYTES]; /* with and without the credential: see srv_internal.c */
 	uint8_t fingerprint[API_HASH_BYTES];

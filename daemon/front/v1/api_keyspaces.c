@@ -89,7 +89,7 @@ static void refuse_ambiguous(struct call *call)
 	char *const *paths = call->keyspaces->spelling.all.path;
 	struct spelling_choice choice = call->keyspaces->spelling.ambiguous;
 	call_refuse(call, "this could be %s or %s; give one of those", paths[choice.meant],
-		paths[choice.rival]);
+		paths[choice.alternative]);
 }
 
 static void choose_spelling(struct call *call)
@@ -100,7 +100,7 @@ static void choose_spelling(struct call *call)
 	enum spelling_goal goal = list->spelling.goal;
 	struct spelling_choice choice =
 		key_spelling_choose(root, all, list->spelling.exists, goal != SPELL_SUBTREE);
-	if (choice.rival != 0) {
+	if (choice.alternative != 0) {
 		list->spelling.ambiguous = choice;
 		call_refuse_unless_applied(call, refuse_ambiguous);
 		return;

@@ -10,13 +10,13 @@ struct show_call {
 	struct call call;
 	struct line line;
 	struct line leases, gate; /* of a semaphore; `line` has copies of their places */
-	const struct api_keyspace
-		*keyspace; /* NULL unless the places are keys, named by their paths */
-	size_t at;         /* the place that is being read */
-	size_t held;       /* places at the front that hold it */
-	size_t bytes;      /* of the ids so far */
-	int64_t limit;     /* of waiters */
-	int64_t fence;     /* to be checked; -1 for none */
+	/* NULL unless the contenders are keys, which are then named by their paths. */
+	const struct api_keyspace *keyspace;
+	size_t at;     /* the place that is being read */
+	size_t held;   /* places at the front that hold it */
+	size_t bytes;  /* of the ids so far */
+	int64_t limit; /* of waiters */
+	int64_t fence; /* to be checked; -1 for none */
 	bool fence_found;
 	struct rt_buf path;
 	json_t *holders, *waiters;

@@ -19,13 +19,13 @@ struct lock_call {
 	struct call call;
 	const char *infix;
 	enum rc_mark mark;
-	bool kazoo;           /* its node has kazoo's kind of name */
-	bool mixed;           /* it has met a blocker with another kind, */
-	enum rc_family rival; /* which is this */
-	bool stays;           /* in line when it gives up */
-	bool giving_up;       /* its time is over, or its client gone */
-	bool stale;           /* something has changed since the last look */
-	size_t released;      /* places */
+	bool kazoo;                    /* its node has kazoo's kind of name */
+	bool mixed;                    /* it has met a blocker with another kind of name */
+	enum rc_family blocker_family; /* that blocker's kind */
+	bool stays;                    /* in line when it gives up */
+	bool giving_up;                /* its time is over, or its client gone */
+	bool stale;                    /* something has changed since the last look */
+	size_t released;               /* places */
 	unsigned attempts;
 	struct rt_buf prefix; /* of its session's names, with a NUL */
 	struct rt_buf node;   /* its path */
@@ -127,7 +127,7 @@ static json_t *with_warning(const struct lock_call *lock, json_t *object)
 			json_sprintf(
 				"a contender is named like those of %s, which would not wait for this one, "
 				"so both may hold at once; use %s on this path",
-				rc_family_users(lock->rival), fits[lock->rival]));
+				rc_family_users(lock->blocker_family), fits[lock->blocker_family]));
 	return object;
 }
 
@@ -316,7 +316,7 @@ static void take_blocker(struct lock_call *lock, struct rt_vec names)
 	if (family != rc_family_of(infix_of(lock))) {
 		ASSERT(family != RC_NO_FAMILY); /* the page has only contenders */
 		lock->mixed = true;
-		lock->rival = family;
+		lock->blocker_family = family;
 	}
 }
 

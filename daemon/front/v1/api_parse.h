@@ -93,8 +93,8 @@ bool api_parse_session(struct rt_slice body, int64_t *inout_ttl_ms, struct rt_er
 /* What the paths in a transaction's body are. Zeroed, they are those of nodes. */
 struct api_txn_paths {
 	bool are_short; /* they may end in a slash, and the request is not to be sent */
-	const char
-		*replaced; /* by these, laid out as api_txn.paths of the same body; may be NULL */
+	/* The paths to use instead, laid out like api_txn.paths for the same body. May be NULL. */
+	const char *replaced;
 };
 
 struct api_txn {

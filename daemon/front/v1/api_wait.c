@@ -61,8 +61,8 @@ void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *
 	}
 	call->wait.kind = (int)kind;
 	call->wait.then = then;
-	call->sync |= call->wait.index >
-		      call->api->zxid; /* it may come from a member further ahead */
+	/* The index may come from a member that is further ahead. */
+	call->sync |= call->wait.index > call->api->zxid;
 	call->on_stop = stop_waiting;
 	port_wait_block(&call->waiting, wait_ms);
 	call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_probed);

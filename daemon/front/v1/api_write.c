@@ -14,8 +14,9 @@ struct write_call {
 	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
 	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
 	unsigned attempts;
-	call_step_fn *begin;  /* once the rules have been applied */
-	struct rt_buf doomed; /* of a recursive delete: each path, then its length; parents first */
+	call_step_fn *begin; /* once the rules have been applied */
+	/* The nodes of a recursive delete, parents first. Each path is followed by its length. */
+	struct rt_buf to_delete;
 };
 
 static struct write_call *write_of(struct call *call) { return (struct write_call *)call; }
@@ -23,7 +24,7 @@ static struct write_call *write_of(struct call *call) { return (struct write_cal
 static void clean_write(struct call *call)
 {
 	api_node_done(&write_of(call)->node);
-	rt_buf_done(&write_of(call)->doomed);
+	rt_buf_done(&write_of(call)->to_delete);
 }
 
 static struct write_call *write_new(struct http_request *req, void *api, const char *const *known)
@@ -32,7 +33,7 @@ static struct write_call *write_new(struct http_request *req, void *api, const c
 	if (write == NULL)
 		return NULL;
 	api_node_init(&write->node);
-	rt_buf_init(&write->doomed, SIZE_MAX);
+	rt_buf_init(&write->to_delete, SIZE_MAX);
 	write->version = -1;
 	write->call.clean = clean_write;
 	return write;
@@ -403,13 +404,13 @@ static void on_subtree_deleted(struct call *call, struct reply *reply)
 	}
 }
 
-static bool note_doomed(
+static bool note_to_delete(
 	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
 {
-	struct rt_buf *doomed = &write_of(call)->doomed;
-	rt_buf_slice(doomed, path);
-	rt_store32(rt_buf_grow(doomed, 4), path.len);
-	return doomed->len < call->api->frame_bytes;
+	struct rt_buf *to_delete = &write_of(call)->to_delete;
+	rt_buf_slice(to_delete, path);
+	rt_store32(rt_buf_grow(to_delete, 4), path.len);
+	return to_delete->len < call->api->frame_bytes;
 }
 
 /* One multi, so that a subtree goes whole or not at all. */
@@ -425,11 +426,11 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 		return;
 	}
 	struct rt_buf *body = call_body(call);
-	for (size_t end = write->doomed.len; end > 0;) {
-		uint32_t len = rt_load32(write->doomed.p + end - 4);
+	for (size_t end = write->to_delete.len; end > 0;) {
+		uint32_t len = rt_load32(write->to_delete.p + end - 4);
 		end -= 4 + (size_t)len;
 		api_put_multi_op(body, WIRE_OP_DELETE);
-		API_PUT(body, delete_request, rt_slice_of(write->doomed.p + end, len),
+		API_PUT(body, delete_request, rt_slice_of(write->to_delete.p + end, len),
 			end == 0 ? write->version : -1);
 	}
 	api_put_multi_end(body);
@@ -462,10 +463,10 @@ static void on_deleted(struct call *call, struct reply *reply)
 			WIRE_TXN_NODES_MAX);
 		call_write(call, WIRE_OP_REMOVE_RECURSIVE, CALL_FINAL, on_removed);
 	} else if (reply->err == ZK_NOT_EMPTY && write->recursive) {
-		rt_buf_clear(&write->doomed);
+		rt_buf_clear(&write->to_delete);
 		call_walk(call, &(struct walk_options){ .depth = INT64_MAX,
 					.limit = API_PAGE_MAX,
-					.visit = note_doomed,
+					.visit = note_to_delete,
 					.done = delete_subtree });
 	} else {
 		fail_write(write, reply->err);

@@ -15,8 +15,8 @@
 struct http_account {
 	uint64_t share_bytes;
 	uint64_t max_work_bytes; /* at most that */
-	uint64_t (*spare)(
-		void *arg); /* what may be borrowed now; called on any thread; may be NULL */
+	/* Returns how much may be borrowed now. It is called on any thread, and may be NULL. */
+	uint64_t (*spare)(void *arg);
 	void *arg;
 
 	_Atomic uint64_t state_bytes, work_bytes, branches;

@@ -55,11 +55,11 @@ void http_conn_set_reset(struct http_conn *conn, bool resets)
 	conn->resets = resets;
 }
 
-void http_conn_doom(struct http_conn *conn)
+void http_conn_close_later(struct http_conn *conn)
 {
-	if (conn->state == CONN_HANDSHAKE && !conn->doomed)
+	if (conn->state == CONN_HANDSHAKE && !conn->close_pending)
 		tls_handshake_cancel(&conn->handshake);
-	conn->doomed = true;
+	conn->close_pending = true;
 	http_charge_close(&conn->charge);
 	rt_list_remove(&conn->extra);
 	http_conn_schedule(conn);
@@ -71,7 +71,7 @@ void http_conn_shed(struct http_conn *conn, const char *why)
 	server->shared->shed++;
 	say_limited(&server->refused, run_now_ms(), RUN_CONF_WARN, "%s: HTTP connection closed: %s",
 		conn->caller.name, why);
-	http_conn_doom(conn);
+	http_conn_close_later(conn);
 	/* Now, since many more replies may be made before it is closed. */
 	MUST(evbuffer_drain(conn->out, http_conn_backlog(conn)) == 0);
 }
@@ -83,7 +83,7 @@ void http_conn_evict(struct http_charge *charge, const char *why)
 
 bool http_conn_is_closing(const struct http_conn *conn)
 {
-	return conn->doomed || conn->close_when_sent;
+	return conn->close_pending || conn->close_when_sent;
 }
 
 void http_conn_finish(struct http_conn *conn)
@@ -105,7 +105,7 @@ static void delete_events(struct http_conn *conn)
 static void retire(struct http_conn *conn)
 {
 	struct http_request *req = conn->request;
-	http_conn_doom(conn);
+	http_conn_close_later(conn);
 	http_takeover_end(conn);
 	/* close_notify would tell the client that a reply which was cut off is complete */
 	if (conn->state == CONN_IDLE)
@@ -171,7 +171,7 @@ static void flush_or_close(struct http_conn *conn)
 	rt_list_remove(&conn->due);
 	if (conn->state == CONN_HANDSHAKE)
 		return; /* the socket is the other thread's */
-	if (!conn->doomed)
+	if (!conn->close_pending)
 		http_io_flush(conn);
 	else if (conn->linger && conn->server->lingering < LINGERING_MAX)
 		linger(conn);
@@ -197,7 +197,7 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
 	/* browsers open connections in advance, and never use some */
 	if (conn->request != NULL)
 		conn->server->shared->timeouts++;
-	http_conn_doom(conn);
+	http_conn_close_later(conn);
 }
 
 /* ---- Its server ---- */

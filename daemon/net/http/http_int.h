@@ -10,7 +10,7 @@
  * http_request.c   the calls of handlers
  *
  * Handlers may end a connection in the middle of its own input, and the account may end any. So a connection is
- * only marked as doomed, and is closed later, from the event loop. */
+ * only marked, and is closed later, from the event loop. */
 #ifndef PANDO_HTTP_INT_H
 #define PANDO_HTTP_INT_H
 
@@ -47,8 +47,9 @@ struct http_shared {
 	unsigned worker_count;
 	pthread_mutex_t mutex;    /* of the ports' gates and the servers' arrivals */
 	_Atomic uint64_t sockets; /* of all connections */
+	/* The counters for http_stats. */
 	_Atomic uint64_t connections, replies[5], connections_refused, timeouts, shed,
-		foreign_refused; /* http_stats */
+		foreign_refused;
 };
 
 struct http_server {
@@ -129,7 +130,7 @@ struct http_conn {
 	struct http_charge charge;
 	uint64_t kept_bytes; /* see http_conn_set_kept_bytes */
 	bool admitted;       /* by the port's gate */
-	bool doomed;         /* to be closed by its server's `work` */
+	bool close_pending;  /* to be closed by its server's `work` */
 	bool close_when_sent;
 	bool resets; /* see http_conn_set_reset */
 	bool linger;
@@ -199,17 +200,17 @@ void http_conn_set_reset(struct http_conn *conn, bool resets);
 void http_conn_schedule(struct http_conn *conn);
 /* The callback of a server's `work`; arg is the server. */
 void http_conn_on_due(evutil_socket_t fd, short what, void *arg);
-/* Dooms it for the memory that it holds, and logs why. */
+/* Calls http_conn_close_later because of the memory that the connection holds, and logs why. */
 void http_conn_shed(struct http_conn *conn, const char *why);
 http_evict_fn http_conn_evict;
 /* Closes the connection from the event loop. */
-void http_conn_doom(struct http_conn *conn);
+void http_conn_close_later(struct http_conn *conn);
 /* Closes and frees it now. */
 void http_conn_destroy(struct http_conn *conn);
 
 /* ---- http_tls.c ---- */
 
-/* Lends the socket to the handshaker. Afterwards the connection is opened or doomed. */
+/* Lends the socket to the handshaker. Afterwards the connection is open, or about to be closed. */
 void http_tls_begin(struct http_conn *conn);
 /* Takes back the sockets whose handshakes are over. */
 void http_tls_take_finished(struct http_server *server);
@@ -231,7 +232,7 @@ void http_io_send_ahead(struct http_server *server);
 
 /* ---- http_takeover.c ---- */
 
-/* Looks at the first bytes in CONN_NEW. Unless it needs more, changes the state or moves or dooms the connection. */
+/* Looks at the first bytes in CONN_NEW. Unless it needs more, changes the state or moves or closes the connection. */
 void http_takeover_decide(struct http_conn *conn, struct rt_slice input);
 /* Closes the session, if there is one. */
 void http_takeover_end(struct http_conn *conn);

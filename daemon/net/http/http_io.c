@@ -17,7 +17,7 @@ static size_t waiting_bytes(const struct http_conn *conn) { return conn->in.len 
 
 static bool is_reading(const struct http_conn *conn)
 {
-	return (conn->state == CONN_HEAD || conn->state == CONN_BODY) && !conn->doomed &&
+	return (conn->state == CONN_HEAD || conn->state == CONN_BODY) && !conn->close_pending &&
 	       conn->destination == NULL;
 }
 
@@ -93,7 +93,7 @@ static void receive(struct http_conn *conn)
 	uint8_t bytes[HTTP_PIECE_BYTES];
 	ssize_t got = tls_recv(conn->tls, conn->fd, bytes, sizeof bytes);
 	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
-		http_conn_doom(conn);
+		http_conn_close_later(conn);
 	if (got <= 0)
 		return;
 	size_t len = (size_t)got;
@@ -134,7 +134,7 @@ void http_io_on_readable(evutil_socket_t fd, short what, void *arg)
 	else if (is_readable && conn->destination == NULL && !has_yielded(conn))
 		receive(conn);
 	http_conn_account(conn);
-	if (conn->destination != NULL && !conn->doomed)
+	if (conn->destination != NULL && !conn->close_pending)
 		http_move(conn);
 	else if (wants_input(conn) && (has_yielded(conn) || tls_stream_buffered(conn->tls)))
 		http_io_resume(conn);
@@ -204,7 +204,7 @@ static bool finish_piece(const struct piece *piece)
 	} else if (piece->sent == -EAGAIN || piece->sent == -EINTR) {
 		await_room(conn);
 	} else {
-		http_conn_doom(conn);
+		http_conn_close_later(conn);
 	}
 	return piece->sent >= 0;
 }
@@ -222,7 +222,7 @@ static bool send_all(struct http_conn *conn)
 
 static bool may_send(const struct http_conn *conn)
 {
-	return !conn->doomed && !event_pending(&conn->writable, EV_WRITE, NULL);
+	return !conn->close_pending && !event_pending(&conn->writable, EV_WRITE, NULL);
 }
 
 void http_io_send_ahead(struct http_server *server)
@@ -251,7 +251,7 @@ static void on_sent(struct http_conn *conn)
 	if (conn->close_when_sent) {
 		http_conn_set_reset(conn, false);
 		conn->linger |= waiting_bytes(conn) > 0;
-		http_conn_doom(conn);
+		http_conn_close_later(conn);
 	} else if (conn->state == CONN_IDLE) {
 		http_conn_set_deadline(conn, conn->server->options.idle_timeout_ms);
 		http_io_resume(conn);
@@ -276,7 +276,7 @@ void http_io_flush(struct http_conn *conn)
 		conn->request_bytes = waiting_bytes(conn);
 	}
 	http_conn_account(conn);
-	if (is_sent && !conn->doomed)
+	if (is_sent && !conn->close_pending)
 		on_sent(conn);
 }
 
@@ -289,6 +289,6 @@ void http_io_on_writable(evutil_socket_t fd, short what, void *arg)
 		await_room(conn);
 	} else {
 		conn->server->shared->timeouts++;
-		http_conn_doom(conn);
+		http_conn_close_later(conn);
 	}
 }

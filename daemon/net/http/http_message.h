@@ -27,8 +27,8 @@ struct http_message {
 	struct rt_buf body; /* without its framing; trailers are dropped */
 
 	/* Private. */
-	struct rt_buf
-		head; /* the method, the target, and each name and value, with NULs after them */
+	/* The method, the target, and each header's name and value, each followed by a NUL. */
+	struct rt_buf head;
 	struct rt_buf line; /* whose end has not come yet */
 	size_t fields_at, max_head_bytes, head_bytes;
 	unsigned lines;

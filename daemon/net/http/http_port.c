@@ -48,7 +48,7 @@ static void trim_extras(struct http_port *port)
 		count++;
 	}
 	if (count > LIMIT_HTTP_EXTRA_CONNECTIONS)
-		http_conn_doom(victim);
+		http_conn_close_later(victim);
 }
 
 /* Fits the port's limits to the memory that is left, so that no address gets all of that either. */
@@ -174,7 +174,7 @@ static bool accept_one(struct http_port *port)
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	struct http_conn *conn = http_conn_new(port->server, port, fd);
 	name_caller(&conn->caller, (struct sockaddr *)&from, len);
-	if (!admit(conn) || conn->doomed) {
+	if (!admit(conn) || conn->close_pending) {
 		http_conn_destroy(conn);
 	} else if (conn->caller.secure) {
 		http_tls_begin(conn);

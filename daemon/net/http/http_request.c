@@ -100,7 +100,10 @@ struct rt_slice http_body(struct http_request *req)
 	return body->len > 0 ? rt_slice_of(body->p, body->len) : rt_slice_str("");
 }
 
-bool http_closed(const struct http_request *req) { return req->conn == NULL || req->conn->doomed; }
+bool http_closed(const struct http_request *req)
+{
+	return req->conn == NULL || req->conn->close_pending;
+}
 
 bool http_reserve(struct http_request *req, size_t bytes)
 {
@@ -251,7 +254,7 @@ static void finish(struct http_request *req)
 void http_abort(struct http_request *req)
 {
 	if (req->conn != NULL)
-		http_conn_doom(req->conn);
+		http_conn_close_later(req->conn);
 	release(req);
 }
 

@@ -40,7 +40,7 @@ static uint64_t moving_bytes(const struct http_conn *conn)
 void http_move(struct http_conn *conn)
 {
 	struct http_server *to = conn->destination;
-	ASSERT(!conn->doomed && http_conn_backlog(conn) == 0);
+	ASSERT(!conn->close_pending && http_conn_backlog(conn) == 0);
 	http_conn_detach(conn);
 	to->options.account->state_bytes += moving_bytes(conn);
 	pthread_mutex_lock(&to->shared->mutex);

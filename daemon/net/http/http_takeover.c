@@ -14,7 +14,7 @@ static void take_over(struct http_conn *conn)
 	struct http_caller caller = conn->caller;
 	http_identities_init(&identities);
 	if (http_conn_is_extra(conn) || !http_identities_read(&identities, conn, &caller)) {
-		http_conn_doom(conn);
+		http_conn_close_later(conn);
 	} else {
 		conn->state = CONN_TAKEN_OVER;
 		http_charge_state(&conn->charge, conn->charge.state_bytes + HTTP_H2_BYTES);

@@ -42,12 +42,12 @@ void http_tls_take_finished(struct http_server *server)
 {
 	for (struct tls_handshake *job; (job = tls_handshaker_next(server->handshaker)) != NULL;) {
 		struct http_conn *conn = job->owner;
-		if (job->outcome == TLS_REFUSED && !conn->doomed)
+		if (job->outcome == TLS_REFUSED && !conn->close_pending)
 			note_refusal(conn, &job->refusal);
 		conn->tls = job->stream;
 		conn->state = CONN_NEW;
-		if (job->outcome != TLS_ESTABLISHED || conn->doomed) {
-			http_conn_doom(conn);
+		if (job->outcome != TLS_ESTABLISHED || conn->close_pending) {
+			http_conn_close_later(conn);
 			continue;
 		}
 		http_charge_state(&conn->charge, state_bytes(tls_stream_ssl(conn->tls)));

@@ -38,8 +38,8 @@ struct tls_handshake {
 	/* NULL, or for an HTTPS port its own rule on client certificates. Such a port bounds its streams
 	 * itself, so they do not count in the context, and cannot crowd out those of the client port. */
 	const enum tls_client_auth *https;
-	struct tls_context
-		*context; /* NULL, or with `https` other credentials than the handshaker's */
+	/* With `https`, credentials to use instead of the handshaker's. May be NULL. */
+	struct tls_context *context;
 	enum tls_http2 http2;
 
 	enum tls_outcome outcome;

@@ -62,13 +62,13 @@ struct zk_census {
 	uint64_t containers;
 	uint64_t ttl_nodes;
 	uint64_t quotas;
-	uint64_t hard_quotas,
-		reached_quotas; /* of those; and of these, the ones that allow no more */
+	/* How many of the quotas are hard, and how many hard ones allow no further growth. */
+	uint64_t hard_quotas, reached_quotas;
 	uint64_t sessions;
-	uint64_t
-		portable_sessions; /* whose password is the one that ZooKeeper derives from the id */
-	uint64_t other_cversions;  /* nodes whose cversion ZooKeeper would derive differently */
-	uint64_t large_counters; /* nodes whose next sequence number exceeds ZooKeeper's 31 bits */
+	/* The sessions whose password is the one that ZooKeeper derives from the id. */
+	uint64_t portable_sessions;
+	uint64_t other_cversions; /* nodes whose cversion ZooKeeper would derive differently */
+	uint64_t large_counters;  /* nodes whose next sequence number exceeds ZooKeeper's 31 bits */
 	struct zk_over_limit {
 		uint64_t nodes;
 		char path[200]; /* of the first, cut off at that length */

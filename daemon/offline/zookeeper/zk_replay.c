@@ -154,7 +154,7 @@ static bool decode_txn(int32_t type, struct rt_reader *r, struct operation *op)
 	return whole;
 }
 
-static int misfit(const struct replay *p, struct rt_slice path)
+static int fail_mismatch(const struct replay *p, struct rt_slice path)
 {
 	if (!p->strict)
 		return 0; /* R2 */
@@ -186,11 +186,11 @@ static int apply_create(const struct replay *p, const struct operation *op)
 		rt_slice_of(op->path.p, slash > op->path.p ? (size_t)(slash - op->path.p) : 1);
 	struct state_node parent;
 	if (!find(p, parent_path, &parent))
-		return misfit(p, parent_path);
+		return fail_mismatch(p, parent_path);
 	int32_t counter = (int32_t)(uint32_t)parent.created;
 	int32_t next = op->number != -1 ? op->number : (int32_t)((uint32_t)counter + 1);
 	if (p->strict && skips_ahead(next, counter))
-		return misfit(p, parent_path);
+		return fail_mismatch(p, parent_path);
 	struct state_node node = { .data = op->data,
 		.acl = zk_acl(s, op->list),
 		.stat = { .czxid = h->zxid,
@@ -203,7 +203,7 @@ static int apply_create(const struct replay *p, const struct operation *op)
 	bool created = state_import_create(s, op->path, &node); /* R1 */
 	state_import_acl_release(s, node.acl);
 	if (!created)
-		return misfit(p, parent_path);
+		return fail_mismatch(p, parent_path);
 	if (next > counter) { /* R3 */
 		parent.created = (uint32_t)next;
 		parent.stat.pzxid = h->zxid;
@@ -217,12 +217,12 @@ static int apply_set(const struct replay *p, const struct operation *op)
 	struct state *s = p->loader->state;
 	struct state_node node;
 	if (!find(p, op->path, &node))
-		return misfit(p, op->path);
+		return fail_mismatch(p, op->path);
 	int32_t *version = op->kind == SET_DATA ? &node.stat.version : &node.stat.aversion;
 	/* ZooKeeper also writes its configuration node without a transaction. */
 	if (p->strict && skips_ahead(op->number, *version) &&
 		!rt_slice_is(op->path, ZK_CONFIG_PATH))
-		return misfit(p, op->path);
+		return fail_mismatch(p, op->path);
 	*version = op->number;
 	if (op->kind == SET_DATA) {
 		node.data = op->data;
@@ -242,7 +242,7 @@ static int apply_delete(const struct replay *p, const struct operation *op)
 {
 	struct state_node node;
 	if (p->strict && find(p, op->path, &node) && node.stat.children > 0)
-		return misfit(p, op->path);
+		return fail_mismatch(p, op->path);
 	state_import_delete(p->loader->state, op->path, p->header->zxid);
 	return 0;
 }

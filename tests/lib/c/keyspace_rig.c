@@ -76,20 +76,20 @@ static int keep_row(void *arg, const struct store_row *row)
 static void end_batch(struct keyspace_rig *r)
 {
 	state_seal(r->state, &r->fb);
-	if (r->twin == NULL)
+	if (r->replica == NULL)
 		return;
 	store_fold_add(r->fold, &r->fb);
-	ASSERT(state_digest(r->twin) == state_digest(r->state));
+	ASSERT(state_digest(r->replica) == state_digest(r->state));
 }
 
-/* Returns the twin's answer, for rt_free. */
-static struct rt_slice apply_to_twin(struct keyspace_rig *r, const struct state_entry *e)
+/* Returns the replica's answer, for rt_free. */
+static struct rt_slice apply_to_replica(struct keyspace_rig *r, const struct state_entry *e)
 {
 	struct feed_batch fb;
 	feed_init(&fb);
-	int rc = state_apply(r->twin, e, &fb);
+	int rc = state_apply(r->replica, e, &fb);
 	ASSERT(rc == 0);
-	state_seal(r->twin, &fb);
+	state_seal(r->replica, &fb);
 	struct rt_slice answer = fb.results[0].count > 0 ? copy(fb.results[0].v[0].body)
 							 : (struct rt_slice){ 0 };
 	feed_done(&fb);
@@ -104,8 +104,8 @@ static void apply(struct keyspace_rig *r, struct rt_buf *payload)
 	r->fb.provenance = true;
 	int rc = state_apply(r->state, &e, &r->fb);
 	ASSERT(rc == 0);
-	if (r->twin != NULL) {
-		struct rt_slice answer = apply_to_twin(r, &e);
+	if (r->replica != NULL) {
+		struct rt_slice answer = apply_to_replica(r, &e);
 		ASSERT(r->fb.results[0].count == 0 ||
 			rt_slice_eq(answer, r->fb.results[0].v[0].body));
 		drop(answer);
@@ -134,7 +134,7 @@ static void open_session(struct keyspace_rig *r)
 void rig_init(struct keyspace_rig *r, uint8_t dialect)
 {
 	*r = (struct keyspace_rig){ .state = state_new(1),
-		.twin = state_new(2),
+		.replica = state_new(2),
 		.space = { rt_slice_str(dialect == KEYS_DIALECT_ETCD ? "/etcd" : "/consul"),
 			dialect, 0 },
 		.level = DISK_LEVEL,
@@ -149,8 +149,8 @@ void rig_init(struct keyspace_rig *r, uint8_t dialect)
 
 void rig_go_alone(struct keyspace_rig *r)
 {
-	state_free(r->twin);
-	r->twin = NULL;
+	state_free(r->replica);
+	r->replica = NULL;
 }
 
 void rig_done(struct keyspace_rig *r)
@@ -166,7 +166,7 @@ void rig_done(struct keyspace_rig *r)
 	store_fold_free(r->fold);
 	feed_done(&r->fb);
 	state_free(r->state);
-	state_free(r->twin);
+	state_free(r->replica);
 	rt_buf_done(&r->identities.bytes);
 	feed_done(&parts);
 }
@@ -237,7 +237,7 @@ void rig_reload(struct keyspace_rig *r)
 void rig_restore(struct keyspace_rig *r, int64_t zxid)
 {
 	feed_clear(&r->fb);
-	state_leave_ensemble(r->twin, zxid, r->time_ms, &r->fb);
+	state_leave_ensemble(r->replica, zxid, r->time_ms, &r->fb);
 	feed_clear(&r->fb);
 	state_leave_ensemble(r->state, zxid, r->time_ms, &r->fb);
 	r->zxid = zxid;

@@ -11,7 +11,7 @@
 
 struct keyspace_rig {
 	struct state *state;
-	struct state *twin;          /* NULL after rig_go_alone */
+	struct state *replica;       /* NULL after rig_go_alone */
 	struct feed_batch fb;        /* of the last entry, with provenance */
 	struct keys_space space;     /* of the requests that follow */
 	struct make_list identities; /* likewise */
@@ -35,7 +35,7 @@ struct rig_reply {
 /* With a session, and the root /etcd or /consul, which does not exist yet. Requests come through a port. */
 void rig_init(struct keyspace_rig *r, uint8_t dialect);
 void rig_done(struct keyspace_rig *r);
-/* For large trees: no twin, and no rows any more. */
+/* For large trees: no replica, and no rows any more. */
 void rig_go_alone(struct keyspace_rig *r);
 /* The requests that follow have this digest identity; NULL for none, "super" for the super user's. */
 void rig_login(struct keyspace_rig *r, const char *user);

@@ -130,17 +130,17 @@ def lock_delay(t):
         c = server.consul
         for delay, nanoseconds in (5, 5 * 10 ** 9), (10 ** 6, 10 ** 6), ("0.25s", 250 * 10 ** 6), ("5m", 60 * 10 ** 9):
             t.eq(c.must("GET", "session/info/" + c.session(lockdelay=delay))[0]["LockDelay"], nanoseconds, delay)
-        short, long, rival = c.session(LockDelay="50ms"), c.session(LockDelay="60s", Behavior="delete"), c.session()
+        short, long, waiter = c.session(LockDelay="50ms"), c.session(LockDelay="60s", Behavior="delete"), c.session()
         t.ok(c.put("short", acquire=short) and c.put("long/x", acquire=long), "two locks")
         t.ok(c.put("free", acquire=long) and c.put("free", release=long), "and one that is released")
         for session in short, long:
             c.must("PUT", "session/destroy/" + session)
-        t.ok(c.put("free", acquire=rival), "no delay follows a release")
-        wait_until(lambda: c.put("short", acquire=rival), "the end of a delay")
+        t.ok(c.put("free", acquire=waiter), "no delay follows a release")
+        wait_until(lambda: c.put("short", acquire=waiter), "the end of a delay")
         t.eq(c.entry("short")["LockIndex"], 2, "the second holder")
         server.restart()
         consul_cluster.wait_serving([server])
-        t.eq((c.entry("long/x"), c.put("long/x", acquire=rival)), (None, False), "a delay outlasts a restart")
+        t.eq((c.entry("long/x"), c.put("long/x", acquire=waiter)), (None, False), "a delay outlasts a restart")
 
 
 def refusals(t):

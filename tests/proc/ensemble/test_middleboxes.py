@@ -68,8 +68,8 @@ def check_promise(t, e, fault):
             holder.must("exists", "/held")
             promised = sent + TIMEOUT_S
             time.sleep(0.05)
-    with leader.client() as rival:
-        wait_until(lambda: rival.err("create", "/held", flags=1) == 0, "the session to expire", pause=0.05)
+    with leader.client() as waiter:
+        wait_until(lambda: waiter.err("create", "/held", flags=1) == 0, "the session to expire", pause=0.05)
     early = promised - time.monotonic()
     t.ok(early < 0, "the next holder starts %.1f s before the first one has to stop" % early)
 

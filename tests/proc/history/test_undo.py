@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""pando undo: which changes it takes for the last act, its patterns, and its question. And hard cases of why."""
+"""pando undo: which changes it takes for the last changeset, its patterns, and its question. And hard cases of why."""
 
 import base64
 import json
@@ -33,7 +33,7 @@ def a_large_delete(t, tool, client):
     t.eq((tool.must("count", "/big"), tool.must("get", "/big/10999")), ("11000\n", "10999"), "all are back")
 
 
-def the_bounds_of_an_act(t, tool, client):
+def the_bounds_of_a_changeset(t, tool, client):
     for path in ("/app", "/app/a", "/app/b", "/app/c"):
         client.must("create", path, b"0")
     client.must("multi", [("set", "/app/a", b"1"), ("set", "/app/c", b"1")])
@@ -43,7 +43,7 @@ def the_bounds_of_an_act(t, tool, client):
         t.eq(steps(tool, "-y", "/app"), [("create", "/app/b"), ("set", "/app/a")], "only the second write of a node")
     t.eq(tool.must("get", "/app/a"), "1", "the value before it")
     t.eq(steps(tool, "-y", "/app"), [("delete", "/app/b"), ("set", "/app/a")], "the undo of the undo")
-    t.eq(steps(tool, "-n", "/app/b", "/app/c"), [("create", "/app/b")], "one act for all paths")
+    t.eq(steps(tool, "-n", "/app/b", "/app/c"), [("create", "/app/b")], "one changeset for all paths")
     tool.fails(NO_NODE, "no recorded change", "undo", "/ap")
     tool.fails(USAGE, "/zookeeper", "undo", "/zookeeper/quota")
 
@@ -165,7 +165,7 @@ def main():
     with t.server(settings) as server, server.client(timeout=600000) as client:
         server.etcd = port
         pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
-        for case in (a_large_delete, the_bounds_of_an_act, a_namespace, many_matches, half_of_a_move,
+        for case in (a_large_delete, the_bounds_of_a_changeset, a_namespace, many_matches, half_of_a_move,
                      half_of_a_resumed_move, names_that_look_like_patterns, the_rest_of_an_undo, the_question,
                      why_after_many_requeues, why_after_two_lives_in_one_transaction):
             t.run(case.__name__.replace("_", " "), case, command.Tool(t, server), client)

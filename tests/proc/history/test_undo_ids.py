@@ -26,7 +26,7 @@ FAILED, USAGE, NO_NODE, CONFLICT, NOT_ALLOWED = 1, 2, 3, 5, 7
 COMMAND, BAD_ARGUMENTS = 1084, -8
 
 
-def acts(tool, *words):
+def changesets(tool, *words):
     return [json.loads(line) for line in tool.must("-o", "json", "history", *words).splitlines()]
 
 
@@ -57,7 +57,8 @@ def beside_a_producer(t, tool, client):
 def lines_of_a_shell(t, tool, client):
     fill(client, "/sh", 3)
     tool.must("shell", data=b"delete /sh/0\nset /sh/1 good\nset /sh/2 good\n")
-    offered, = [act["command"] for act in tool.json("undo", "-n", "/sh")["earlierActs"] if act["verb"] == "delete"]
+    offered, = [changeset["command"] for changeset in tool.json("undo", "-n", "/sh")["earlierActs"]
+                if changeset["verb"] == "delete"]
     tool.must("shell", data=b"cd /sh\n%s -y\n" % offered.encode())
     t.eq([tool.must(*words) for words in (("count", "/sh"), ("get", "/sh/1"), ("get", "/sh/2"))],
          ["3\n", "good", "good"], "the offered command can be pasted, and reverses one line")
@@ -66,12 +67,12 @@ def lines_of_a_shell(t, tool, client):
 def conflicts(t, tool, client):
     fill(client, "/c", 1)
     tool.must("cp", "-r", "/c", "/c2")
-    copy = acts(tool, "/c2")[0]["id"]
+    copy = changesets(tool, "/c2")[0]["id"]
     client.must("create", "/c2/theirs", b"x")
     tool.fails(CONFLICT, "/c2, so nothing is written", "undo", "-y", copy)
     client.must("create", "/c/closed", b"", [(zkwire.ALL, "ip", "10.0.0.1")])
     tool.must("shell", data=b"set /c one\nset /c two\n")
-    second, first = (act["id"] for act in acts(tool, "-n", "2", "/c"))
+    second, first = (changeset["id"] for changeset in changesets(tool, "-n", "2", "/c"))
     tool.fails(CONFLICT, "in conflict", "undo", "-y", first)
     for one in second, first, first:
         tool.must("undo", "-y", one)
@@ -85,7 +86,7 @@ def an_emptied_container(t, tool, client):
     client.must("create", "/box/x", b"v")
     tool.must("delete", "/box/x")
     pandotest.wait_until(lambda: client.call("exists", "/box").err, "its removal")
-    tool.must("undo", "-y", acts(tool, "/box")[0]["id"])
+    tool.must("undo", "-y", changesets(tool, "/box")[0]["id"])
     t.eq(tool.must("get", "/box/x"), "v", "it comes back with its child")
 
 
@@ -95,7 +96,7 @@ def without_a_record(t, tool, client):
     with tool.server.client() as other:
         for path in "/zk/0", "/zk/1", "/zk/2", "/zk":
             other.must("delete", path)
-        fixed = acts(tool, "/zk")[0]["id"]
+        fixed = changesets(tool, "/zk")[0]["id"]
         other.must("create", "/later", b"x")
     t.eq(tool.json("undo", "-n", fixed)["writes"], 4, "a range does not grow")
     expect(t, pando(tool.server, "undo", "-y", "/zk"), 0, "undone with 4 writes")
@@ -113,12 +114,12 @@ def a_record_is_its_authors(t, tool, client):
 
     fill(client, "/own", 2)
     tool.must("--auth", "digest:ann:secret", "delete", "/own/0")
-    hers = acts(tool, "/own")[0]["id"]
+    hers = changesets(tool, "/own")[0]["id"]
     with tool.server.client() as other:
         t.eq(announce(other, -1, 1, b"set /secret"), BAD_ARGUMENTS, "a verb holds no path")
         t.eq(announce(other, *(int(part, 16) for part in hers.split("-")), b"delete"), 0, "the same id")
         other.must("delete", "/own/1")
-    t.eq([act["id"] == hers for act in acts(tool, "-n", "2", "/own")], [False, True], "the list")
+    t.eq([changeset["id"] == hers for changeset in changesets(tool, "-n", "2", "/own")], [False, True], "the list")
     t.eq([step["path"] for step in tool.json("undo", "-n", hers)["steps"]], ["/own/0"], "the undo")
 
 
@@ -128,7 +129,7 @@ def a_source_out_of_sight(t, tool, client):
     for source, target in ("/private/x", "/public"), ("/excluded/x", "/included"):
         tool.must(*ann, "create", "-p", source, "v")
         tool.must(*ann, "mv", source, target)
-        move, = acts(tool, target)
+        move, = changesets(tool, target)
         for word in move["id"], target:
             said = expect(t, pando(tool.server, "undo", "-y", word), NOT_ALLOWED, "nothing was changed")
             t.ok(source not in said + str(move), said)
@@ -138,7 +139,7 @@ def a_source_out_of_sight(t, tool, client):
 def half_of_a_move(t, tool, client):
     fill(client, "/old", 2)
     tool.must("mv", "/old", "/new")
-    move = acts(tool, "/new")[0]["id"]
+    move = changesets(tool, "/new")[0]["id"]
     tool.fails(CONFLICT, "/new is not deleted", "undo", "-y", move, "/new")
     t.eq(tool.json("undo", "-n", move, "/old", "/new")["writes"], 6, "both paths")
 
@@ -146,7 +147,7 @@ def half_of_a_move(t, tool, client):
 def a_move_whose_source_is_taken(t, tool, client):
     fill(client, "/taken", 2)
     tool.must("mv", "/taken", "/away")
-    move = acts(tool, "/away")[0]["id"]
+    move = changesets(tool, "/away")[0]["id"]
     tool.must("create", "-p", "/taken/0", "default")
     tool.fails(CONFLICT, "/away is not deleted", "undo", "-y", "--skip-conflicts", move)
     t.eq(tool.server.api.post("/history/undo/?skip-conflicts&id=" + move).status // 100, 4, "over HTTP")
@@ -169,7 +170,7 @@ def a_resumed_copy(t, tool, client):
     tool.fails(CONFLICT, "differs from /wrong", "cp", "-r", "--resume", "/wrong", "/resumed")
     tool.must("cp", "-r", "--resume", "/right", "/resumed")
     t.eq(tool.must("get", "/resumed/1"), "later", "a source that was set between the snapshot and its copy")
-    t.eq(len(acts(tool, "/resumed")), 1, "both runs are one command")
+    t.eq(len(changesets(tool, "/resumed")), 1, "both runs are one command")
 
 
 def a_resumed_load(t, tool, client):
@@ -180,7 +181,7 @@ def a_resumed_load(t, tool, client):
     t.ok(tool.run("load", "dump")[0] != 0, "the first run stops")
     tool.must("quota", "delete", "/l")
     t.eq(tool.run("load", "--resume", "dump")[0], 0, "the second")
-    t.eq(acts(tool, "/l")[0]["created"], 6, "both are one command")
+    t.eq(changesets(tool, "/l")[0]["created"], 6, "both are one command")
 
 
 def a_large_move(t, tool, client):

@@ -168,7 +168,7 @@ class Model:
             expect(self.t, pando(link, "--timeout", "5m", "--session", "5m", *self.login(), *words), 0)
         self.ensemble.wait_whole()
         listed = expect(self.t, pando(self.ensemble, "-o", "json", "history", "-n", 10000), 0)
-        newest = next(act for act in map(json.loads, listed.splitlines()) if act.get("verb"))
+        newest = next(changeset for changeset in map(json.loads, listed.splitlines()) if changeset.get("verb"))
         self.t.eq(newest["verb"].split()[0], words[0], "the verb")
         self.commands.append(Command(newest["id"], words, self.observe(), set()))
 

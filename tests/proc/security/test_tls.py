@@ -284,7 +284,7 @@ def bad_settings(t, site):
     for kind, warned in (("RSA", True), ("ECDSA", False)):
         status, said = check(site.settings(ciphersuites="TLS_ECDHE_%s_WITH_AES_128_GCM_SHA256" % kind))
         t.eq((status, "type of key" in said), (0, warned), "an EC key with a suite for " + kind)
-    twin = pki.CA(os.path.join(site.folder, "twin"))
+    impostor = pki.CA(os.path.join(site.folder, "impostor"))
     for more, wanted in (
             ({"certFile": site.file("old.jks", b"\xfe\xed\xfe\xed\0\0\0\2")}, "keytool -importkeystore -srckeystore"),
             ({"certFile": own.pkcs12("right"), "keyStore.password": "wrong"}, "check the store's password"),
@@ -298,7 +298,7 @@ def bad_settings(t, site):
             ({"caFile": own.key + ".absent"}, "No such file"),
             ({"caFile": ""}, "needs a CA"),
             ({"crlFile": own.cert}, "has no CRL"),
-            ({"crlFile": twin.crl()}, "did not sign"),
+            ({"crlFile": impostor.crl()}, "did not sign"),
             ({"enabledProtocols": "TLSv1,TLSv1.1"}, "must include TLSv1.2 or TLSv1.3"),
             ({"ciphersuites": "TLS_NONSENSE"}, "names no suite"),
             ({"quorum.secretFile": own.key}, "needs sslQuorum=true")):

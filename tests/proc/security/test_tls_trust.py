@@ -95,13 +95,13 @@ def several_crls(t, site):
     ca, split = pki.CA(site.folder, "deltas"), pki.CA(site.folder, "split")
     good, early, late, held, released, lapsed, forged = (ca.member("m%d" % n) for n in range(7))
     first, second, third = (split.member("m%d" % n) for n in range(3))
-    twin = pki.CA(os.path.join(site.folder, "twin"), "deltas")
+    impostor = pki.CA(os.path.join(site.folder, "impostor"), "deltas")
     crls = [ca.numbered_crl(1, {lapsed: HOLD}),
             ca.numbered_crl(2, {early: "keyCompromise", held: HOLD, released: HOLD, forged: HOLD}),
             ca.numbered_crl(3, {late: "superseded", released: "removeFromCRL", early: "removeFromCRL"}, base=2),
             split.numbered_crl(1, {first: "keyCompromise"}), split.numbered_crl(2, {second: "keyCompromise"})]
     # Nothing checks the signature of a CRL among the CAs before it is used.
-    trusted = [ca.cert, split.cert, twin.numbered_crl(4, {forged: "removeFromCRL"}, base=2)]
+    trusted = [ca.cert, split.cert, impostor.numbered_crl(4, {forged: "removeFromCRL"}, base=2)]
     judge(t, site, [("in no CRL", good, "ok"), ("in the complete CRL", early, "revoked"),
                     ("in the delta CRL", late, "revoked"), ("on hold", held, "revoked"),
                     ("released by the delta CRL", released, "ok"), ("released by a complete CRL", lapsed, "ok"),

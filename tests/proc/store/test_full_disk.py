@@ -267,13 +267,13 @@ def await_idle_files(server, client):
         wait(lambda: metric(server, "zk_pando_state_rows_waiting") == 0, "a flush to begin")
 
 
-def the_retained_log_gives_way_first(t, rival):
+def the_retained_log_gives_way_first(t, cause):
     with members_on_disks(1, 48, with_etcd=True, logRetainBytes="1g") as (server,), server.client() as client:
         first = json.loads(etcd(server, "kv/put", key=b64(b"k"), value=b64(b"first")).body)["header"]["revision"]
         for _ in range(8):  # several segments of the archive
             etcd(server, "kv/put", key=b64(b"k"), value=b64(b"x" * 50000))
-        refused = sum(client.err("set", "/", b"%04d" % n * 50000) != OK for n in range(300 if rival == WRITES else 130))
-        if rival == LAST_BYTE:
+        refused = sum(client.err("set", "/", b"%04d" % n * 50000) != OK for n in range(300 if cause == WRITES else 130))
+        if cause == LAST_BYTE:
             etcd(server, "kv/put", key=b64(b"large"), value=b64(os.urandom(300000)))
             await_idle_files(server, client)
             server.signal(signal.SIGSTOP)  # or the ballast could also take what the log frees
@@ -281,7 +281,7 @@ def the_retained_log_gives_way_first(t, rival):
             server.signal(signal.SIGCONT)
             etcd(server, "kv/deleterange", key=b64(b"large"))
             wait(lambda: room(server.folder) > 7 * MIB, "the log to shrink")
-        if rival == PROGRAM:
+        if cause == PROGRAM:
             server.terminate(PATIENCE)
             take_room(server.folder, 3 * MIB)
             server.start()
@@ -481,8 +481,8 @@ def main():
                  a_member_with_a_smaller_disk_is_replaced):
         t.run(test.__name__.replace("_", " "), test)
     if not options.no_etcd:
-        for rival in WRITES, PROGRAM, LAST_BYTE:
-            t.run("the retained log gives way first, to " + rival, the_retained_log_gives_way_first, rival)
+        for cause in WRITES, PROGRAM, LAST_BYTE:
+            t.run("the retained log gives way first, to " + cause, the_retained_log_gives_way_first, cause)
     for old in (False, True):
         t.run("a snapshot that does not fit follows the tree, %s file" % ("old" if old else "new"),
               a_snapshot_that_does_not_fit_follows_the_tree, old)

@@ -110,14 +110,14 @@ def random_write(h, rng, top):
 
 
 def fuzzy_snapshots(t, p):
-    rng, h, tops = random.Random(1), History(), ["/t%d" % number for number in range(4)]
-    for number, top in enumerate(tops, 1):
+    rng, h, roots = random.Random(1), History(), ["/t%d" % number for number in range(4)]
+    for number, top in enumerate(roots, 1):
         h.open(number)
         h.commit(h.create(top))
 
     def writes():
         for _ in range(rng.randrange(12)):
-            random_write(h, rng, rng.choice(tops))
+            random_write(h, rng, rng.choice(roots))
 
     for _ in range(100):
         writes()

@@ -316,8 +316,8 @@ TEST(test_roles_count_then_and_now_also_across_a_gap, .to = 2)
 	ck_assert_str_eq(
 		values("/a", BACKWARDS, 0, 0), _i ? "granted GAP" : "granted before-roles END");
 	ck_assert_str_eq(values("/a", 0, zxid, 0), "granted END");
-	ck_assert_int_eq(
-		newest("/a", 0).marks, WIRE_HISTORY_MARK_REDACTED); /* despite the open ACL */
+	/* The change is redacted despite the open ACL. */
+	ck_assert_int_eq(newest("/a", 0).marks, WIRE_HISTORY_MARK_REDACTED);
 	ck_assert_str_eq(tree("/a", zxid), "NO_AUTH");
 	ck_assert_str_eq(values(POLICY_PATH, 0, 0, 0), "NO_AUTH");
 	struct wire_history_changes_request q = { .scope = WIRE_HISTORY_SCOPE_SESSION,

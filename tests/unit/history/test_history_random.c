@@ -394,8 +394,8 @@ TEST(test_answers_agree_with_a_copy_of_every_tree, .to = unit_seeds(8))
 			rig_start(&rig, stored_zxid);
 		} else if (is_lossy && what < 141) {
 			flood();
-		} else if (is_lossy && what < 146 &&
-			   rig_zxid(&rig) > ENTRIES / 4 * 3) { /* for one write the queue is full */
+		} else if (is_lossy && what < 146 && rig_zxid(&rig) > ENTRIES / 4 * 3) {
+			/* The queue is full for one write. */
 			rig.queue.bytes += rig.queue_bytes;
 			write_any();
 			rig.queue.bytes -= rig.queue_bytes;

@@ -134,8 +134,8 @@ static void commit(size_t op_count)
 	} else {
 		struct rt_buf body;
 		rt_buf_init(&body, SIZE_MAX);
-		MAKE(&body, wire_multi_header,
-			{ WIRE_OP_PANDO_IF, false, -1 }); /* only a branch may set ACLs */
+		/* Only a branch may set ACLs. */
+		MAKE(&body, wire_multi_header, { WIRE_OP_PANDO_IF, false, -1 });
 		MAKE(&body, wire_if_request, { .then_count = (uint32_t)op_count });
 		rt_buf_slice(&body, make_slice(&multi));
 		MAKE(&body, wire_multi_header, { -1, true, -1 });

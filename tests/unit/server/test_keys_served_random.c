@@ -43,8 +43,8 @@ struct watch_model {
 struct read_model {
 	int compare_count;
 	struct keys_compare compare;
-	struct keys_range ranges[2]
-				[2]; /* by branch; the second of each is in a nested transaction */
+	/* Indexed by branch. The second range of each is in a nested transaction. */
+	struct keys_range ranges[2][2];
 };
 
 struct request {

@@ -25,7 +25,7 @@ static void begin_consul(void) { rig_init(&rig, KEYS_DIALECT_CONSUL); }
 
 static void end(void)
 {
-	if (rig.twin != NULL)
+	if (rig.replica != NULL)
 		rig_reload(&rig);
 	rig_done(&rig);
 }

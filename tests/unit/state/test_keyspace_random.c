@@ -600,7 +600,7 @@ static void check_span(size_t first, size_t end)
 	ck_assert(keyspace_scan_next(&scan) == NULL && keyspace_count(ks, span) == count);
 	int64_t last = keyspace_last_change(ks, span);
 	ck_assert(last >= changed && last >= last_changes[first][end] && last <= model.revision);
-	ck_assert(last == keyspace_last_change(keyspace_at(rig.twin, 0), span));
+	ck_assert(last == keyspace_last_change(keyspace_at(rig.replica, 0), span));
 	last_changes[first][end] = last;
 }
 
@@ -661,7 +661,7 @@ static void check_many(const int64_t *changed, const bool *exists)
 		ASSERT(last >= changed[i]);
 	}
 	ck_assert(scan.left == 0 && keyspace_count(ks, span) == count);
-	ck_assert(last == keyspace_last_change(keyspace_at(rig.twin, 0), span));
+	ck_assert(last == keyspace_last_change(keyspace_at(rig.replica, 0), span));
 }
 
 /* It grows upwards, downwards or at random, shrinks by ranges and by single keys, and is emptied. */

@@ -121,6 +121,7 @@ static bool make(struct app *a, const struct request *request, struct identity *
 	*ret = (struct identity){ X509_new(), EVP_EC_gen("P-256") };
 	const struct identity *issuer = request->issuer != NULL ? request->issuer : ret;
 	X509 *cert = ret->cert;
+	/* Given NULL, X509_sign uses the key type's own digest: SHA-256 or none. */
 	return cert != NULL && ret->key != NULL && X509_set_version(cert, X509_VERSION_3) == 1 &&
 	       set_serial(cert) &&
 	       X509_NAME_add_entry_by_NID(X509_get_subject_name(cert), NID_commonName,
@@ -128,9 +129,7 @@ static bool make(struct app *a, const struct request *request, struct identity *
 		       0) == 1 &&
 	       X509_set_issuer_name(cert, X509_get_subject_name(issuer->cert)) == 1 &&
 	       set_validity(a, cert, request) && X509_set_pubkey(cert, ret->key) == 1 &&
-	       add_extensions(cert, request) &&
-	       X509_sign(cert, issuer->key, NULL) >
-		       0; /* NULL: the key type's own digest, SHA-256 or none */
+	       add_extensions(cert, request) && X509_sign(cert, issuer->key, NULL) > 0;
 }
 
 /* ---- Files ---- */

@@ -10,7 +10,7 @@
 
 /* ---- warnings ---- */
 
-struct warner {
+struct warning_sink {
 	struct app *app;
 	const char *file;               /* that the policy was read from, or NULL */
 	const struct policy_rule *only; /* the rule that was just added, or NULL for all */
@@ -18,7 +18,7 @@ struct warner {
 
 static void warn_of_line(void *arg, const struct policy_warning *w)
 {
-	const struct warner *to = arg;
+	const struct warning_sink *to = arg;
 	const struct policy_rule *rule = w->rule;
 	struct rt_slice scheme, id;
 	struct rt_buf shown;
@@ -45,7 +45,7 @@ static int change_and_warn(
 	struct policy *written = NULL;
 	int r = roles_change(a, edit, arg, &written);
 	if (r == OK)
-		policy_each_warning(written, warn_of_line, &(struct warner){ a, NULL, only });
+		policy_each_warning(written, warn_of_line, &(struct warning_sink){ a, NULL, only });
 	policy_free(written);
 	return r;
 }
@@ -167,7 +167,7 @@ static int access_list(struct app *a, const struct call *c)
 	if (r == OK)
 		list_roles(&a->out, &roles, only);
 	if (r == OK && only == NULL)
-		policy_each_warning(roles.policy, warn_of_line, &(struct warner){ .app = a });
+		policy_each_warning(roles.policy, warn_of_line, &(struct warning_sink){ .app = a });
 	if (r == OK)
 		cross_check_roles(a, only, NULL);
 	policy_draft_done(&roles);
@@ -454,7 +454,8 @@ static int read_policy(struct app *a, const char *name, struct policy **ret)
 					     error.what)
 				   : app_fail(a, USAGE, "%s: %s", lines.name, error.what);
 	if (r == OK)
-		policy_each_warning(*ret, warn_of_line, &(struct warner){ a, lines.name, NULL });
+		policy_each_warning(
+			*ret, warn_of_line, &(struct warning_sink){ a, lines.name, NULL });
 	lines_close(&lines);
 	rt_buf_done(&text);
 	return r;

@@ -33,7 +33,7 @@ static bool is_silent(const struct worker *w, const struct conn *c)
 	return w->now > (c->up ? c->heard_ns + timeout_ns * 2 / 3 : c->opened_ns + timeout_ns / 6);
 }
 
-static void tend(struct worker *w, struct conn *c)
+static void service_conn(struct worker *w, struct conn *c)
 {
 	if (c->fd >= 0 && is_silent(w, c))
 		conn_drop(w, c);
@@ -55,7 +55,7 @@ void resume_some(struct worker *w, uint64_t began_ns, uint64_t *turns)
 {
 	uint64_t due = (w->now - began_ns) / ms_ns * w->conns_n / SWEEP_MS;
 	for (; *turns < due; ++*turns)
-		tend(w, &w->conns[*turns % w->conns_n]);
+		service_conn(w, &w->conns[*turns % w->conns_n]);
 }
 
 void resume_all(struct worker *w, uint64_t began_ns, uint64_t *turns)
@@ -95,7 +95,7 @@ static uint64_t call(struct worker *w, const struct tmpl *request)
 		}
 		worker_turn(w, c->fd < 0 ? RETRY_MS : TURN_MS);
 		check_patience(w, began_ns);
-		tend(w, c);
+		service_conn(w, c);
 		sent = sent && c->up;
 	}
 	return w->now - began_ns;

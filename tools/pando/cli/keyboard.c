@@ -13,8 +13,8 @@
 enum {
 	MARK_BYTES = sizeof PASTE_BEGIN - 1,
 	PASTE_BYTES_MAX = 16 << 20,
-	ESCAPE_MS =
-		500, /* an ESC that nothing follows for so long is the key; readline's default */
+	/* An ESC that nothing follows for this long is the Escape key. This is readline's default. */
+	ESCAPE_MS = 500,
 	RECHECK_MS = 250, /* a signal that arrives just before a wait does not end it */
 };
 

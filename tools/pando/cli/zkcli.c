@@ -68,8 +68,8 @@ static void split(struct words *ret, const char *line, size_t len, bool at_promp
 			size_t whole = json_len(line + at, len - at);
 			to = mempcpy(to, line + at, whole);
 			at += whole;
-			takes_json = whole >
-				     0; /* or each further bracket would scan the line again */
+			/* Give up after a failure, or each further bracket would scan the line again. */
+			takes_json = whole > 0;
 		}
 		while (at < len && (quote != 0 ? line[at] != quote : !is_blank(line[at]))) {
 			*to++ = line[at++];

@@ -20,8 +20,8 @@ static struct key_count *count_of(struct key_usage *usage, const char *name)
 static void count_secret(struct key_usage *usage, const char *text, size_t len)
 {
 	struct cipher_text value;
-	(void)cipher_text_parse(
-		text, text + len, &value); /* one that is malformed may be repaired */
+	/* A malformed secret counts too, since it may be repaired. */
+	(void)cipher_text_parse(text, text + len, &value);
 	struct key_count *key = value.key[0] != '\0' ? count_of(usage, value.key) : NULL;
 	if (key != NULL)
 		key->secrets++;

@@ -1,7 +1,7 @@
 /* Showing changes. Paths, data and identities are other people's text, and always escaped. */
 #include "tools/pando/history/change.h"
 
-#include "common/history/past_act.h"
+#include "common/history/past_changeset.h"
 #include "tools/pando/history/line_diff.h"
 #include "tools/pando/tree/node.h"
 

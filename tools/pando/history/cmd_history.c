@@ -253,7 +253,7 @@ static int history_command(struct app *a, const struct call *c)
 {
 	if (a->shell != NULL && c->n == 0 && !call_has(c, 'n') && !c->is_pasted)
 		return shell_show_history(a);
-	return app_open(a, &a->main, a->servers) ?: acts_list(a, c);
+	return app_open(a, &a->main, a->servers) ?: changesets_list(a, c);
 }
 
 /* ---- The table ---- */

@@ -13,7 +13,7 @@ enum {
 };
 
 int why_command(struct app *a, const struct call *c);
-int acts_list(struct app *a, const struct call *c);
+int changesets_list(struct app *a, const struct call *c);
 int purge_command(struct app *a, const struct call *c);
 int undo_command(struct app *a, const struct call *c);
 int restore_command(struct app *a, const struct call *c);

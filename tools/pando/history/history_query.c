@@ -94,8 +94,8 @@ static int ask_member(struct app *a, struct pando *client, struct question *q)
 	}
 	if (r == OK && q->result == PANDO_BAD_ARGUMENTS && q->query != NULL &&
 		q->query->flags & PANDO_PARTIAL) {
-		q->query->flags &=
-			~(unsigned)PANDO_PARTIAL; /* an older server has nothing to mark */
+		/* An older server has nothing to mark. */
+		q->query->flags &= ~(unsigned)PANDO_PARTIAL;
 		r = ask_once(a, client, q);
 	}
 	return r == OK ? OK : app_stopped(a, r);

@@ -68,25 +68,27 @@ static bool has_identity(const struct pando_reply *me, const char *scheme, const
 }
 
 /* Whether the caller has the author's address and logins, as far as it may see them. */
-static bool has_own_author(struct app *a, const struct past_act *act)
+static bool has_own_author(struct app *a, const struct past_changeset *changeset)
 {
-	if (act->address == NULL)
+	if (changeset->address == NULL)
 		return true;
 	struct ask *k = ask_new();
 	k->quiet = true;
 	bool is_own = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL) ==
 			      OK &&
-		      has_identity(k->reply, "ip", act->address) &&
-		      (act->identities->scheme != NULL || a->auth == NULL);
-	for (const struct pando_acl *one = act->identities; is_own && one->scheme != NULL; one++)
+		      has_identity(k->reply, "ip", changeset->address) &&
+		      (changeset->identities->scheme != NULL || a->auth == NULL);
+	for (const struct pando_acl *one = changeset->identities; is_own && one->scheme != NULL;
+		one++)
 		is_own = has_identity(k->reply, one->scheme, one->id);
 	ask_free(k);
 	return is_own;
 }
 
-bool record_is_own(struct app *a, const struct past_act *act)
+bool record_is_own(struct app *a, const struct past_changeset *changeset)
 {
-	return act->verb != NULL && is_own_origin(a, act->origin) && has_own_author(a, act);
+	return changeset->verb != NULL && is_own_origin(a, changeset->origin) &&
+	       has_own_author(a, changeset);
 }
 
 /* ---- Recording ---- */
@@ -112,12 +114,12 @@ bool record_resume(struct app *a, const char *path)
 		.is_local = a->other.client != NULL };
 	const struct pando_change *change;
 	if (history_next(a, &scan, &change) == OK && change != NULL && change->command != NULL) {
-		struct past_act act;
-		past_act_init(&act, past_id_of(change), change);
-		resumes = strcmp(act.verb, a->doing) == 0 && has_own_author(a, &act) &&
+		struct past_changeset changeset;
+		past_changeset_init(&changeset, past_id_of(change), change);
+		resumes = strcmp(changeset.verb, a->doing) == 0 && has_own_author(a, &changeset) &&
 			  pando_set_command(a->main.client, a->doing, own_origin(a),
 				  change->command) == PANDO_OK;
-		past_act_done(&act);
+		past_changeset_done(&changeset);
 	}
 	history_scan_done(&scan);
 	return resumes;

@@ -3,7 +3,7 @@
 #ifndef PANDO_TOOL_RECORD_H
 #define PANDO_TOOL_RECORD_H
 
-#include "common/history/past_act.h"
+#include "common/history/past_changeset.h"
 #include "tools/pando/cli/app.h"
 
 /* Makes the client's later writes part of the command that is running. */
@@ -11,8 +11,8 @@ void record_begin(const struct app *a, struct pando *client);
 /* For --resume: goes on with the command that created the node, and returns true, if that was the caller's and has the
  * same verb. No write may be outstanding. */
 bool record_resume(struct app *a, const char *path);
-/* Whether the act is a command that was given in this terminal or script, and with the caller's identities. */
-bool record_is_own(struct app *a, const struct past_act *act);
+/* Whether the changeset is a command that was given in this terminal or script, and with the caller's identities. */
+bool record_is_own(struct app *a, const struct past_changeset *changeset);
 
 /* The history's bound on its size; 0 if there is no history, or it does not answer within a few seconds. */
 int64_t record_capacity(struct app *a);

@@ -2,10 +2,10 @@
 #include "tools/pando/history/restore.h"
 
 #include "tools/pando/cli/confirm.h"
-#include "tools/pando/history/aftermath.h"
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/change.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/history/unrestored.h"
 
 static void steps_json(struct out *o, const struct past_plan *plan)
 {
@@ -92,7 +92,7 @@ static void report_json(
 	if (x->transactions > 0)
 		js_put_i64(o, "zxid", x->zxid);
 	restore_show_steps(o, &x->plan, SIZE_MAX, false);
-	aftermath_show(a, o, x);
+	unrestored_show(a, o, x);
 	if (dry_run)
 		authors_show(o, &x->authors);
 	js_close(o, '}');
@@ -135,7 +135,7 @@ static void report(struct app *a, const struct past_restore *x, bool dry_run)
 		return;
 	}
 	restore_show_steps(o, &x->plan, SIZE_MAX, dry_run && o->terminal);
-	aftermath_show(a, o, x);
+	unrestored_show(a, o, x);
 	if (writes == 0) {
 		bool leaves = x->options.by != NULL ? x->plan.step_count > 0
 						    : x->plan.unknown_count > 0;

@@ -2,19 +2,19 @@
  * and goes on by itself only where the mistake is plain. */
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/confirm.h"
-#include "tools/pando/history/acts.h"
-#include "tools/pando/history/aftermath.h"
 #include "tools/pando/history/authors.h"
+#include "tools/pando/history/changesets.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/history/record.h"
 #include "tools/pando/history/restore.h"
+#include "tools/pando/history/unrestored.h"
 
 enum {
-	/* Each costs queries, so beyond that it is quicker to read the tops whole. */
+	/* Each costs queries, so beyond that it is quicker to read the subtrees whole. */
 	ROOTS_MAX = 200,
-	/* How long before the newest act another is still a candidate. */
-	RIVAL_AGE_MS = 3600 * 1000,
-	/* Candidates that are listed: of recorded commands and again of other acts. */
+	/* How long before the newest changeset another is still a candidate. */
+	CANDIDATE_AGE_MS = 3600 * 1000,
+	/* Candidates that are listed: of recorded commands and again of other changesets. */
 	LISTED_MAX = 8,
 };
 
@@ -28,8 +28,8 @@ struct undo {
 	struct patterns roots; /* with --since: the matches that were changed */
 	struct past_extent extent;
 	/* Without an id or --since. */
-	struct act_search search;
-	const struct past_act *listed[2 * LISTED_MAX], *chosen;
+	struct changeset_search search;
+	const struct past_changeset *listed[2 * LISTED_MAX], *chosen;
 	size_t listed_count;
 	bool has_listed;
 };
@@ -73,9 +73,9 @@ static int aim_since(struct undo *u, const struct history_clock *clock)
 	const struct call *c = u->run.call;
 	int64_t at = 0;
 	int r = history_point(u->run.app, clock, "--since", call_value(c, OPT_FROM), &at);
-	for (size_t i = 0; r == OK && i < u->area.tops.count; i++)
-		r = find_roots(u, u->area.tops.all[i], at);
-	const struct patterns *roots = u->roots.count > ROOTS_MAX ? &u->area.tops : &u->roots;
+	for (size_t i = 0; r == OK && i < u->area.subtrees.count; i++)
+		r = find_roots(u, u->area.subtrees.all[i], at);
+	const struct patterns *roots = u->roots.count > ROOTS_MAX ? &u->area.subtrees : &u->roots;
 	u->options = (struct past_restore_options){ .paths = roots->all,
 		.path_count = roots->count,
 		.at = at,
@@ -100,7 +100,7 @@ static int aim_at_id(struct undo *u, struct past_id id, const struct area *area)
 	struct past_extent *e = &u->extent;
 	(void)snprintf(u->rest, sizeof u->rest, "%s", past_id_format(id).text);
 	past_extent_done(e);
-	int r = acts_resolve(a, id, u->base, area, e);
+	int r = changesets_resolve(a, id, u->base, area, e);
 	if (r != OK)
 		return r;
 	if (area == NULL && e->unseen_count > 0)
@@ -119,15 +119,15 @@ static int aim_at_id(struct undo *u, struct past_id id, const struct area *area)
 
 static void list_candidates(struct undo *u, bool recorded)
 {
-	const struct past_acts *acts = &u->search.acts;
+	const struct past_changesets *changesets = &u->search.changesets;
 	size_t end = u->listed_count + LISTED_MAX;
-	for (size_t i = 0; i < acts->count && u->listed_count < end; i++) {
-		const struct past_act *act = acts->all[i];
-		if ((act->verb != NULL) != recorded ||
-			(i > 0 && !past_act_is_rival(act, acts->all[0])))
+	for (size_t i = 0; i < changesets->count && u->listed_count < end; i++) {
+		const struct past_changeset *changeset = changesets->all[i];
+		if ((changeset->verb != NULL) != recorded ||
+			(i > 0 && !past_changeset_is_candidate(changeset, changesets->all[0])))
 			continue;
-		if (!past_act_repeats(act, u->listed, u->listed_count))
-			u->listed[u->listed_count++] = act;
+		if (!past_changeset_repeats(changeset, u->listed, u->listed_count))
+			u->listed[u->listed_count++] = changeset;
 	}
 }
 
@@ -140,7 +140,7 @@ static void show_candidates(const struct undo *u, struct out *o, bool numbered)
 		if (numbered)
 			out_fmt(o, "%2zu", i + 1);
 		out_str(o, "  ");
-		act_show(o, u->listed[i]);
+		changeset_show(o, u->listed[i]);
 		out_fmt(o, "      pando undo %s\n", past_id_format(u->listed[i]->who.id).text);
 	}
 }
@@ -151,11 +151,11 @@ static void candidates_json(const struct undo *u, struct out *o)
 	js_open(o, '[');
 	for (size_t i = 0; i < u->listed_count; i++)
 		if (u->listed[i] != u->chosen)
-			act_json(o, u->listed[i]);
+			changeset_json(o, u->listed[i]);
 	js_close(o, ']');
 }
 
-/* Sets u->chosen to the user's answer. A dry run goes on with the newest act. */
+/* Sets u->chosen to the user's answer. A dry run goes on with the newest changeset. */
 static int ask_which(struct undo *u)
 {
 	struct app *a = u->run.app;
@@ -178,42 +178,43 @@ static int ask_which(struct undo *u)
 			u->run.name);
 	size_t choice = 0;
 	int r = asks ? confirm_choice(a, "Which one?", u->listed_count, &choice) : OK;
-	u->chosen = asks ? u->listed[choice] : u->search.acts.all[0];
+	u->chosen = asks ? u->listed[choice] : u->search.changesets.all[0];
 	if (dry_run && !o->json)
 		out_str(o,
 			"with --yes, you must give one of those ids; this is the plan for the newest:\n");
 	return r;
 }
 
-/* Only a record says where an act began. */
-static int check_is_whole(const struct undo *u, const struct past_act *act)
+/* Only a record says where a changeset began. */
+static int check_is_whole(const struct undo *u, const struct past_changeset *changeset)
 {
 	struct pando_history *h;
 	int r = history_status(u->run.app, &h);
 	if (r != OK)
 		return r;
-	bool is_cut = h->oldest_zxid > 0 && h->oldest_zxid == act->first_zxid - 1;
+	bool is_cut = h->oldest_zxid > 0 && h->oldest_zxid == changeset->first_zxid - 1;
 	for (size_t i = 0; i < h->gap_count; i++)
-		is_cut |= h->gaps[i]->last_zxid == act->first_zxid - 1;
+		is_cut |= h->gaps[i]->last_zxid == changeset->first_zxid - 1;
 	pando_history_free(h);
 	if (!is_cut)
 		return OK;
 	return app_fail(u->run.app, NO_HISTORY,
-		"%s: the last act may have begun before the history does, so nothing was changed; "
+		"%s: the last command may have begun before the history does, so nothing was changed; "
 		"to take back what is recorded, use `pando undo %s`",
-		u->run.name, past_id_format(act->who.id).text);
+		u->run.name, past_id_format(changeset->who.id).text);
 }
 
 static int aim_at_mistake(struct undo *u)
 {
 	struct app *a = u->run.app;
-	u->search = (struct act_search){ &u->area, &u->by, u->base, .reach_ms = RIVAL_AGE_MS };
-	int r = acts_find(a, &u->search);
-	if (r != OK || u->search.acts.count == 0)
+	u->search = (struct changeset_search){ &u->area, &u->by, u->base,
+		.reach_ms = CANDIDATE_AGE_MS };
+	int r = changesets_find(a, &u->search);
+	if (r != OK || u->search.changesets.count == 0)
 		return r ?: fail_no_change(u);
 	list_candidates(u, true);
 	list_candidates(u, false);
-	const struct past_act *newest = u->search.acts.all[0];
+	const struct past_changeset *newest = u->search.changesets.all[0];
 	if (call_has(u->run.call, OPT_BY) || (u->listed_count == 1 && !u->search.has_given_up) ||
 		record_is_own(a, newest))
 		u->chosen = newest;
@@ -258,10 +259,10 @@ static void show_plan(const struct undo *u, struct out *o, size_t limit, bool is
 {
 	if (u->options.extent != NULL) {
 		out_fmt(o, "%s  ", u->rest);
-		act_show(o, &u->extent.act);
+		changeset_show(o, &u->extent.changeset);
 	}
 	restore_show_steps(o, &u->run.x.plan, limit, is_preview && o->terminal);
-	aftermath_show(u->run.app, o, &u->run.x);
+	unrestored_show(u->run.app, o, &u->run.x);
 	show_elsewhere(u, o);
 	if (is_preview && !u->has_listed && u->listed_count > 1) {
 		out_in(o, BOLD, "if the mistake was earlier, use its id:\n");
@@ -298,7 +299,7 @@ static void report(const struct undo *u, bool dry_run, size_t transactions)
 		js_put_bool(o, "atomic", transactions <= 1);
 		js_put_i64(o, "transactions", (int64_t)transactions);
 		restore_show_steps(o, &u->run.x.plan, SIZE_MAX, false);
-		aftermath_show(u->run.app, o, &u->run.x);
+		unrestored_show(u->run.app, o, &u->run.x);
 		authors_show(o, &u->run.x.authors);
 		extent_json(u, o);
 		candidates_json(u, o);
@@ -329,13 +330,13 @@ static int review_again(struct restore_run *run)
 }
 
 /* Why the plan may delete the only copy of something, although the user has named only paths; NULL if it cannot. */
-static const char *doubt_about_deletes(const struct undo *u)
+static const char *risk_of_deletes(const struct undo *u)
 {
 	const struct past_extent *e = &u->extent;
 	if (u->chosen == NULL || call_has(u->run.call, OPT_BY) ||
 		past_plan_deletes(&u->run.x.plan) == 0)
 		return NULL;
-	if (e->act.verb == NULL)
+	if (e->changeset.verb == NULL)
 		return "no command is recorded for them";
 	if (e->deletes_elsewhere || e->unseen_count > 0)
 		return "the command may have moved them here";
@@ -355,14 +356,14 @@ static int review(struct restore_run *run)
 		show_plan(u, &a->err, STEPS_ASKED, true);
 	else if (!a->out.json)
 		show_plan(u, &a->out, SIZE_MAX, !call_has(c, 'y'));
-	const char *doubt = doubt_about_deletes(u);
-	if (doubt != NULL && !asks && !call_has(c, 'n'))
+	const char *risk = risk_of_deletes(u);
+	if (risk != NULL && !asks && !call_has(c, 'n'))
 		return app_fail(a, USAGE,
 			"%s: this would delete nodes, and %s, so nothing was changed; "
 			"if you mean it, use `pando undo %s`",
-			run->name, doubt, u->rest);
-	if (doubt != NULL && !a->out.json)
-		app_warn(a, "this deletes nodes, and %s%s", doubt,
+			run->name, risk, u->rest);
+	if (risk != NULL && !a->out.json)
+		app_warn(a, "this deletes nodes, and %s%s", risk,
 			asks ? "" : ", so --yes needs the id");
 	int r = restore_run_warn(run);
 	if (r != OK || !needs_answer || run->x.outcome != PAST_RESTORED)
@@ -406,7 +407,7 @@ int undo_command(struct app *a, const struct call *c)
 	r = r ?: restore_check_known(a, &u.run.x.plan);
 	restore_run_done(&u.run);
 	past_extent_done(&u.extent);
-	past_acts_done(&u.search.acts);
+	past_changesets_done(&u.search.changesets);
 	patterns_done(&u.roots);
 	area_done(&u.area);
 	return r;

@@ -10,7 +10,7 @@ enum { DEFAULT_COUNT = 20, COUNT_MAX = 10000, RECENT_CHANGES = 100, UUID_LEN = 3
 /* ---- A node ---- */
 
 /* The changes that explain a node's latest incarnation. Any of them may be NULL. */
-struct story {
+struct timeline {
 	const char *path;
 	struct history_pages pages;
 	struct history_scan recent;
@@ -23,7 +23,7 @@ struct story {
 	bool deletion_hidden; /* the node is gone, but the newest change shown leaves it there */
 };
 
-static void note_change(struct story *s, const struct pando_change *change)
+static void note_change(struct timeline *s, const struct pando_change *change)
 {
 	s->is_folded |= s->stat == NULL && change->fold != NULL && change->fold->of_siblings &&
 			change->kind != PANDO_CHANGE_DELETED;
@@ -51,7 +51,7 @@ static void note_change(struct story *s, const struct pando_change *change)
 		*slot = change;
 }
 
-static struct history_scan scan_back(struct story *s, int64_t zxid)
+static struct history_scan scan_back(struct timeline *s, int64_t zxid)
 {
 	return (struct history_scan){ .query = { .path = s->path,
 					      .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
@@ -60,7 +60,7 @@ static struct history_scan scan_back(struct story *s, int64_t zxid)
 		.keep = &s->pages };
 }
 
-static int read_back(struct app *a, struct story *s, struct history_scan *scan)
+static int read_back(struct app *a, struct timeline *s, struct history_scan *scan)
 {
 	const struct pando_change *change;
 	int r = OK;
@@ -72,7 +72,7 @@ static int read_back(struct app *a, struct story *s, struct history_scan *scan)
 }
 
 /* A node may have been set a million times, so the Stat's zxids lead to what the recent changes do not reach. */
-static int read_story(struct app *a, struct story *s, int64_t zxid)
+static int read_timeline(struct app *a, struct timeline *s, int64_t zxid)
 {
 	int r = history_state(
 		a, (struct pando_history_query){ .path = s->path, .zxid = zxid }, &s->now);
@@ -94,7 +94,7 @@ static int read_story(struct app *a, struct story *s, int64_t zxid)
 	return r;
 }
 
-static void story_json(struct out *o, const struct story *s)
+static void timeline_json(struct out *o, const struct timeline *s)
 {
 	const struct {
 		const char *key;
@@ -126,7 +126,7 @@ static void show_if(struct out *o, const struct pando_change *change)
 		change_show(o, change, 0);
 }
 
-static void show_story(struct app *a, const struct story *s)
+static void show_timeline(struct app *a, const struct timeline *s)
 {
 	struct out *o = &a->out;
 	const struct pando_stat *stat = s->stat;
@@ -168,7 +168,7 @@ static void show_story(struct app *a, const struct story *s)
 	show_if(o, s->deleted);
 }
 
-static int fail_unknown_node(struct app *a, const struct story *s)
+static int fail_unknown_node(struct app *a, const struct timeline *s)
 {
 	if (s->recent.hidden > 0)
 		return app_fail(a, NOT_ALLOWED,
@@ -186,13 +186,13 @@ static int fail_unknown_node(struct app *a, const struct story *s)
 }
 
 static void show_node(
-	struct app *a, const struct story *s, const struct lock_history *lock, int64_t count)
+	struct app *a, const struct timeline *s, const struct lock_history *lock, int64_t count)
 {
 	if (a->out.json) {
 		js_open(&a->out, '{');
-		story_json(&a->out, s);
+		timeline_json(&a->out, s);
 	} else {
-		show_story(a, s);
+		show_timeline(a, s);
 	}
 	if (lock->count > 0)
 		lock_history_show(a, lock, count);
@@ -212,9 +212,9 @@ static void show_node(
 
 static int why_node(struct app *a, const char *path, int64_t zxid, int64_t count)
 {
-	struct story s = { .path = path };
+	struct timeline s = { .path = path };
 	struct lock_history lock = { 0 };
-	int r = read_story(a, &s, zxid);
+	int r = read_timeline(a, &s, zxid);
 	s.moved_to = r == OK ? move_destination(a, s.deleted, zxid, &s.is_move_exact) : NULL;
 	if (r == OK && s.stat == NULL)
 		r = fail_unknown_node(a, &s);

@@ -1,6 +1,6 @@
 /* Where a recorded mv has put a node. The record has no paths, so they come from its changes. */
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/history/acts.h"
+#include "tools/pando/history/changesets.h"
 #include "tools/pando/history/cmd_history.h"
 
 /* A move keeps the shape of its subtree. So if it has created as many nodes as it has deleted, the common ancestors of
@@ -15,11 +15,11 @@ char *move_destination(
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
 	int fd = app_mute(a);
-	int r = acts_resolve(a, past_id_of(deleted), base, NULL, &e);
+	int r = changesets_resolve(a, past_id_of(deleted), base, NULL, &e);
 	app_unmute(a, fd);
-	const struct past_act *from = &e.deletions, *to = &e.creations;
+	const struct past_changeset *from = &e.deletions, *to = &e.creations;
 	if (r == OK && from->top != NULL && to->top != NULL &&
-		past_match_who(&e.act.who, deleted) == PAST_BY_AUTHOR) {
+		past_match_who(&e.changeset.who, deleted) == PAST_BY_AUTHOR) {
 		*ret_is_exact =
 			e.unseen_count == 0 && from->deleted == to->created &&
 			path_is_within(rt_slice_str(deleted->path), rt_slice_str(from->top));

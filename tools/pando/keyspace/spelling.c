@@ -63,10 +63,10 @@ static int choose(
 	struct spelling_choice choice =
 		key_spelling_choose(keyspace_root_of(l, s->path[0]), s, is_known, wants_key);
 	*ret = choice.meant;
-	if (r != OK || choice.rival == 0)
+	if (r != OK || choice.alternative == 0)
 		return r;
 	return app_fail(a, USAGE, "%s could be %s or %s; give one of those", s->path[0],
-		s->path[choice.meant], s->path[choice.rival]);
+		s->path[choice.meant], s->path[choice.alternative]);
 }
 
 /* Most paths name a node. Those cost one request, and no look at the keyspaces, which a role may forbid. */

@@ -42,7 +42,7 @@ struct term {
 		bool taken, failed, revoked;
 		bool lost;    /* or given up, because the session was about to expire */
 		bool expired; /* lost with the session */
-		int64_t doubt_left_ms; /* what was left of the session at the disconnect; 0 while connected */
+		int64_t session_left_ms; /* what was left of the session at the disconnect; 0 while connected */
 	} seen;
 	struct run_guard guard;
 };
@@ -93,8 +93,9 @@ static bool read_duration(const struct holding *h, int option, int64_t *ret_ms)
 static int read_health_options(struct holding *h)
 {
 	const struct call *c = h->call;
-	struct health_options *o = &h->guard.health;
-	*o = (struct health_options){ call_value(c, OPT_CHECK), CHECK_INTERVAL_MS, CHECK_START_MS };
+	struct health_check_options *o = &h->guard.health;
+	*o = (struct health_check_options){ call_value(c, OPT_CHECK), CHECK_INTERVAL_MS,
+		CHECK_START_MS };
 	if (o->script == NULL && (call_has(c, OPT_CHECK_INTERVAL) || call_has(c, OPT_CHECK_START)))
 		return app_fail(
 			h->app, USAGE, "--check-interval and --check-start need --check SCRIPT");
@@ -159,12 +160,12 @@ static void on_event(struct pando_grant *g, enum pando_grant_event event, void *
 		t->seen.taken = true;
 		break;
 	case PANDO_GRANT_DOUBT:
-		t->seen.doubt_left_ms = pando_session_left(t->app->main.client);
-		if (t->seen.doubt_left_ms > 0)
+		t->seen.session_left_ms = pando_session_left(t->app->main.client);
+		if (t->seen.session_left_ms > 0)
 			report(t, "connection lost; reconnecting while the command keeps running");
 		break;
 	case PANDO_GRANT_SURE:
-		t->seen.doubt_left_ms = 0;
+		t->seen.session_left_ms = 0;
 		report(t, "reconnected; the lock is still held");
 		break;
 	case PANDO_GRANT_LOST:
@@ -217,7 +218,7 @@ static int64_t job_time_left(void *arg)
 	int64_t timeout_ms = pando_session_timeout(client), left_ms = pando_session_left(client);
 	int64_t margin_ms = least(timeout_ms / 16, MARGIN_MAX_MS);
 	/* The client notices a silent server when at most a third of the timeout is left. */
-	int64_t noticed_ms = t->seen.doubt_left_ms > 0 ? t->seen.doubt_left_ms : timeout_ms / 3;
+	int64_t noticed_ms = t->seen.session_left_ms > 0 ? t->seen.session_left_ms : timeout_ms / 3;
 	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
 	if (left_ms <= margin_ms + least(grace_ms, t->guard.grace_ms)) {
 		report(t,

@@ -24,8 +24,8 @@ struct helper {
 	enum job_role role;
 	int signal_fd;
 	int64_t suspended_ms; /* when pando was first seen suspended; 0 while it runs */
-	struct procs
-		frozen; /* by this helper; those that were suspended already are not ours to resume */
+	/* The processes that this helper has stopped. It must not resume those that were suspended already. */
+	struct procs frozen;
 	struct procs seized; /* threads */
 };
 
@@ -210,11 +210,11 @@ static bool fork_role(struct job *job, enum job_role role)
 {
 	prctl(PR_SET_CHILD_SUBREAPER, 1UL); /* J1 */
 	pid_t pid = fork();
+	/* Both parent and child record the pid, in case one of them is killed. */
 	if (pid < 0)
 		job->shared->start_error = errno;
 	else
-		job->shared->pid[role] = pid != 0 ? pid
-						  : getpid(); /* by both, in case one is killed */
+		job->shared->pid[role] = pid != 0 ? pid : getpid();
 	return pid == 0;
 }
 

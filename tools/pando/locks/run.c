@@ -18,7 +18,7 @@ enum {
 struct run {
 	struct job job;
 	struct run_guard *guard; /* or NULL */
-	struct health health;
+	struct health_check health;
 	int wake_fd;
 	enum { QUIET, GATHERING, ASKING } phase; /* of finding out who else got a signal */
 	int64_t ask_at_ms;
@@ -133,7 +133,7 @@ static int check_health(struct run *r, int limit_ms)
 		job_kill_check(&r->job);
 		return limit_ms;
 	}
-	if (!health_poll(&r->health, &r->job)) {
+	if (!health_check_poll(&r->health, &r->job)) {
 		r->guard->unhealthy = r->guard->over = true;
 		return 0;
 	}
@@ -192,7 +192,7 @@ static int run_job(struct run *r, const struct job_command *command)
 	bool idle = a->idle;
 	a->idle = true; /* the program may go on without servers */
 	if (r->guard != NULL)
-		health_init(&r->health, &r->guard->health, command);
+		health_check_init(&r->health, &r->guard->health, command);
 	if (error == 0)
 		supervise(r);
 	job_kill_check(&r->job);

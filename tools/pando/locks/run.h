@@ -5,7 +5,7 @@
 #include <signal.h>
 
 #include "tools/pando/cli/app.h"
-#include "tools/pando/locks/health.h"
+#include "tools/pando/locks/health_check.h"
 
 /* For a program that, with all its descendants, may run only while a lock is held. */
 struct run_guard {
@@ -15,7 +15,7 @@ struct run_guard {
 	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. */
 	int64_t (*time_left)(void *arg);
 	void *arg;
-	struct health_options health;
+	struct health_check_options health;
 
 	/* Set by the caller's callbacks: */
 	bool over;      /* the job has to stop, */

@@ -11,8 +11,8 @@ enum { SETUP_HOSTS_MAX = 64, SETUP_ID_MAX = 255 }; /* pandod's limits */
 enum setup_api { SETUP_ETCD, SETUP_CONSUL, SETUP_APIS };
 
 struct setup_host {
-	char name
-		[CERT_HOST_BYTES]; /* a host name or an address, and so safe in a path or a command */
+	/* A host name or an address, which makes it safe in a path or a command. */
+	char name[CERT_HOST_BYTES];
 	int id;
 	bool observer;
 	bool added; /* by this run */

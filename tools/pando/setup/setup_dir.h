@@ -19,8 +19,8 @@ struct setup_dir {
 	int lock_fd;        /* -1 while the directory does not exist */
 	bool is_new;        /* it had no ensemble.conf */
 	struct ensemble_conf conf;
-	bool changed
-		[SETUP_HOSTS_MAX]; /* whose files setup_dir_write has changed, as in conf.hosts */
+	/* Which hosts' files setup_dir_write has changed, in the order of conf.hosts. */
+	bool changed[SETUP_HOSTS_MAX];
 };
 
 /* Locks the directory and reads its settings, or takes those of a new ensemble. Creates nothing. `path` must outlive

@@ -173,9 +173,9 @@ struct applying {
 	struct mirror *mirror;
 	struct transfer transfer;
 	struct builtins builtins;
-	struct surplus doomed;
-	const char *last_doomed; /* the root of the last subtree in it, or NULL */
-	bool replaces;           /* one of them is to come back as another kind of node */
+	struct surplus to_delete;
+	const char *last_to_delete; /* the root of the last subtree in it, or NULL */
+	bool replaces;              /* one of them is to come back as another kind of node */
 };
 
 static struct ask *quiet_ask(void)
@@ -219,24 +219,24 @@ static int wait_for(struct app *a, struct ask *k, const char *path)
 		       : app_refused(a, k->result, path);
 }
 
-static void doom_one(struct applying *x, const struct walk_node *n)
+static void mark_one_for_deletion(struct applying *x, const struct walk_node *n)
 {
 	if (node_is_of_lock(n->class))
 		losses_add(&x->mirror->losses, LOSS_HELD, n->path);
-	surplus_add(&x->doomed, n);
+	surplus_add(&x->to_delete, n);
 }
 
 /* Queues a node of the destination for deletion, with everything below it. */
-static int doom(struct applying *x, const struct probe *p)
+static int mark_for_deletion(struct applying *x, const struct probe *p)
 {
 	struct app *a = x->mirror->app;
 	const struct pando_stat *stat = p->copy->reply->stat;
 	if (surplus_spares(a, p->path))
 		return OK;
-	x->last_doomed = p->path;
+	x->last_to_delete = p->path;
 	if (stat->num_children == 0) {
-		doom_one(x, &(struct walk_node){ .path = p->path,
-				    .class = tree_class(&a->main, p->path, stat) });
+		mark_one_for_deletion(x, &(struct walk_node){ .path = p->path,
+						 .class = tree_class(&a->main, p->path, stat) });
 		return OK;
 	}
 	struct walk *w = walk_new(a, &a->main, p->path, 0, WALK_ALL_DEPTHS);
@@ -244,7 +244,7 @@ static int doom(struct applying *x, const struct probe *p)
 	int r;
 	walk_may_miss(w);
 	while ((r = walk_next(w, &n)) == OK && n != NULL)
-		doom_one(x, n);
+		mark_one_for_deletion(x, n);
 	walk_free(w);
 	return r;
 }
@@ -256,15 +256,15 @@ static int apply_probe(struct applying *x, const struct probe *p)
 	const struct pando_stat *copy = p->copy->result == PANDO_OK ? p->copy->reply->stat : NULL;
 	if (keyspace_reserves(&m->app->other, p->path) || keyspace_reserves(&m->app->main, p->path))
 		return OK;
-	/* If it went between the two reads, or the doomed parent has come back, an event says so. */
+	/* If it went between the two reads, or the deleted parent has come back, an event says so. */
 	if ((p->data->result == PANDO_OK && p->acl->result != PANDO_OK) ||
-		(x->last_doomed != NULL && path_is_below(p->path, x->last_doomed)))
+		(x->last_to_delete != NULL && path_is_below(p->path, x->last_to_delete)))
 		return OK;
 	if (p->data->result != PANDO_OK ||
 		!node_is_durable(tree_class(&m->app->other, p->path, data->stat)))
 		return copy != NULL && node_is_durable(tree_class(&m->app->main, p->path, copy)) &&
 				       !tree_is_there(p->path)
-			       ? doom(x, p)
+			       ? mark_for_deletion(x, p)
 			       : OK;
 	struct walk_node node = { .path = p->path,
 		.stat = data->stat,
@@ -276,7 +276,7 @@ static int apply_probe(struct applying *x, const struct probe *p)
 	struct item item = item_of_node(&node);
 	if (copy != NULL && !has_mode(m, &item, copy)) {
 		x->replaces = true;
-		return doom(x, p);
+		return mark_for_deletion(x, p);
 	}
 	if (copy != NULL && tree_is_stats(p->path))
 		return OK;
@@ -317,7 +317,7 @@ int mirror_apply(struct mirror *m)
 	struct applying x = { .mirror = m };
 	bool differ;
 	int r = surplus_load_keyspaces(a);
-	surplus_init(&x.doomed, a);
+	surplus_init(&x.to_delete, a);
 	transfer_init(&x.transfer, a, &a->main, REPLACE, 0, &m->losses);
 	x.transfer.keeps_paths = strcmp(link_chroot(&a->main), link_chroot(&a->other)) == 0;
 	x.transfer.replaces_source = true;
@@ -331,7 +331,7 @@ int mirror_apply(struct mirror *m)
 	m->replaced += x.transfer.replaced;
 	/* Also after a refusal, since deleting may make the room that was missing. */
 	uint64_t count = 0;
-	int deleted = r == OK || r == REFUSED ? surplus_delete(&x.doomed, &count) : OK;
+	int deleted = r == OK || r == REFUSED ? surplus_delete(&x.to_delete, &count) : OK;
 	m->deleted += count;
 	m->needs_scan |= x.replaces && count > 0; /* which then finds the subtree missing */
 	r = r != OK ? r : deleted;
@@ -339,7 +339,7 @@ int mirror_apply(struct mirror *m)
 		r = builtins_apply(a, &x.builtins, true, &differ);
 	builtins_done(&x.builtins);
 	m->has_applied |= r == OK;
-	surplus_done(&x.doomed);
+	surplus_done(&x.to_delete);
 	path_list_done(&list);
 	m->needs_scan = m->needs_scan || r != OK;
 	return r;

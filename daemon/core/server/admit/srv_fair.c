@@ -312,8 +312,8 @@ void fair_work(struct srv *s)
 {
 	struct fair *f = &s->fair;
 	ASSERT(f->allowance_writes <= writes_without_renewals(s));
-	ASSERT((f->window.in_flight == 0) ==
-		(f->allowance_writes == writes_without_renewals(s))); /* Q1 */
+	/* Invariant Q1. */
+	ASSERT((f->window.in_flight == 0) == (f->allowance_writes == writes_without_renewals(s)));
 	window_adjust(&f->window, s->now_ms);
 	/* Where a limit on all writes is reached, the two kinds alternate, so that neither starves. */
 	for (;;) {

@@ -86,8 +86,8 @@ static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 	struct state_children children;
 	const struct znode *parent = state_find(w->view, rt_slice_of(w->path.p, parent_bytes));
 	ASSERT(parent != NULL);
-	uint32_t wanted = w->name.len == 0 ? LIMIT_HISTORY_WALK_NODES
-					   : 1; /* it may come back often */
+	/* A walk may return to this parent often, so it asks for many children only the first time. */
+	uint32_t wanted = w->name.len == 0 ? LIMIT_HISTORY_WALK_NODES : 1;
 	if (!state_children_open(w->view, parent, &range, wanted, &children))
 		return STEP_LATER;
 	for (const struct znode *n; (n = state_children_next(&children)) != NULL;) {

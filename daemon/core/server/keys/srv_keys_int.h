@@ -45,12 +45,12 @@ struct conn_keys {
 	struct rt_list watches;
 	uint64_t watch_bytes;
 	struct rt_list due; /* in its client's list while it has notices to come, and room */
-	struct rt_list
-		due_watches; /* that may have something to say, in the order of their turns */
+	/* The watches that may have something to send, in the order in which they will be served. */
+	struct rt_list due_watches;
 	struct rt_list page_watches; /* that wait for pages[PAGE_OF_WATCH], its owner first */
-	struct watched_root
-		*progress_root; /* of a request for the progress of all its watches, or NULL */
-	int64_t latest_start;   /* no watch starts later */
+	/* The keyspace for which the client has requested the progress of all its watches, or NULL. */
+	struct watched_root *progress_root;
+	int64_t latest_start; /* no watch starts later */
 };
 
 struct shard_keys {
@@ -60,8 +60,8 @@ struct shard_keys {
 	struct rt_set watches; /* by connection and id */
 	uint64_t watches_made;
 	struct rt_buf referred; /* see srv_keys_past.c */
-	struct rt_blob
-		*old_policy_text;  /* of the RESTRICTION_ROLES that was needed last, or NULL */
+	/* The policy text of the RESTRICTION_ROLES that was needed last, or NULL. */
+	struct rt_blob *old_policy_text;
 	struct policy *old_policy; /* the same, parsed */
 	struct acl_memo verdicts;  /* empty between passes */
 	struct rt_buf path;        /* scratch */
@@ -201,9 +201,9 @@ struct revision_scan {
 	int64_t count;  /* of the span's keys, once it has returned KEY_FOUND or KEY_END */
 	bool has_count; /* until then, `count` is what the changes seen so far take away */
 	struct key_place next_change;
-	struct rt_buf
-		replaced;     /* a heap of the blocks that are still to come, and not in the tree */
-	uint64_t paged_bytes; /* of those, what came from the archive, at most */
+	/* A heap of the blocks that the scan has yet to return and that are no longer in the tree. */
+	struct rt_buf replaced;
+	uint64_t paged_bytes;   /* of those, what came from the archive, at most */
 	struct rt_blob *popped; /* the last one taken from it */
 	struct rt_buf last_key; /* that it had come to when it paused */
 

@@ -60,13 +60,13 @@ static void see_roles(struct visibility *k, struct key_pass *pass, struct rt_sli
 static bool see_restriction(
 	struct visibility *k, struct key_pass *pass, const struct key_restriction *g, bool is_live)
 {
-	bool is_vague = g->acl.p == NULL || g->kind == RESTRICTION_OVERFLOW;
-	if (is_vague && g->kind != RESTRICTION_PURGE && is_live)
+	bool lacks_acl = g->acl.p == NULL || g->kind == RESTRICTION_OVERFLOW;
+	if (lacks_acl && g->kind != RESTRICTION_PURGE && is_live)
 		return true;
 	if (g->kind == RESTRICTION_OVERFLOW && g->acl.p != NULL &&
 		access_decide(&k->access, WIRE_PERM_READ, (struct access_acl){ .entries = g->acl }))
 		return true;
-	if (is_vague)
+	if (lacks_acl)
 		note_forgotten(pass, g->revision);
 	if (g->kind == RESTRICTION_PURGE || g->kind == RESTRICTION_OVERFLOW)
 		return false;

@@ -214,9 +214,9 @@ static void begin_range(struct key_read *read, struct key_pass *pass)
 	read->scan.skips_denied = is_listing;
 	read->scan.needs_no_values = (q->flags & KEYS_RANGE_FLAG_KEYS_ONLY) &&
 				     q->sort == KEYS_TARGET_KEY;
+	/* One pair beyond the limit shows that there are more. */
 	if (q->limit > 0 && !range_examines_all(q))
-		read->scan.most_pairs =
-			(uint64_t)q->limit + 1; /* which shows that there are more */
+		read->scan.most_pairs = (uint64_t)q->limit + 1;
 	read->phase = COLLECTING;
 	struct queue_answer queue;
 	if (!read->filters && read->scan.revision == pass->info.revision &&

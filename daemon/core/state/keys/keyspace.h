@@ -87,8 +87,8 @@ struct access keyspace_access(const struct access_caller *who, uint32_t rights,
 struct keyspace_reader {
 	/* It must have a memo. */
 	struct access access;
-	uint64_t
-		examined; /* grows by the keys and directories that had to be looked at one by one */
+	/* Counts the keys and directories that had to be examined one by one. */
+	uint64_t examined;
 };
 /* Whether the reader may read all keys of the span, and the directories that overlap it.
  * Returns codes zk: OK, NO_AUTH, or OVER_LIMIT once the memo is above WIRE_CHECKED_BYTES_MAX. Takes

@@ -72,7 +72,7 @@ static int delete_key(struct keys_call *call, const struct rt_blob *block)
 					   : ZK_OK;
 }
 
-static void note_skipped(struct rehearsal *r, struct rt_slice first, struct rt_slice last)
+static void note_skipped(struct dry_run *r, struct rt_slice first, struct rt_slice last)
 {
 	if (r->first.len == 0 || keyspace_key_order(first, r->first) < 0)
 		r->first = first;
@@ -96,14 +96,14 @@ int run_delete(struct keys_call *call, const struct keys_delete *q)
 
 	uint32_t count = scan.left;
 	call->used.deleted += count;
-	bool is_large = call->used.deleted > KEYS_REHEARSED_KEYS ||
+	bool is_large = call->used.deleted > KEYS_DRY_RUN_KEYS ||
 			call->budget.old_data_bytes + value_bytes > KEYS_TXN_BYTES;
-	bool skips = call->rehearsal.is_on && is_large && count > 0;
+	bool skips = call->dry_run.is_on && is_large && count > 0;
 	/* The blocks outlive their keys, for the rollback. */
 	const struct rt_blob **blocks = scan_all(&scan);
 	if (skips) {
 		note_skipped(
-			&call->rehearsal, keyspace_key(blocks[0]), keyspace_key(blocks[count - 1]));
+			&call->dry_run, keyspace_key(blocks[0]), keyspace_key(blocks[count - 1]));
 		call->budget.old_data_bytes += value_bytes;
 	}
 	for (uint32_t i = 0; outcome == ZK_OK && !skips && i < count; i++)

@@ -18,8 +18,8 @@ struct taken {
 struct finder {
 	struct rt_slice *keys; /* of all puts, sorted */
 	uint32_t key_count;
-	int32_t *
-		sums; /* a Fenwick tree: its sum up to a rank is the number of writes that cover it */
+	/* A Fenwick tree. Its sum up to a key's rank is the number of writes that cover that key. */
+	int32_t *sums;
 	struct taken *taken; /* in the order of their taking */
 	uint32_t taken_count;
 };

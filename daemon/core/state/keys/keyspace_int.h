@@ -154,7 +154,7 @@ struct call_usage {
 };
 
 /* See keyspace_txn.c. */
-struct rehearsal {
+struct dry_run {
 	bool is_on;
 	/* The least and the greatest key whose deletion was skipped; empty for none. */
 	struct rt_slice first, last;
@@ -169,7 +169,7 @@ struct keys_call {
 	struct rt_buf *answer;     /* empty at first; NULL without a keyspace */
 	struct keys_terms terms;
 	struct call_usage used;
-	struct rehearsal rehearsal;
+	struct dry_run dry_run;
 };
 
 typedef int keys_call_fn(struct keys_call *call, const void *request);

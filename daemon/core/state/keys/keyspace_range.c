@@ -72,8 +72,8 @@ static bool passes_filters(const struct keys_range *q, const struct keys_pair *p
 struct sort_entry {
 	int64_t number;
 	struct rt_slice value; /* empty unless it decides */
-	uint32_t
-		at; /* in the collector's buffer, where equal ones are in the order of their keys */
+	/* The offset in the collector's buffer, which holds equal entries in the order of their keys. */
+	uint32_t at;
 	int32_t direction;
 };
 

@@ -210,8 +210,8 @@ void keyspace_span_path(const struct keys_space *space, struct keys_span span, s
 /* The overlapping directories that the index does not find. */
 struct outer_directories {
 	uint32_t count;
-	const struct znode
-		*v[KEYS_KEY_DEPTH + 3]; /* with the root, and twice the one for unslashed keys */
+	/* The three extra slots are for the root and, twice, the directory of unslashed keys. */
+	const struct znode *v[KEYS_KEY_DEPTH + 3];
 };
 
 static const struct znode *nearest(const struct keyspace *ks, struct rt_buf *path)

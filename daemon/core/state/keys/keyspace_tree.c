@@ -228,8 +228,8 @@ static void check_znode(const struct keyspace *ks, const struct znode *n, struct
 	ASSERT(f.mod_revision <= revision_of(ks) && (f.lease == 0) == (f.owner == 0));
 	if (f.lease == 0)
 		return;
-	ASSERT(lease_find(ks, f.lease) != NULL &&
-		lease_find(ks, f.lease)->owner == f.owner); /* K2 */
+	/* Invariant K2. */
+	ASSERT(lease_find(ks, f.lease) != NULL && lease_find(ks, f.lease)->owner == f.owner);
 	check_item(&ks->by_lease, n, &f);
 }
 
@@ -275,8 +275,8 @@ void keyspaces_check(const struct state *s)
 		keys += all.item.keys;
 		leased -= key_index_summary(&ks->by_lease, NULL, NULL).item.keys;
 		leases += ks->leases_by_id.count;
-		ASSERT(ks->leases_by_id.count ==
-			znode_kids(tree_at(s, ks->leases))->count); /* K2 */
+		/* Invariant K2. */
+		ASSERT(ks->leases_by_id.count == znode_kids(tree_at(s, ks->leases))->count);
 		ASSERT(ks->stored.compacted <= revision_of(ks));
 		ASSERT(revision_of(ks) <= revision_at(ks, s->zxid)); /* K3 */
 		uint32_t at = 0;

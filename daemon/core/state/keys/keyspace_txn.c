@@ -1,7 +1,7 @@
 /* Apply of KEYS_WRITE: comparisons choose the branches, whose operations then run in order, all or none.
  *
  * An operation that fails after a large delete would have all its keys brought back, as often as the client cares to
- * ask. So a transaction of several operations begins as a rehearsal, in which large deletes are only priced. If none
+ * ask. So a transaction of several operations begins as a dry run, in which large deletes are only priced. If none
  * was large, that was the real run. If it fails for a reason that those keys have no part in, that is its outcome.
  * Otherwise it is rolled back and runs in full.
  *
@@ -10,13 +10,13 @@
 
 #define LENGTH_BYTES 4u
 #define RESULT_HEAD_BYTES (2 + LENGTH_BYTES) /* of an op_result, before its body */
-/* As an outcome: a rehearsal has come to an operation that could see a key whose deletion it has skipped. */
+/* As an outcome: a dry run has come to an operation that could see a key whose deletion it has skipped. */
 #define UNDECIDED 256
 
 struct txn_run {
 	struct keys_call *call;
-	struct rt_buf
-		choices; /* a byte for each nested transaction that runs, in order: whether it succeeds */
+	/* One byte for each nested transaction that runs, in order, which says whether it succeeds. */
+	struct rt_buf choices;
 	size_t next_choice;
 	bool is_one_op;
 	bool has_failed;
@@ -69,7 +69,7 @@ int call_may_read(struct keys_call *call, struct keys_span span, bool examines_a
 
 static bool meets_skipped(const struct keys_call *call, struct keys_span span)
 {
-	const struct rehearsal *r = &call->rehearsal;
+	const struct dry_run *r = &call->dry_run;
 	if (r->first.len == 0 || keyspace_key_order(span.key, r->last) > 0)
 		return false;
 	return keyspace_key_order(span.key, r->first) >= 0 || keyspace_span_has(span, r->first);
@@ -295,23 +295,23 @@ static int run_once(struct keys_call *call, const struct keys_txn *q)
 	return outcome == ZK_OK && t.has_failed ? KEYS_STATUS_FAILED : outcome;
 }
 
-static int rehearse_and_run(struct keys_call *call, const struct keys_txn *q)
+static int run_after_dry_run(struct keys_call *call, const struct keys_txn *q)
 {
 	const struct op_context *c = &call->context;
 	struct txn_start start = txn_begin(c);
-	call->rehearsal.is_on = true;
+	call->dry_run.is_on = true;
 	int outcome = run_once(call, q);
 	/* The deletions may make room in a quota or a lease. */
 	bool is_final = outcome != ZK_OK && outcome != UNDECIDED && outcome != ZK_QUOTA_EXCEEDED &&
 			outcome != KEYS_STATUS_LEASE_FULL;
-	if (is_final || call->rehearsal.first.len == 0)
+	if (is_final || call->dry_run.first.len == 0)
 		return outcome;
 	txn_end(c, &start, false);
 	txn_forget_failure(c);
 	txn_budget_done(c);
 	call->budget = (struct txn_budget){ .is_small = call->budget.is_small };
 	call->used = (struct call_usage){ 0 };
-	call->rehearsal = (struct rehearsal){ 0 };
+	call->dry_run = (struct dry_run){ 0 };
 	rt_buf_clear(call->answer);
 	return run_once(call, q);
 }
@@ -340,9 +340,9 @@ static int run_txn(struct keys_call *call, const void *request)
 		call->terms.answer_bytes =
 			KEYS_SMALL_ANSWER_BYTES + (uint32_t)keys_txn_size(checked->txn);
 	/* A rollback would take a new keyspace with it. */
-	bool rehearses = facts->deletes > 0 && !call->has_created &&
-			 facts->deletes + facts->puts + facts->ranges + facts->compares > 1;
-	return (rehearses ? rehearse_and_run : run_once)(call, checked->txn);
+	bool needs_dry_run = facts->deletes > 0 && !call->has_created &&
+			     facts->deletes + facts->puts + facts->ranges + facts->compares > 1;
+	return (needs_dry_run ? run_after_dry_run : run_once)(call, checked->txn);
 }
 
 int op_keys_write(const struct op_context *c, struct write *w)

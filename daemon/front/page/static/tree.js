@@ -34,7 +34,7 @@ class Outline {
   #rows = [];
   #entries = new Map(); // by path
   #scrollToCursor = false;
-  // The tops of what the user's roles allow. The way to them is shown where a directory cannot be listed.
+  // The roots of the subtrees that the user's roles allow. The way to them is shown where listing is denied.
   subtrees = [];
 
   constructor(signal) {
@@ -141,7 +141,8 @@ class Outline {
     const { page, failure, starts, stat } = this.#entry(path);
     this.#rows.push({ key: path, path, depth, isNode: true });
     if (!opened.has(path)) return;
-    const extra = (label, act) => this.#rows.push({ key: `${label}${path}`, path, depth: depth + 1, label, act });
+    const extra = (label, action) =>
+      this.#rows.push({ key: `${label}${path}`, path, depth: depth + 1, label, action });
     const children = page?.children.map(name => childOf(path, name)) ?? (failure ? this.#towardsSubtrees(path) : []);
     const leadsOn = !page && children.length > 0 && !failure.isOutage;
     const pinned = toSelected[depth] === path && toSelected[depth + 1];
@@ -171,7 +172,7 @@ class Outline {
     const { stat } = this.#entry(row.path), hasChildren = this.#hasChildren(row);
     const onclick = event => {
       if (event.target.matches('.twisty') && hasChildren) return this.#toggle(row.path);
-      if (!row.isNode) return row.act?.();
+      if (!row.isNode) return row.action?.();
       this.#open(row.path);
       location.hash = treeHref(row.path);
       this.render();
@@ -180,7 +181,7 @@ class Outline {
       id: `row-${i}`, role: 'treeitem', 'aria-level': row.depth + 1, 'data-path': row.isNode && row.path, onclick,
       'aria-selected': String(row.key === this.#selected), 'aria-expanded': hasChildren && String(opened.has(row.path)),
     }, Array.from({ length: row.depth }, () => h('span.indent')), h('span.twisty'),
-    !row.isNode ? h(row.act ? 'span.pager' : 'span.dim', row.label) : [
+    !row.isNode ? h(row.action ? 'span.pager' : 'span.dim', row.label) : [
       nameView(row.path),
       hasDraft(row.path) && h('span.tag.draft', 'draft'),
       stat && isEphemeral(stat) && h('span.tag', isLeased(row.path, stat.ephemeralOwner) ? 'leased' : 'ephemeral'),
@@ -222,7 +223,7 @@ class Outline {
     const isOpen = this.#hasChildren(row) && opened.has(row.path);
     const step = by => () => this.#move(rows[Math.min(Math.max(at + by, 0), rows.length - 1)]);
     const up = () => this.#move(rows.find(each => each.key === (row.isNode ? parentOf(row.path) : row.path)));
-    const toggle = () => row.isNode ? this.#toggle(row.path) : row.act?.();
+    const toggle = () => row.isNode ? this.#toggle(row.path) : row.action?.();
     const action = {
       ArrowDown: step(1), ArrowUp: step(-1), PageDown: step(20), PageUp: step(-20),
       Home: step(-Infinity), End: step(Infinity), Enter: toggle,

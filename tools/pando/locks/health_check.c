@@ -1,4 +1,4 @@
-#include "tools/pando/locks/health.h"
+#include "tools/pando/locks/health_check.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,18 +8,18 @@
 
 enum { FAILURES_MAX = 3 };
 
-void health_init(
-	struct health *h, const struct health_options *options, const struct job_command *command)
+void health_check_init(struct health_check *h, const struct health_check_options *options,
+	const struct job_command *command)
 {
 	int64_t now_ms = job_now();
-	*h = (struct health){ .options = *options,
+	*h = (struct health_check){ .options = *options,
 		.command = command,
 		.next_ms = now_ms + options->interval_ms,
 		.counts_from_ms = now_ms + options->start_ms };
 }
 
 /* In a session of its own, the check is out of the terminal's reach and can be killed as a group. */
-_Noreturn static void become_check(const struct health *h, const struct job *job)
+_Noreturn static void become_check(const struct health_check *h, const struct job *job)
 {
 	setsid();
 	prctl(PR_SET_PDEATHSIG, (unsigned long)SIGKILL);
@@ -33,7 +33,7 @@ _Noreturn static void become_check(const struct health *h, const struct job *job
 	job_exec(job, &(struct job_command){ argv, h->command->env, h->command->env_count });
 }
 
-static void start_check(struct health *h, struct job *job)
+static void start_check(struct health_check *h, struct job *job)
 {
 	/* pando's handlers write to shared memory, so they must not run in the child. */
 	sigset_t all, old;
@@ -51,7 +51,7 @@ static void start_check(struct health *h, struct job *job)
 	h->next_ms = job_now() + h->options.interval_ms;
 }
 
-static void judge_check(struct health *h, struct job *job)
+static void judge_check(struct health_check *h, struct job *job)
 {
 	bool timed_out = job->check_pid != 0;
 	job_kill_check(job);
@@ -76,7 +76,7 @@ static void judge_check(struct health *h, struct job *job)
 		h->failures == FAILURES_MAX ? "; stopping the command" : "");
 }
 
-bool health_poll(struct health *h, struct job *job)
+bool health_check_poll(struct health_check *h, struct job *job)
 {
 	bool due = job_now() >= h->next_ms;
 	if (h->pending && (due || job->check_pid == 0))

@@ -1,10 +1,10 @@
 /* A job's health check: a shell command that pando runs periodically, as its own child and so outside the job. */
-#ifndef PANDO_HEALTH_H
-#define PANDO_HEALTH_H
+#ifndef PANDO_HEALTH_CHECK_H
+#define PANDO_HEALTH_CHECK_H
 
 #include "tools/pando/locks/job_helpers.h"
 
-struct health_options {
+struct health_check_options {
 	/* NULL if there is no check. */
 	const char *script;
 	/* From the start of one check to that of the next, and so also the timeout of each. */
@@ -13,8 +13,8 @@ struct health_options {
 	int64_t start_ms;
 };
 
-struct health {
-	struct health_options options;
+struct health_check {
+	struct health_check_options options;
 	/* The check gets the same environment as this. */
 	const struct job_command *command;
 	int64_t next_ms, counts_from_ms;
@@ -24,11 +24,11 @@ struct health {
 };
 
 /* Call it as the job starts. `command` must outlive h. */
-void health_init(
-	struct health *h, const struct health_options *options, const struct job_command *command);
+void health_check_init(struct health_check *h, const struct health_check_options *options,
+	const struct job_command *command);
 
 /* After job_reap: judges a check that has exited or timed out, and starts one that is due. Returns false, after a
  * message, when too many in a row have failed. Otherwise call it again by h->next_ms. */
-bool health_poll(struct health *h, struct job *job);
+bool health_check_poll(struct health_check *h, struct job *job);
 
 #endif

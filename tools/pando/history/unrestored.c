@@ -1,4 +1,4 @@
-#include "tools/pando/history/aftermath.h"
+#include "tools/pando/history/unrestored.h"
 
 #include "tools/pando/admin/cons.h"
 #include "tools/pando/cli/level.h"
@@ -98,7 +98,7 @@ static void show_sessions(struct app *a, struct out *o, const struct past_survey
 	four_done(connections.servers, connections.count);
 }
 
-void aftermath_show(struct app *a, struct out *o, const struct past_restore *x)
+void unrestored_show(struct app *a, struct out *o, const struct past_restore *x)
 {
 	struct losses losses = { .count[LOSS_VERSION] = x->lost_versions,
 		.example[LOSS_VERSION] = x->lost_version };

@@ -1,4 +1,4 @@
-#include "tools/pando/history/acts.h"
+#include "tools/pando/history/changesets.h"
 
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 #include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/tree.h"
 
-/* Changes that are read beyond the newest act, and beyond the last act that is wanted. */
+/* Changes that are read beyond the newest changeset, and beyond the last changeset that is wanted. */
 enum { SEARCHED_MAX = 100000, TRAILING_MAX = 1000 };
 
 /* ---- Areas ---- */
@@ -53,7 +53,7 @@ static int add_patterns(struct app *a, struct area *area, const char *path, bool
 		else
 			patterns_add(&area->patterns, s.path[i], len);
 		patterns_add_subtree(
-			&area->tops, s.path[i], is_known ? len : pattern_top(s.path[i]));
+			&area->subtrees, s.path[i], is_known ? len : pattern_top(s.path[i]));
 	}
 	spellings_done(&s);
 	return r;
@@ -80,12 +80,12 @@ bool area_selects(const void *area, const char *path)
 void area_done(struct area *area)
 {
 	patterns_done(&area->patterns);
-	patterns_done(&area->tops);
+	patterns_done(&area->subtrees);
 }
 
 /* ---- The search ---- */
 
-static int take_change(struct app *a, struct act_search *s, const struct pando_change *change)
+static int take_change(struct app *a, struct changeset_search *s, const struct pando_change *change)
 {
 	if (!area_selects(s->area, change->path) ||
 		(*link_chroot(&a->main) == 0 && past_is_system_node(change->path)) ||
@@ -97,9 +97,11 @@ static int take_change(struct app *a, struct act_search *s, const struct pando_c
 					     .limit = 1 },
 		.optional = true };
 	const struct pando_change *earlier = NULL;
-	int r = past_acts_doubt(&s->acts, change) ? history_next(a, &scan, &earlier) : OK;
+	int r = past_changesets_needs_parent_check(&s->changesets, change)
+			? history_next(a, &scan, &earlier)
+			: OK;
 	if (earlier == NULL || !past_recreates_parent(earlier, change))
-		past_acts_add(&s->acts, change);
+		past_changesets_add(&s->changesets, change);
 	history_scan_done(&scan);
 	return r;
 }
@@ -118,16 +120,17 @@ static struct cursor *newest_of(struct cursor *all, size_t count)
 	return newest;
 }
 
-/* Hidden changes from before the act do not matter, such as the creation of a team's node before it had its role. */
+/* Hidden changes from before the changeset do not matter, such as creating a team's node before it had its role. */
 static int warn_of_hidden(
-	struct app *a, const struct act_search *s, const struct history_scan *whole)
+	struct app *a, const struct changeset_search *s, const struct history_scan *whole)
 {
-	if (s->acts.count == 0 || whole->hidden == 0) {
-		history_scan_warn(a, whole, s->acts.count == 0 || s->acts.count < s->wanted);
+	if (s->changesets.count == 0 || whole->hidden == 0) {
+		history_scan_warn(
+			a, whole, s->changesets.count == 0 || s->changesets.count < s->wanted);
 		return OK;
 	}
 	struct history_scan scan = { .query = whole->query };
-	scan.query.from = position_after(s->acts.all[0]->first_zxid - 1);
+	scan.query.from = position_after(s->changesets.all[0]->first_zxid - 1);
 	const struct pando_change *change;
 	int r;
 	while ((r = history_next(a, &scan, &change)) == OK && change != NULL)
@@ -137,35 +140,38 @@ static int warn_of_hidden(
 	return r;
 }
 
-/* Whether to read this change. *inout_read counts those that have been read beyond the newest act. */
-static bool goes_on(struct act_search *s, const struct pando_change *change, size_t *inout_read)
+/* Whether to read this change. *inout_read counts those that have been read beyond the newest changeset. */
+static bool goes_on(
+	struct changeset_search *s, const struct pando_change *change, size_t *inout_read)
 {
-	if (s->acts.count == 0)
+	if (s->changesets.count == 0)
 		return true;
-	const struct past_act *newest = s->acts.all[0];
+	const struct past_changeset *newest = s->changesets.all[0];
 	if (s->reach_ms > 0 && change->time_ms < newest->first_ms - s->reach_ms)
 		return false;
-	/* The acts that are wanted may still grow, so their own changes cost nothing. */
-	size_t growing = s->wanted == 0              ? 1
-			 : s->acts.count < s->wanted ? s->acts.count
-						     : s->wanted,
+	/* The changesets that are wanted may still grow, so their own changes cost nothing. */
+	size_t growing = s->wanted == 0                    ? 1
+			 : s->changesets.count < s->wanted ? s->changesets.count
+							   : s->wanted,
 	       size = 0;
 	if (++*inout_read % TRAILING_MAX != 0)
 		return true;
 	for (size_t i = 0; i < growing; i++)
-		size += s->acts.all[i]->created + s->acts.all[i]->deleted + s->acts.all[i]->changed;
+		size += s->changesets.all[i]->created + s->changesets.all[i]->deleted +
+			s->changesets.all[i]->changed;
 	s->has_given_up = *inout_read > 2 * size + SEARCHED_MAX;
-	return !s->has_given_up && (s->wanted == 0 || s->acts.count < s->wanted + TRAILING_MAX);
+	return !s->has_given_up &&
+	       (s->wanted == 0 || s->changesets.count < s->wanted + TRAILING_MAX);
 }
 
-/* Merges the changes of all tops, newest first. */
-int acts_find(struct app *a, struct act_search *s)
+/* Merges the changes of all subtrees, newest first. */
+int changesets_find(struct app *a, struct changeset_search *s)
 {
-	size_t count = s->area->tops.count, read = 0;
+	size_t count = s->area->subtrees.count, read = 0;
 	struct cursor *all = rt_calloc(count + 1, sizeof *all), *c;
 	int r = OK;
 	for (size_t i = 0; r == OK && i < count; i++) {
-		all[i].scan.query = (struct pando_history_query){ .path = s->area->tops.all[i],
+		all[i].scan.query = (struct pando_history_query){ .path = s->area->subtrees.all[i],
 			.scope = PANDO_SCOPE_SUBTREE,
 			.flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
 			.to = position_after(s->base) };
@@ -174,7 +180,7 @@ int acts_find(struct app *a, struct act_search *s)
 	}
 	while (r == OK && (c = newest_of(all, count)) != NULL && goes_on(s, c->change, &read))
 		r = take_change(a, s, c->change) ?: history_next(a, &c->scan, &c->change);
-	past_acts_end(&s->acts);
+	past_changesets_end(&s->changesets);
 	for (size_t i = 0; i < count; i++) {
 		r = r ?: warn_of_hidden(a, s, &all[i].scan);
 		history_scan_done(&all[i].scan);
@@ -211,18 +217,18 @@ static int answer_query(struct app *a, struct past_extent *e)
 	return r;
 }
 
-static int resolve_in(struct app *a, const struct patterns *tops, struct past_extent *e)
+static int resolve_in(struct app *a, const struct patterns *subtrees, struct past_extent *e)
 {
 	int r = OK;
-	qsort(tops->all, tops->count, sizeof *tops->all, by_path);
-	e->tops = tops->all;
-	e->top_count = tops->count;
+	qsort(subtrees->all, subtrees->count, sizeof *subtrees->all, by_path);
+	e->subtrees = subtrees->all;
+	e->subtree_count = subtrees->count;
 	while (r == OK && past_extent_next(e))
 		r = answer_query(a, e);
 	return r;
 }
 
-int acts_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret)
 {
 	const struct past_extent wanted = { .id = id,
@@ -231,88 +237,89 @@ int acts_resolve(struct app *a, struct past_id id, int64_t base, const struct ar
 		.selects = area != NULL ? area_selects : NULL,
 		.selects_arg = area };
 	struct path_list own = subtrees_of_history(a);
-	struct patterns tops = { 0 };
-	patterns_add(&tops, "/", 1);
+	struct patterns subtrees = { 0 };
+	patterns_add(&subtrees, "/", 1);
 	for (size_t i = 0; i < own.count; i++)
-		patterns_add(&tops, own.paths[i], strlen(own.paths[i]));
+		patterns_add(&subtrees, own.paths[i], strlen(own.paths[i]));
 	*ret = wanted;
-	int r = resolve_in(a, &tops, ret);
+	int r = resolve_in(a, &subtrees, ret);
 	/* A path may be readable although its ancestors are not. */
-	if (r == OK && area != NULL && area->tops.count > 0 &&
-		(ret->unseen_count > 0 || ret->act.author == NULL)) {
+	if (r == OK && area != NULL && area->subtrees.count > 0 &&
+		(ret->unseen_count > 0 || ret->changeset.author == NULL)) {
 		past_extent_done(ret);
 		*ret = wanted;
-		r = resolve_in(a, &area->tops, ret);
+		r = resolve_in(a, &area->subtrees, ret);
 	}
-	patterns_done(&tops);
+	patterns_done(&subtrees);
 	path_list_done(&own);
 	return r;
 }
 
 /* ---- Showing them ---- */
 
-static void put_description(struct out *o, const struct past_act *act,
+static void put_description(struct out *o, const struct past_changeset *changeset,
 	void (*put)(struct out *o, const char *text, size_t len))
 {
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
-	past_act_describe(&text, act);
+	past_changeset_describe(&text, changeset);
 	put(o, (const char *)text.p, text.len);
 	rt_buf_done(&text);
 }
 
-void act_show(struct out *o, const struct past_act *act)
+void changeset_show(struct out *o, const struct past_changeset *changeset)
 {
 	char when[MOMENT_SIZE];
-	moment_text(when, act->last_ms);
+	moment_text(when, changeset->last_ms);
 	out_in(o, DIM, when);
 	out_str(o, "  ");
-	put_description(o, act, out_shown);
+	put_description(o, changeset, out_shown);
 	out_str(o, " by ");
-	out_name(o, act->author);
+	out_name(o, changeset->author);
 	out_char(o, '\n');
 }
 
-void act_json(struct out *o, const struct past_act *act)
+void changeset_json(struct out *o, const struct past_changeset *changeset)
 {
-	struct past_id_text id = past_id_format(act->who.id);
+	struct past_id_text id = past_id_format(changeset->who.id);
 	char when[MOMENT_SIZE], command[sizeof "pando undo " + sizeof id.text];
-	text_time(when, act->last_ms, true);
+	text_time(when, changeset->last_ms, true);
 	(void)snprintf(command, sizeof command, "pando undo %s", id.text);
 	js_open(o, '{');
 	js_put_str(o, "id", id.text);
-	js_put_str(o, "verb", act->verb);
+	js_put_str(o, "verb", changeset->verb);
 	js_put_str(o, "time", when);
-	js_put_str(o, "path", act->top);
-	js_put_i64(o, "created", (int64_t)act->created);
-	js_put_i64(o, "changed", (int64_t)act->changed);
-	js_put_i64(o, "deleted", (int64_t)act->deleted);
-	js_put_str(o, "author", act->author);
+	js_put_str(o, "path", changeset->top);
+	js_put_i64(o, "created", (int64_t)changeset->created);
+	js_put_i64(o, "changed", (int64_t)changeset->changed);
+	js_put_i64(o, "deleted", (int64_t)changeset->deleted);
+	js_put_str(o, "author", changeset->author);
 	js_key(o, "text");
-	put_description(o, act, js_text);
+	put_description(o, changeset, js_text);
 	js_put_str(o, "command", command);
 	js_close(o, '}');
 }
 
-static void show_list(struct out *o, struct past_act *const *acts, size_t count)
+static void show_list(struct out *o, struct past_changeset *const *changesets, size_t count)
 {
 	size_t width = 0;
 	for (size_t i = 0; i < count; i++) {
-		size_t len = strlen(past_id_format(acts[i]->who.id).text);
+		size_t len = strlen(past_id_format(changesets[i]->who.id).text);
 		width = len > width ? len : width;
 	}
 	for (size_t i = 0; i < count && out_pace(o) == 0; i++) {
 		if (o->json) {
-			act_json(o, acts[i]);
+			changeset_json(o, changesets[i]);
 			js_end(o);
 		} else {
-			out_fmt(o, "%-*s  ", (int)width, past_id_format(acts[i]->who.id).text);
-			act_show(o, acts[i]);
+			out_fmt(o, "%-*s  ", (int)width,
+				past_id_format(changesets[i]->who.id).text);
+			changeset_show(o, changesets[i]);
 		}
 	}
 }
 
-int acts_list(struct app *a, const struct call *c)
+int changesets_list(struct app *a, const struct call *c)
 {
 	static char root[] = "/";
 	int64_t count = 20;
@@ -320,26 +327,27 @@ int acts_list(struct app *a, const struct call *c)
 		return app_fail(a, USAGE, "-n %s: expected a number up to %d", call_value(c, 'n'),
 			SEARCHED_MAX);
 	struct area area = { 0 };
-	struct act_search search = { .area = &area, .wanted = (size_t)count };
+	struct changeset_search search = { .area = &area, .wanted = (size_t)count };
 	struct path_list own = c->n == 0 ? subtrees_of_history(a) : (struct path_list){ 0 };
 	search.skips_denied = own.count > 0;
 	int r = history_zxid(a, NULL, NULL, &search.base);
 	for (size_t i = 0; i < own.count; i++) {
 		patterns_add_literal(&area.patterns, own.paths[i]);
-		patterns_add_subtree(&area.tops, own.paths[i], strlen(own.paths[i]));
+		patterns_add_subtree(&area.subtrees, own.paths[i], strlen(own.paths[i]));
 	}
 	if (r == OK && own.count == 0)
 		r = area_add(a, &area, c->n > 0 ? c->args : (char *[]){ root }, 1);
-	r = r ?: acts_find(a, &search);
-	size_t found = search.acts.count;
+	r = r ?: changesets_find(a, &search);
+	size_t found = search.changesets.count;
 	if (r == OK)
-		show_list(&a->out, search.acts.all, found < search.wanted ? found : search.wanted);
+		show_list(&a->out, search.changesets.all,
+			found < search.wanted ? found : search.wanted);
 	if (r == OK && found < search.wanted && search.has_given_up)
 		app_warn(a,
 			"there are too many changes to look further back; name a smaller subtree");
 	else if (r == OK && found == 0 && !a->out.json)
 		app_warn(a, "%s: no recorded changes of data", call_arg(c, 0, root));
-	past_acts_done(&search.acts);
+	past_changesets_done(&search.changesets);
 	path_list_done(&own);
 	area_done(&area);
 	return r;

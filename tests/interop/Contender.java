@@ -1,5 +1,5 @@
-/* Rival HOST:PORT: for each line "mutex|selector|latch|writer|revocable PATH" of its input, contends with that recipe
- * of Curator, and prints PATH once it holds. Only a revocable mutex ever lets go. */
+/* Contender HOST:PORT: for each line "mutex|selector|latch|writer|revocable PATH" of its input, contends with that
+ * recipe of Curator, and prints PATH once it holds. Only a revocable mutex ever lets go. */
 
 import java.util.Scanner;
 import java.util.concurrent.Semaphore;
@@ -12,7 +12,7 @@ import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
 import org.apache.curator.retry.ExponentialBackoffRetry;
 
-public class Rival {
+public class Contender {
     private static void contend(CuratorFramework client, String recipe, String path) throws Exception {
         switch (recipe) {
         case "mutex": new InterProcessMutex(client, path).acquire(); break;

@@ -1,0 +1,339 @@
+#include "common/history/past_changeset.h"
+
+#include <search.h>
+#include <string.h>
+
+#include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_mem.h"
+
+enum { PAUSE_MS = 5000, ALIKE_MAX = 3 };
+enum { CREATES = 1, DELETES = 2, CHANGES = 4 };
+
+/* ---- One changeset ---- */
+
+bool past_is_lasting(const struct pando_change *c)
+{
+	const struct pando_past_node *node = c->after != NULL ? c->after : c->before;
+	if (c->cause != PANDO_CAUSE_REQUEST || node == NULL)
+		return false;
+	enum node_class before = node_class_of(c->before), after = node_class_of(c->after);
+	if (node->key_role == PANDO_ROLE_DIRECTORY)
+		return c->kind == PANDO_CHANGE_ACL;
+	if (c->kind == PANDO_CHANGE_DELETED)
+		return node_is_durable(before) || before == NODE_LEASED;
+	if (node->stat->container && c->kind == PANDO_CHANGE_CREATED)
+		return false;
+	/* A leased key's heartbeats come through etcd's port, whose callers have no session. */
+	return before == after &&
+	       (node_is_durable(after) || (after == NODE_LEASED && c->session_id != 0));
+}
+
+void past_changeset_init(
+	struct past_changeset *changeset, struct past_id id, const struct pando_change *change)
+{
+	*changeset = (struct past_changeset){ .author = past_author_text(change),
+		.client = past_client_text(change),
+		.address = rt_strdup(change->address),
+		.identities = past_copy_acl(change->identities),
+		.verb = id.is_command ? rt_strdup(change->command->verb) : NULL,
+		.origin = id.is_command ? change->command->origin : 0,
+		.first_zxid = change->zxid,
+		.last_zxid = change->zxid,
+		.first_ms = change->time_ms,
+		.last_ms = change->time_ms };
+	changeset->who = (struct past_who){ changeset->client, change->session_id, PAST_WHO_ID, id,
+		change->zxid };
+}
+
+static void extend(
+	struct past_changeset *changeset, const char *path, int64_t zxid, int64_t time_ms)
+{
+	changeset->top = changeset->top ?: rt_strdup(path);
+	changeset->has_several_nodes |= strcmp(changeset->top, path) != 0;
+	while (!path_is_within(rt_slice_str(path), rt_slice_str(changeset->top)))
+		changeset->top[path_parent(rt_slice_str(changeset->top)).len] = 0;
+	if (zxid < changeset->first_zxid) {
+		changeset->first_zxid = zxid;
+		changeset->first_ms = time_ms;
+	} else if (zxid > changeset->last_zxid) {
+		changeset->last_zxid = zxid;
+		changeset->last_ms = time_ms;
+	}
+}
+
+void past_changeset_count(struct past_changeset *changeset, const struct pando_change *change)
+{
+	extend(changeset, change->path, change->zxid, change->time_ms);
+	changeset->created += change->before == NULL;
+	changeset->deleted += change->after == NULL;
+	changeset->changed += change->before != NULL && change->after != NULL;
+}
+
+void past_changeset_describe(struct rt_buf *out, const struct past_changeset *changeset)
+{
+	const char *const words[] = { "created", "changed", "deleted" };
+	const size_t counts[] = { changeset->created, changeset->changed, changeset->deleted };
+	size_t total = counts[0] + counts[1] + counts[2], left = total;
+	if (changeset->verb != NULL)
+		rt_buf_fmt(out, "%s: ", changeset->verb);
+	for (size_t i = 0; i < 3; i++) {
+		if (counts[i] == 0)
+			continue;
+		rt_buf_str(out, left == total ? "" : left == counts[i] ? " and " : ", ");
+		rt_buf_str(out, words[i]);
+		left -= counts[i];
+		if (changeset->has_several_nodes)
+			rt_buf_fmt(out, " %zu%s", counts[i],
+				left > 0        ? ""
+				: counts[i] > 1 ? " nodes in"
+						: " node in");
+	}
+	if (total > 0)
+		rt_buf_fmt(out, " %s", changeset->top);
+	else
+		rt_buf_str(out, "changed no lasting data");
+}
+
+void past_changeset_done(struct past_changeset *changeset)
+{
+	rt_free(changeset->author);
+	rt_free(changeset->client);
+	rt_free(changeset->address);
+	rt_free(changeset->identities);
+	rt_free(changeset->verb);
+	rt_free(changeset->top);
+	*changeset = (struct past_changeset){ 0 };
+}
+
+static unsigned kinds_of(const struct past_changeset *changeset)
+{
+	return (changeset->created > 0 ? CREATES : 0U) | (changeset->deleted > 0 ? DELETES : 0U) |
+	       (changeset->changed > 0 ? CHANGES : 0U);
+}
+
+/* Where one session has made the same kind of change before, nothing says at which of them the mistake began. */
+bool past_changeset_is_candidate(
+	const struct past_changeset *changeset, const struct past_changeset *newest)
+{
+	bool has_same_author = changeset->who.session_id != 0 &&
+			       changeset->who.session_id == newest->who.session_id;
+	return changeset->stands_apart && (!has_same_author || changeset->verb != NULL ||
+						  kinds_of(changeset) == kinds_of(newest));
+}
+
+static struct rt_slice place_of(const struct past_changeset *changeset)
+{
+	struct rt_slice top = rt_slice_str(changeset->top);
+	return changeset->changed == 0 && changeset->created + changeset->deleted == 1
+		       ? path_parent(top)
+		       : top;
+}
+
+static bool are_alike(const struct past_changeset *a, const struct past_changeset *b)
+{
+	return (a->verb == NULL) == (b->verb == NULL) && a->origin == b->origin &&
+	       (a->origin != 0 || strcmp(a->author, b->author) == 0) &&
+	       kinds_of(a) == kinds_of(b) && rt_slice_eq(place_of(a), place_of(b));
+}
+
+bool past_changeset_repeats(const struct past_changeset *changeset,
+	const struct past_changeset *const *listed, size_t count)
+{
+	size_t alike = 0;
+	for (size_t i = 0; i < count; i++)
+		alike += are_alike(changeset, listed[i]);
+	return alike >= ALIKE_MAX;
+}
+
+/* ---- The parents that clients make for themselves ---- */
+
+/* kazoo makes the parents of a lock as persistent nodes. */
+static bool is_parent_of_ephemeral(
+	const struct past_changesets *changesets, const struct pando_change *c)
+{
+	return past_is_bare_create(c) &&
+	       past_places_has(&changesets->parents, c->session_id, rt_slice_str(c->path));
+}
+
+static void note_parents(struct past_changesets *changesets, const struct pando_change *c)
+{
+	if (c->kind != PANDO_CHANGE_CREATED || c->after->stat->ephemeral_owner == 0)
+		return;
+	struct rt_slice path = path_parent(rt_slice_str(c->path));
+	while (past_places_add(&changesets->parents, c->after->stat->ephemeral_owner, path))
+		path = path_parent(path);
+}
+
+bool past_changesets_needs_parent_check(
+	const struct past_changesets *changesets, const struct pando_change *change)
+{
+	return changesets->count == 0 && changesets->pending.top == NULL &&
+	       change->command == NULL && past_is_lasting(change) && past_is_bare_create(change) &&
+	       !is_parent_of_ephemeral(changesets, change);
+}
+
+/* An undo creates empty nodes too, but in a multi. */
+bool past_recreates_parent(const struct pando_change *earlier, const struct pando_change *later)
+{
+	return past_is_bare_create(later) && !later->multi &&
+	       earlier->kind == PANDO_CHANGE_DELETED && earlier->cause == PANDO_CAUSE_REQUEST &&
+	       earlier->session_id != later->session_id &&
+	       (earlier->before->stat->cversion != 0 || earlier->recursive);
+}
+
+/* ---- The list ---- */
+
+static int by_command_or_session(const void *a, const void *b)
+{
+	const struct past_who *x = &((const struct past_changeset *)a)->who,
+			      *y = &((const struct past_changeset *)b)->who;
+	if (x->id.is_command != y->id.is_command)
+		return x->id.is_command ? 1 : -1;
+	if (!x->id.is_command)
+		return (x->session_id > y->session_id) - (x->session_id < y->session_id);
+	if (x->id.after_zxid != y->id.after_zxid)
+		return x->id.after_zxid > y->id.after_zxid ? 1 : -1;
+	return (x->id.nonce > y->id.nonce) - (x->id.nonce < y->id.nonce);
+}
+
+/* The changeset that the pending transaction may be part of, or NULL. */
+static struct past_changeset *later_changeset(const struct past_changesets *changesets)
+{
+	struct past_changeset *const *found =
+		tfind(&changesets->pending, &changesets->latest, by_command_or_session);
+	return found != NULL ? *found : NULL;
+}
+
+/* Iterates over the pending transaction's paths, from NULL to NULL. Each has its kind in the byte before it. */
+static const char *next_path(const struct past_changesets *changesets, const char *path)
+{
+	const char *all = (const char *)changesets->paths.p,
+		   *at = path != NULL ? path + strlen(path) + 1 : all;
+	return at < all + changesets->paths.len ? at + 1 : NULL;
+}
+
+/* Whether the changeset has deleted the node or an ancestor. */
+static bool has_deleted(const struct past_changesets *changesets,
+	const struct past_changeset *changeset, const char *path)
+{
+	for (struct rt_slice up = rt_slice_str(path); changeset->deleted > 0 && up.len > 1;
+		up = path_parent(up))
+		if (past_places_has(&changesets->deleted, changeset->last_zxid, up))
+			return true;
+	return false;
+}
+
+static bool belongs_to(const struct past_changesets *changesets, const struct past_changeset *later)
+{
+	const struct past_changeset *pending = &changesets->pending;
+	unsigned kinds = kinds_of(pending);
+	if (pending->verb != NULL)
+		return !changesets->pending_is_foreign;
+	if (pending->who.session_id == 0 || kinds != kinds_of(later) || (kinds & (kinds - 1)) != 0)
+		return false;
+	for (const char *path = NULL; (path = next_path(changesets, path)) != NULL;)
+		if (past_places_has(&changesets->written, later->last_zxid, rt_slice_str(path)))
+			return false;
+	return pending->last_ms >= later->first_ms - PAUSE_MS ||
+	       has_deleted(changesets, later, pending->top);
+}
+
+static void merge_pending(struct past_changesets *changesets, struct past_changeset *later)
+{
+	struct past_changeset *pending = &changesets->pending;
+	extend(later, pending->top, pending->first_zxid, pending->first_ms);
+	later->has_several_nodes |= pending->has_several_nodes;
+	later->created += pending->created;
+	later->deleted += pending->deleted;
+	later->changed += pending->changed;
+	later->who.id.after_zxid = pending->who.id.after_zxid;
+	past_changeset_done(pending);
+}
+
+static struct past_changeset *append_pending(struct past_changesets *changesets)
+{
+	struct past_changeset *changeset = rt_alloc(sizeof *changeset);
+	*changeset = changesets->pending;
+	changesets->pending = (struct past_changeset){ 0 };
+	struct past_changeset **slot =
+		tsearch(changeset, &changesets->latest, by_command_or_session);
+	ASSERT(slot != NULL); /* out of memory, as in rt_alloc */
+	struct past_changeset *later = *slot;
+	*slot = changeset;
+	/* An id is its first author's. */
+	if (later != changeset && later->verb != NULL) {
+		later->who.id = (struct past_id){ .after_zxid = later->first_zxid - 1,
+			.last_zxid = later->last_zxid };
+		rt_free(later->verb);
+		later->verb = NULL;
+		later->origin = 0;
+	}
+	changesets->all =
+		rt_array_grow(changesets->all, changesets->count, sizeof(struct past_changeset *));
+	return changesets->all[changesets->count++] = changeset;
+}
+
+static bool leads_up_to_newest(
+	const struct past_changesets *changesets, const char *path, bool is_creation)
+{
+	const struct past_changeset *newest = changesets->all[0];
+	return has_deleted(changesets, newest, path) ||
+	       (is_creation && (path_is_within(rt_slice_str(newest->top), rt_slice_str(path)) ||
+				       past_places_has(&changesets->written, newest->last_zxid,
+					       rt_slice_str(path))));
+}
+
+void past_changesets_end(struct past_changesets *changesets)
+{
+	if (changesets->pending.top == NULL)
+		return;
+	struct past_changeset *changeset = later_changeset(changesets);
+	if (changeset != NULL && belongs_to(changesets, changeset))
+		merge_pending(changesets, changeset);
+	else
+		changeset = append_pending(changesets);
+	for (const char *path = NULL; (path = next_path(changesets, path)) != NULL;) {
+		(void)past_places_add(path[-1] == PANDO_CHANGE_DELETED ? &changesets->deleted
+								       : &changesets->written,
+			changeset->last_zxid, rt_slice_str(path));
+		changeset->stands_apart =
+			changeset->stands_apart || changeset == changesets->all[0] ||
+			!leads_up_to_newest(changesets, path, path[-1] == PANDO_CHANGE_CREATED);
+	}
+	rt_buf_done(&changesets->paths);
+}
+
+void past_changesets_add(struct past_changesets *changesets, const struct pando_change *change)
+{
+	note_parents(changesets, change);
+	if (!past_is_lasting(change) || is_parent_of_ephemeral(changesets, change))
+		return;
+	if (change->zxid != changesets->pending.last_zxid) {
+		past_changesets_end(changesets);
+		past_changeset_init(&changesets->pending, past_id_of(change), change);
+		rt_buf_init(&changesets->paths, SIZE_MAX);
+		const struct past_changeset *later = later_changeset(changesets);
+		changesets->pending_is_foreign =
+			later != NULL && past_match_who(&later->who, change) == PAST_BY_OTHER;
+	}
+	past_changeset_count(&changesets->pending, change);
+	rt_buf_char(&changesets->paths, (char)change->kind);
+	rt_buf_put(&changesets->paths, change->path, strlen(change->path) + 1);
+}
+
+static void keep(void *changeset) {}
+
+void past_changesets_done(struct past_changesets *changesets)
+{
+	past_changesets_end(changesets);
+	tdestroy(changesets->latest, keep);
+	for (size_t i = 0; i < changesets->count; i++) {
+		past_changeset_done(changesets->all[i]);
+		rt_free(changesets->all[i]);
+	}
+	rt_free(changesets->all);
+	past_places_done(&changesets->written);
+	past_places_done(&changesets->deleted);
+	past_places_done(&changesets->parents);
+}

@@ -1,0 +1,74 @@
+/* Listing what was done in part of the tree, as changesets that can each be undone by an id.
+ *
+ * A changeset is a recorded command, or else a run of one session's transactions. Those of a run make one kind of
+ * change to different nodes without a pause, or delete one subtree. Clients without a session cannot be told apart, so
+ * each of their transactions is a changeset. */
+#ifndef PANDO_PAST_CHANGESET_H
+#define PANDO_PAST_CHANGESET_H
+
+#include "common/history/past_survey.h"
+#include "common/history/past_undo.h"
+
+/* The lasting changes of one changeset, as far as they were seen. Starts zeroed. */
+struct past_changeset {
+	struct past_who who; /* with its id */
+	char *author;        /* from past_author_text */
+	char *client;        /* who.text */
+	char *verb;          /* NULL without a record */
+	uint32_t origin;
+	char *address; /* NULL if it is redacted */
+	struct pando_acl *identities;
+	char *top; /* the common ancestor of its nodes; NULL while it has none */
+	int64_t first_zxid, last_zxid, first_ms, last_ms;
+	size_t created, deleted, changed;
+	bool has_several_nodes;
+	/* It has done more than lead up to the newest changeset, as by creating the nodes that that one changes. */
+	bool stands_apart;
+};
+
+/* Whether a request has changed data. Locks and heartbeats do not count: they would hide every changeset. */
+bool past_is_lasting(const struct pando_change *change);
+
+/* Begins the changeset of this id and of the change's author. It does not count the change. */
+void past_changeset_init(
+	struct past_changeset *changeset, struct past_id id, const struct pando_change *change);
+/* Takes its lasting changes, in any order. */
+void past_changeset_count(struct past_changeset *changeset, const struct pando_change *change);
+/* Appends "mv: created 2 and deleted 2 nodes in /app" or "changed /app/rate", unescaped. */
+void past_changeset_describe(struct rt_buf *out, const struct past_changeset *changeset);
+void past_changeset_done(struct past_changeset *changeset);
+
+/* Starts zeroed. */
+struct past_changesets {
+	struct past_changeset **all; /* by their last changes, newest first */
+	size_t count;
+
+	/* Private. */
+	void *latest; /* the changeset that was last met of each command and session */
+	struct past_changeset pending; /* the current transaction */
+	bool pending_is_foreign;       /* it has the id of a later command, but another author */
+	struct rt_buf paths;           /* its changes: a byte for the kind, the path, and a zero */
+	struct past_places written, deleted; /* by the last zxid of the changeset */
+	struct past_places parents;          /* of ephemeral nodes, by their sessions */
+};
+
+/* Whether the change would be the newest changeset, but may only be a client that makes a path which it needs. The
+ * caller then leaves it out if past_recreates_parent says so. */
+bool past_changesets_needs_parent_check(
+	const struct past_changesets *changesets, const struct pando_change *change);
+/* Given two successive changes of one node: whether the later only puts back a parent that another had deleted. */
+bool past_recreates_parent(const struct pando_change *earlier, const struct pando_change *later);
+
+/* Takes the changes newest first. After the last one, past_changesets_end completes the list. */
+void past_changesets_add(struct past_changesets *changesets, const struct pando_change *change);
+void past_changesets_end(struct past_changesets *changesets);
+void past_changesets_done(struct past_changesets *changesets);
+
+/* Whether somebody who asks for an undo may mean this earlier changeset instead of the newest. */
+bool past_changeset_is_candidate(
+	const struct past_changeset *changeset, const struct past_changeset *newest);
+/* Whether a list has enough changesets already that look like the same program's work, at the same place. */
+bool past_changeset_repeats(const struct past_changeset *changeset,
+	const struct past_changeset *const *listed, size_t count);
+
+#endif

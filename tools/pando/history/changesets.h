@@ -1,0 +1,45 @@
+/* Finding and showing the commands and other changesets at some paths, for `history`, `undo` and `why`. Each function
+ * that returns a status has printed a message unless that is OK. */
+#ifndef PANDO_TOOL_CHANGESETS_H
+#define PANDO_TOOL_CHANGESETS_H
+
+#include "common/history/past_extent.h"
+#include "tools/pando/history/history_query.h"
+#include "tools/pando/tree/patterns.h"
+
+/* The part of the tree that a user has named. Starts zeroed. */
+struct area {
+	struct patterns patterns;
+	struct patterns subtrees; /* the subtrees in which those can match */
+};
+
+/* Adds paths, which may have wildcards. */
+int area_add(struct app *a, struct area *area, char *const *paths, int count);
+/* For the option `selects` of a restore or an extent. */
+bool area_selects(const void *area, const char *path);
+void area_done(struct area *area);
+
+struct changeset_search {
+	const struct area *area;
+	const struct past_who *by;
+	int64_t base;
+	int64_t reach_ms;  /* before the newest changeset; 0 for any time */
+	size_t wanted;     /* changesets; 0 for any number */
+	bool skips_denied; /* a subtree that the caller may not read is no error */
+
+	struct past_changesets changesets; /* for past_changesets_done */
+	bool has_given_up;                 /* there were too many changes to read them all */
+};
+int changesets_find(struct app *a, struct changeset_search *search);
+
+/* What an id stands for, wherever the caller may look; with an area, only its changes there are selected.
+ * past_extent_done either way. */
+int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+	struct past_extent *ret);
+
+/* Its time, what it did and its author, as the rest of a line. */
+void changeset_show(struct out *o, const struct past_changeset *changeset);
+/* As a JSON object. */
+void changeset_json(struct out *o, const struct past_changeset *changeset);
+
+#endif
