@@ -84,6 +84,9 @@ def run_inside():
             for name in "cpuset.cpus", "cpuset.mems":
                 if (cgroup / name).exists():
                     write(cgroup / name, (cgroup.parent / name).read_text())
+            # By default, the node's thirty processes together would get the CPU time of one on a busy machine.
+            if (cgroup / "cpu.shares").exists():
+                write(cgroup / "cpu.shares", "4096")
         env = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
         # The shell reaps orphans, and everything ends with it.
         return subprocess.run(

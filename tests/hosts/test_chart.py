@@ -38,6 +38,7 @@ RELEASED_CHART = "tools/container/chart"
 SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"
 ADMIN = "pando --ca pki/ca.crt --cert pki/admin.crt --key pki/admin.key --timeout 60s -s pando"
 ROLLOUT = "kubectl rollout status statefulset/pando"
+PATIENCE = 900
 RESTART = "settings.maxClientCnxns=500"
 ONE_IS_MISSING = "Waiting for 1 pods to be ready"
 # `apply` is the guide's `change` without the wait.
@@ -90,7 +91,7 @@ class Cluster(kubelet.Node):
     def shell(self, script):
         """As if it were pasted: a command that fails does not stop the next."""
         done = subprocess.run(["bash", "-c", f"exec 2>&1\n{self.functions}{script}"], input="", stdout=subprocess.PIPE,
-                              text=True, timeout=600, check=False, **self.place)
+                              text=True, timeout=PATIENCE, check=False, **self.place)
         return done.returncode, done.stdout
 
     def must(self, script):
@@ -102,7 +103,7 @@ class Cluster(kubelet.Node):
     def waiting(self, script, says):
         """Pastes a script that cannot finish yet, and yields its process once it says so. Leaving interrupts it."""
         with Service(["bash", "-c", self.functions + script], start_new_session=True, **self.place) as shell:
-            shell.wait_until(lambda: says in shell.output.text(), says)
+            assert shell.output.wait_line(lambda line: says in line, PATIENCE), f"no {says!r} from {script}"
             yield shell.process
             if shell.process.poll() is None:
                 os.killpg(shell.process.pid, signal.SIGKILL)
@@ -159,7 +160,7 @@ class Cluster(kubelet.Node):
         watch = self.watch(f"{path}&watch=1&resourceVersion={before['metadata']['resourceVersion']}")
         yield
         # Without any pod, sessions survive only if the kubelet is fast enough.
-        applications.check(what, sessions_end=ready == 0)
+        (applications.check if ready else applications.check_after_stop)(what)
         assert watch.process.poll() is None, "the watch of the pods has ended"
         events = list(watch.output.lines)
         watch.kill()
@@ -303,7 +304,7 @@ def changing_values(t, k):
                                "kubectl rollout restart statefulset/pando", "helm rollback pando 1"):
                     k.changes_nothing(t, script, 1, "updateStrategy=OnDelete")
                 repair = stack.enter_context(k.waiting(guide("updateStrategy=OnDelete,"), '"pando-0" deleted'))
-            t.eq(repair.wait(600), 0, "the status of the block")
+            t.eq(repair.wait(PATIENCE), 0, "the status of the block")
         k.step(applications, guide("updateStrategy=OnDelete,"))
         t.eq({pod["spec"]["containers"][0]["resources"]["limits"]["memory"] for pod in k.pods().values()}, {"2Gi"},
              "the limits")
@@ -372,7 +373,7 @@ def volumes(t, k):
             with k.down("pando-2"):
                 k.add_volumes(1)
                 k.must(new_volume(0))
-                k.eventually("kubectl logs pando-0 | grep 'directory is empty'")
+                k.eventually("kubectl logs pando-0 | grep 'found its ensemble'")
                 t.ok(k.shell(f"{ADMIN} -s {members()} --timeout 5s create /early")[0], "one volume is no quorum")
             k.must(ROLLOUT)
         k.wait_for_voters(3)
@@ -528,7 +529,7 @@ def survivor_with_a_member_down(t, k):
         with k.down("pando-1"), surviving(k, applications, "the loss of two volumes"):
             k.add_volumes(1)
             k.must(new_volume(0))
-            k.eventually("kubectl logs pando-0 | grep 'directory is empty'")
+            k.eventually("kubectl logs pando-0 | grep 'found its ensemble'")
             k.must(new_volume(1))
             k.interrupt(guide("--new-ensemble"), 'Waiting for deployment "pando-volume-1"')
             k.interrupt(re.sub(r".*offline 1.*\n", "", guide("--new-ensemble")), ONE_IS_MISSING)

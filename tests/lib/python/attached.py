@@ -384,6 +384,16 @@ class Applications(contextlib.ExitStack):
         of the writer's return. With back_to, a result of mark(), later writes may be missing."""
         self._check(step, sessions_end, back_to, RECOVERY_S if sessions_end else PATIENCE)
 
+    def check_after_stop(self, step):
+        """As check() with sessions_end, but first restarts Curator if it has given up its sessions meanwhile.
+
+        Its LeaderLatch can otherwise have two leaders or none, also on ZooKeeper: CURATOR-696 and CURATOR-724."""
+        with self.writer.blamed(step):
+            self.writer.children("data")
+        if " is LOST" in self.curator.programs[0].output.text():
+            self.curator.close()
+        self._check(step, True, None, RECOVERY_S + self.target.timeout_s)
+
     def _check(self, step, sessions_end, back_to, patience):
         with self.writer.paused(step, back_to) if self.writer else contextlib.nullcontext() as stored:
             deadline = time.monotonic() + patience
