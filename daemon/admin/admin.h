@@ -17,7 +17,7 @@ struct word {
 	char name[5];
 	enum word_kind kind;
 	bool always; /* is also answered by a server that does not serve clients */
-	/* what each shard does for it: adds to lines, or begins something anew; NULL when its numbers are enough */
+	/* Runs on each shard, to append to `lines` or reset statistics. NULL if the shard's counters are enough. */
 	void (*part)(struct srv *shard, struct rt_buf *lines);
 	void (*print)(const struct admin_report *r, struct rt_buf *out);
 };
@@ -52,16 +52,17 @@ struct watch_line {
 	int64_t session_id;
 	struct rt_slice path; /* points into the report */
 };
-/* What that has listed, sorted by path or by session and without duplicates; the caller frees the array. */
+/* The watches that words_part_watches has listed, sorted by path or by session and without duplicates; the caller frees
+ * the array. */
 size_t words_watches(const struct admin_report *r, bool sort_by_path, struct watch_line **ret);
 
 /* Appends what mntr prints. The report is one for a WORD_GATHER command. */
 void metrics_print(const struct admin_report *r, struct rt_buf *out);
-/* Sets the same as members of a JSON object, without zk_, as ZooKeeper's /commands/monitor has them. */
+/* Adds the same metrics to a JSON object, without zk_, as ZooKeeper's /commands/monitor has them. */
 void metrics_add_monitor(const struct admin_report *r, json_t *object);
 /* Appends the metrics in Prometheus's text format, version 0.0.4. */
 void metrics_print_prometheus(const struct admin_report *r, struct rt_buf *out);
-/* Only those that etcd has too, for which any report will do. */
+/* Appends only the metrics that etcd has too. The report need not have been gathered from the shards. */
 void metrics_print_etcd(const struct admin_report *r, struct rt_buf *out);
 /* All samples as JSON; a new reference. */
 json_t *metrics_json(const struct admin_report *r);

@@ -109,7 +109,7 @@ void capture_dump(const struct state *state, struct command_page page, struct rt
 		&(struct capture){ state, out, UINT32_MAX, UINT32_MAX, 0 });
 }
 
-/* One more than the page holds, which is where the next page begins. */
+/* Captures one session more than the page holds. The next page begins with that session. */
 void capture_sessions(const struct state *state, struct command_page page, struct rt_buf *out)
 {
 	state_list_sessions(state, page.from, capture_session,

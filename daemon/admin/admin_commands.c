@@ -65,7 +65,7 @@ static void fill_environment(const struct command_input *in, json_t *reply)
 	rt_buf_char(&text, '\0');
 	for (char *rest = (char *)text.p, *value; (value = strsep(&rest, "\n")) != NULL;) {
 		const char *key = strsep(&value, "=");
-		/* the last is a path, and a line break in it would begin something that is no key */
+		/* user.dir comes last. What follows a line break in that path must not be taken for a key. */
 		if (value != NULL && json_object_get(reply, "user.dir") == NULL)
 			os_json_set(reply, key, os_json_text(rt_slice_str(value)));
 	}

@@ -41,7 +41,7 @@ static bool visit_one(
 	return !sample.value.absent;
 }
 
-/* Rows that are all for each member come member by member. */
+/* If all the rows are per member, the samples are grouped by member. */
 static void visit_rows(const struct metric *rows, size_t count, struct metric_input in,
 	sample_fn *visit, void *arg)
 {
@@ -211,11 +211,11 @@ static struct metric_value base_units(const struct sample *sample)
 }
 
 struct families {
-	const struct metric *first; /* of the family whose samples come next, until one has come */
+	const struct metric *first; /* the family's first row; NULL after its first sample */
 	void *out;
 };
 
-/* Of the families that have one of those flags, or of all for 0. */
+/* Visits the samples of the families that have one of the given flags, or of all families if none is given. */
 static void each_family_sample(
 	const struct admin_report *r, unsigned flags, sample_fn *visit, void *out)
 {

@@ -10,7 +10,7 @@
 
 #define HEALTH_STUCK_MS 60000
 
-/* Each time is how long something has been going on; 0 if it is not. */
+/* The times say how long something has been in progress, and are 0 while it is not. */
 struct health {
 	const struct node_status *status;
 	bool started;

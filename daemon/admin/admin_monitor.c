@@ -230,8 +230,8 @@ static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_s
 	disk_identity_encode(&writer, &identity);
 }
 
-/* Its address and certificate, like a four-letter command's. A password does not count, because it
- * would be checked here without the client port's throttle. Initialises *ret_encoded. */
+/* The caller's identities are its address and certificate, as for a four-letter command. A password does not count,
+ * because it would be checked here without the client port's throttle. Initialises *ret_encoded. */
 static struct rt_vec identities_of(const struct http_caller *caller, struct rt_buf *ret_encoded)
 {
 	rt_buf_init(ret_encoded, TEXT_BYTES);

@@ -20,15 +20,15 @@ typedef void monitor_part_fn(struct srv *shard, struct rt_buf *lines);
 struct monitor_source {
 	const struct run_conf *conf;
 	struct audit_recorder audit;
-	/* Since when the core's iteration has run; 0 for not at all. */
+	/* When the core's current iteration began; 0 between iterations. */
 	const atomic_llong *turn_began_us;
 	atomic_ullong *refused, *would_refuse; /* requests, for lack of the monitor right */
 
 	void *arg;
-	/* Asks every shard for its figures and, unless part is NULL, up to line_bytes of that. Ends with a call of
-	 * monitor_gathered. */
+	/* Asks every shard for its figures and, unless part is NULL, up to line_bytes of the lines that `part` appends.
+	 * Ends with a call of monitor_gathered. */
 	void (*gather)(void *arg, monitor_part_fn *part, size_t line_bytes);
-	/* With `gathered` only inside monitor_gathered, and with the tree locked. */
+	/* Fills in a report. `gathered` may be true only inside monitor_gathered, with the tree locked. */
 	void (*report)(void *arg, bool gathered, struct admin_report *ret);
 	void (*status)(void *arg, struct node_status *ret);
 	bool (*audit_unavailable)(void *arg);
@@ -38,15 +38,15 @@ struct monitor_source {
 
 /* Adds the routes. */
 struct monitor *monitor_new(const struct monitor_source *source, struct http_server *server);
-/* The node and the I/O threads run. */
+/* Call it once the node and the I/O threads are running. */
 void monitor_started(struct monitor *m);
-/* Every shard has answered. */
+/* Call it when every shard has answered a `gather`. */
 void monitor_gathered(struct monitor *m);
-/* Whether that is still to come. */
+/* Whether a gathering is under way, so that monitor_gathered is still to be called. */
 bool monitor_busy(const struct monitor *m);
 /* Finishes the requests that wait; after http_server_close. */
 void monitor_stop(struct monitor *m);
-/* Once it is stopped and not busy. NULL is fine. */
+/* The monitor must be stopped and not busy. NULL is fine. */
 void monitor_free(struct monitor *m);
 
 #endif

@@ -26,7 +26,7 @@ struct admin_counters {
 	uint64_t slow_fsyncs, slow_turns, slow_applies, slow_locks;
 	uint64_t backups, backup_failures, backup_age_ms, backup_command_failed, backup_key_id;
 	uint64_t history_gap_age_ms;
-	bool has_backup; /* else there is no age */
+	bool has_backup; /* whether backup_age_ms is valid */
 	struct tls_stats client_tls, peer_tls;
 	struct audit_stats audit;
 	struct history_stats history;

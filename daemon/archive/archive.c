@@ -33,7 +33,7 @@
 /* The newest segments stay out of the sketch, so that a change while an idle watcher reconnects does not hide that it
  * was idle until then. */
 #define UNSKETCHED_SEGMENTS 4u
-/* A purge rewrites so many at most and drops the older ones, since the state file waits for it. */
+/* A purge rewrites at most this many segments and drops the older ones, since the state file waits for it. */
 #define REDACTED_SEGMENTS 32u
 #define AGE_STEPS 8 /* segments that a trickle of writes fills in max_age_ms */
 
@@ -58,7 +58,7 @@ static void miss(struct archive *a, struct key_place until)
 	a->asks_left = PEER_ASKS;
 }
 
-/* A6. Begins again at the head. */
+/* Erases everything and starts again at the head (A6). */
 static void erase(struct archive *a)
 {
 	if (a->dir >= 0)
@@ -150,7 +150,7 @@ bool segment_sketch(struct archive *a, size_t index, int64_t last, struct rt_buf
 	return is_whole;
 }
 
-/* A3, for the first so many segments. */
+/* Adds the first `count` segments to the sketch (A3). */
 static void sketch_segments(struct archive *a, size_t count)
 {
 	struct summary *s = &a->summary;
@@ -173,8 +173,8 @@ static void drop_segments(struct archive *a, size_t count)
 	segments_remove(a, 0, count); /* A3 */
 }
 
-/* Leaves of the changes before a revision only their keys, and of those within `purged`, which may be NULL, only that
- * set. A damaged end goes too, since it may hold anything. */
+/* Rewrites a segment. Changes before `revision` keep only their keys, and changes within `purged`, which may be NULL,
+ * are replaced by a record of that set. A corrupt tail is dropped, since it may hold anything. */
 static void redact(
 	struct archive *a, size_t index, int64_t revision, const struct archive_keys *purged)
 {
@@ -207,7 +207,8 @@ static bool is_older(const struct segment *s, int64_t age_ms, int64_t wall_ms)
 	return age_ms > 0 && wall_ms - ((int64_t)s->minute + 1) * 60000 > age_ms;
 }
 
-/* Whether even its newest change is too old. That came before the next segment, and before make_room would end it. */
+/* Whether even the segment's newest change is too old. That change was made before the next segment began, and before
+ * make_room would have ended this one. */
 static bool has_expired(const struct archive *a, size_t index, int64_t wall_ms)
 {
 	int64_t age_ms = a->options.max_age_ms;
@@ -256,7 +257,7 @@ void archive_maintain(struct archive *a, int64_t wall_ms)
 	rt_buf_done(&a->pairs);
 }
 
-/* A5. In the sketch a prefix swallows the names. */
+/* Carries out the new purges (A5). In the sketch, an entry for the purged prefix replaces the names below it. */
 static void purge(struct archive *a, struct rt_slice purges)
 {
 	struct rt_reader r = rt_reader_of(purges.p, purges.len);

@@ -4,8 +4,8 @@
  *     apply --feed--> archive_tap --loads--> archive --> segments, and a sketch of the older ones
  *                              shards --pages--^
  *
- * It is expendable: no failure is passed on. What it cannot show to be whole, it reports as missing.
- * Nothing here starts a thread or reads a clock. One thread at a time. */
+ * The archive is expendable, so its failures never fail a write. It reports as missing whatever it cannot prove to be
+ * intact. Nothing here starts a thread or reads a clock, and only one thread at a time may use an archive. */
 #ifndef PANDO_ARCHIVE_H
 #define PANDO_ARCHIVE_H
 
@@ -24,14 +24,14 @@ struct archive_options {
 	uint64_t segment_bytes;
 	int64_t max_age_ms; /* 0 for no bound */
 	bool unsafe_no_sync;
-	/* How much more of the disk it may take, or if negative, has to give up. */
+	/* Returns how much more disk space the archive may take or, if negative, how much it has to free. */
 	int64_t (*spare_bytes)(void *arg);
 	/* A file, named within `dir`, is corrupt or lacks its end. Called whenever that is noticed; may be NULL. */
 	void (*on_corrupt)(void *arg, const char *name, uint64_t offset);
 	void *arg;
 };
 
-/* Whole revisions, and how the keyspace stands after them. */
+/* A batch of complete revisions for the archive, and the keyspace's state after them. */
 struct archive_load {
 	uint64_t number; /* from 1 */
 	bool is_gap;     /* what came before it is unknown, and it has no changes */
@@ -47,7 +47,7 @@ void archive_load_free(struct archive_load *load);
 
 struct archive;
 
-/* Opens it for a state with that revision and those purges. Later revisions are dropped, as they will be replayed. */
+/* Opens the archive for a state with this revision and these purges. It drops later revisions, which are replayed. */
 struct archive *archive_open(
 	const struct archive_options *options, int64_t revision, struct rt_slice purges);
 /* Writes nothing. NULL is fine. */
@@ -59,17 +59,17 @@ void archive_verify(const struct archive_options *options);
 /* The restrictions that it has stored. */
 struct rt_slice archive_restrictions(const struct archive *a);
 
-/* Afterwards a crash of the process loses nothing of the load, and one of the machine no restriction and no purge.
- * is_behind: many loads are waiting, so segments are not synced. */
+/* Once this returns, the load survives a crash of the process, and its restrictions and purges survive one of the
+ * machine. is_behind: many loads are waiting, so segments are not synced. */
 void archive_write(
 	struct archive *a, const struct archive_load *load, int64_t wall_ms, bool is_behind);
 /* Prunes. To be called about once a second. */
 void archive_maintain(struct archive *a, int64_t wall_ms);
-/* What it would give up on a full disk. */
+/* How many bytes the archive would free on a full disk. */
 uint64_t archive_prunable_bytes(const struct archive *a);
 /* Answers the page, from one segment as a rule. */
 void archive_read(struct archive *a, struct key_page *page);
-/* Appends a peer_sketch for all other members if it lacks revisions. To be called about once a second. */
+/* If the archive lacks revisions, appends a peer_sketch to send to all other members. Call it about once a second. */
 void archive_ask_peers(struct archive *a, struct rt_buf *out);
 /* Takes another member's peer_sketch, and appends the answer if there is one. */
 void archive_hear_peer(struct archive *a, struct rt_slice message, struct rt_buf *out);

@@ -40,7 +40,7 @@ static void remove_file(struct archive *a, const char *name)
 	succeeds(a, rc == -ENOENT ? 0 : rc);
 }
 
-/* Leaves `out` empty if it cannot. */
+/* Leaves `out` empty if the file cannot be read. */
 static void read_file(const struct archive *a, const char *name, struct rt_buf *out)
 {
 	rt_buf_clear(out);
@@ -54,7 +54,7 @@ static void read_file(const struct archive *a, const char *name, struct rt_buf *
 	FS(a, close, file);
 }
 
-/* With a->out, which it empties. */
+/* Replaces the file's contents with a->out, and empties that buffer. */
 static void replace_file(struct archive *a, const char *name)
 {
 	remove_file(a, PART_NAME);
@@ -306,7 +306,7 @@ bool summary_read(struct archive *a)
 	struct summary *s = &a->summary;
 	read_file(a, SUMMARY_NAME, &a->cache);
 	struct rt_reader frames = rt_reader_of(a->cache.p, a->cache.len);
-	a->cache.len = 0; /* it is no segment */
+	a->cache.len = 0; /* the cache no longer holds a segment */
 	if (!frame_is_sound(frames)) {
 		if (rt_left(&frames) > 0)
 			report_corrupt(a, SUMMARY_NAME, 0);
@@ -354,7 +354,7 @@ void summary_remove(struct archive *a)
 
 /* ---- verifying ---- */
 
-/* Every write ends with a mark. So a bad frame is no torn write if it is the last mark, or that follows it. */
+/* Every write ends with a mark. So a bad frame is corrupt, not torn, if it is the last mark or a sound mark follows. */
 static void verify_tail(struct archive *a, size_t index, size_t sound_bytes)
 {
 	char name[NAME_BYTES];

@@ -5,13 +5,13 @@
 #include "daemon/archive/archive.h"
 #include "daemon/archive/archive_sketch.h"
 
-/* Questions to the peers after a start, a gap or a missed read. They end, since nobody may have the answer. */
+/* How often the peers are asked after a start, a gap or a missed read. It is bounded, since none may have an answer. */
 #define PEER_ASKS 30u
 
 /* Its file is named after `first` and `minute`. */
 struct segment {
 	struct key_place first;
-	uint32_t minute; /* since 1970, in which it was begun */
+	uint32_t minute; /* when it was begun, in minutes since 1970 */
 	uint64_t bytes;
 };
 
@@ -73,29 +73,29 @@ static inline int64_t revision_before(struct key_place place)
 	return place.revision - (place.number == 0);
 }
 
-/* archive.c. Adds a segment's changes up to a revision to the sketch. False unless it is whole. */
+/* archive.c. Adds a segment's changes up to a revision to the sketch. False if the segment is not intact. */
 bool segment_sketch(struct archive *a, size_t index, int64_t last, struct rt_buf *sketch);
 
 /* archive_files.c. A failure to write sets a->error. */
 /* Opens the directory, and lists the segments. */
 void files_open(struct archive *a, bool create);
-/* Reports the corrupt ones, without knowing the head. */
+/* Reports the corrupt segments. It does not need a->head. */
 void files_verify(struct archive *a);
 void segment_begin(struct archive *a, struct key_place first, int64_t wall_ms);
 /* Writes a->out and a mark to the last segment. */
 void segment_flush(struct archive *a, struct key_place mark, bool syncs);
 void segment_close(struct archive *a);
-/* Deletes so many segments from that index on. */
+/* Deletes `count` segments, starting at `index`. */
 void segments_remove(struct archive *a, size_t index, size_t count);
-/* Replaces its file by a->out, in one step. */
+/* Atomically replaces the segment's file with a->out. */
 void segment_replace(struct archive *a, size_t index);
-/* Gives its frames, which are valid until the next call. False unless it is whole (A2). */
+/* Reads the segment's frames, which are valid until the next call. False if the segment is not intact (A2). */
 bool segment_read(struct archive *a, size_t index, struct rt_reader *ret);
 /* Appends to a->out. The record's readers, before and after are taken from `ch`, which may be NULL. */
 void record_put(struct archive *a, const struct record *record, const struct key_change *ch);
 /* False at the end. */
 bool record_next(struct rt_reader *frames, struct record *ret);
-/* False if there is no sound one. */
+/* Loads a->summary. False if its file is missing or corrupt. */
 bool summary_read(struct archive *a);
 void summary_write(struct archive *a);
 void summary_remove(struct archive *a);

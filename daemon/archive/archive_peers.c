@@ -2,7 +2,8 @@
  * resume there even if they know no other member.
  *
  * Committed changes are the same everywhere, so an answer is true whoever gives it and however late or often it comes.
- * It has no values, so it needs no restrictions. It has names, so both must have the same purges and exclusions. */
+ * An answer has no values, so it needs no restrictions. It does have keys, so both members must have the same purges
+ * and exclusions. */
 #include "daemon/archive/archive_int.h"
 #include "schema/peer_gen.h"
 

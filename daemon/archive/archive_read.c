@@ -12,7 +12,7 @@ static int64_t last_revision_of(const struct key_page *page)
 	return count > 0 ? key_changes_at(&page->changes, count - 1)->revision : 0;
 }
 
-/* A page that has changes is sent as it is, and the next one ends here. */
+/* A page that already has changes succeeds. The next page then starts here, and gets the refusal. */
 static void refuse(struct key_page *page, enum key_page_status status, int64_t floor)
 {
 	page->status = page->changes.len > 0 ? KEY_PAGE_OK : status;

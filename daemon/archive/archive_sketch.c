@@ -16,7 +16,7 @@ bool key_set_has(struct archive_keys set, struct rt_slice key)
 	return keyspace_key_order(key, set.key) == 0;
 }
 
-/* Both are intervals, so one has the other's first key. */
+/* Both are intervals, so they overlap exactly if one contains the other's first key. */
 bool key_set_meets(struct archive_keys set, struct keys_span span)
 {
 	return key_set_has(set, span.key) || keyspace_span_has(span, set.key);
@@ -44,7 +44,7 @@ int64_t sketch_last_change(const struct rt_buf *sketch, struct keys_span span)
 	return last;
 }
 
-/* A prefix comes before all that it has. */
+/* A prefix sorts before all keys that begin with it. */
 static int by_key(const void *a, const void *b)
 {
 	const struct archive_sketch_entry *x = a, *y = b;
@@ -78,7 +78,7 @@ static size_t drop_repeats(struct archive_sketch_entry *v, size_t count)
 	return kept;
 }
 
-/* Joins sorted entries that overlap, or share so many bytes. Returns how many are left. */
+/* Joins sorted entries that overlap, or have their first `bytes` bytes in common. Returns how many are left. */
 static size_t join(struct archive_sketch_entry *v, size_t count, uint32_t bytes)
 {
 	struct archive_sketch_entry *last = v;
@@ -97,7 +97,7 @@ static size_t join(struct archive_sketch_entry *v, size_t count, uint32_t bytes)
 	return (size_t)(last - v) + 1;
 }
 
-/* The most bytes with which `join` leaves ENTRIES_MAX at most. */
+/* The longest common prefix with which `join` leaves at most ENTRIES_MAX entries. */
 static uint32_t bytes_to_join(const struct archive_sketch_entry *v, size_t count)
 {
 	size_t neighbours[KEY_BYTES_MAX + 1] = { 0 };

@@ -1,6 +1,6 @@
-/* When each key last changed, or a later revision, in bounded space. Where there are too many keys, the longest
- * prefixes that neighbours share stand for them. So a directory of names that never repeat takes one entry, and the
- * idle keys beside it are still known to be idle. Pure. */
+/* A sketch keeps, in bounded space, an upper bound on the revision at which each key last changed. Where there are too
+ * many keys, the longest prefixes that neighbours share stand for them. So a directory of names that never repeat takes
+ * one entry, and the idle keys beside it are still known to be idle. Pure. */
 #ifndef PANDO_ARCHIVE_SKETCH_H
 #define PANDO_ARCHIVE_SKETCH_H
 
@@ -16,7 +16,7 @@ bool key_set_meets(struct archive_keys set, struct keys_span span);
 void sketch_add(struct rt_buf *sketch, struct rt_buf *entries);
 /* Adds what another sketch says about the revisions up to `last`. */
 void sketch_merge(struct rt_buf *sketch, struct rt_slice other, int64_t last);
-/* No key of the span has changed after this revision; 0 if none ever has. */
+/* Returns a revision after which no key of the span has changed; 0 if none ever has. */
 int64_t sketch_last_change(const struct rt_buf *sketch, struct keys_span span);
 
 #endif

@@ -60,7 +60,7 @@ static void tap_begin(void *arg, const struct state *view, int64_t time_ms)
 
 static bool tap_wants_provenance(void *arg, const struct state *view) { return false; }
 
-/* What the key history holds anyway is free. */
+/* Queued changes up to the size of the key history cost no memory, since it holds the same blocks. */
 static bool is_overloaded(struct archive_tap *t, const struct state *view)
 {
 	uint64_t bytes = atomic_load(&t->queued_bytes), free_bytes = t->data->key_history.max_bytes;

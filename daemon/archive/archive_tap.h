@@ -8,15 +8,15 @@
 #include "daemon/disk/data/data.h"
 
 struct archive_tap {
-	/* The driver's, before archive_tap_add. */
+	/* The driver sets these two before archive_tap_add. */
 	struct archive_options options;
 	/* Passes a load to the thread that calls archive_tap_write. */
 	void (*send)(struct archive_tap *tap, struct archive_load *load);
 
-	struct archive *archive; /* from start_recover on; the driver's to use */
+	struct archive *archive; /* the driver may use it from start_recover on */
 	atomic_ullong written_number, queued_bytes;
 
-	/* The core's. */
+	/* Only the core uses the rest. */
 	struct data *data;
 	struct archive_load *load; /* being gathered, or NULL */
 	uint64_t sent_number, synced_number;
@@ -29,7 +29,7 @@ struct archive_tap {
 void archive_tap_add(struct archive_tap *tap, struct data *data);
 /* On the core: sends what it has gathered. */
 void archive_tap_flush(struct archive_tap *tap);
-/* After the core has ended. Closes the archive. */
+/* Closes the archive. Call it after the core has stopped. */
 void archive_tap_done(struct archive_tap *tap);
 /* On the archive's thread: writes the load, and frees it. */
 void archive_tap_write(struct archive_tap *tap, struct archive_load *load, int64_t wall_ms);

@@ -14,7 +14,7 @@
 #define MAX_BYTES_MIN (1u << 20)
 #define MAINTAIN_EVERY_MS 1000
 
-/* With none of them, the thread is to stop. */
+/* A letter with no load, page or message tells the thread to stop. */
 struct archive_letter {
 	struct run_letter letter;
 	struct archive_load *load;
@@ -24,7 +24,7 @@ struct archive_letter {
 };
 
 struct archive_thread {
-	struct archive_tap tap; /* first */
+	struct archive_tap tap; /* must be the first member */
 	archive_answer_fn *answer;
 	archive_tell_fn *tell;
 	void *answer_arg;
@@ -88,7 +88,7 @@ static void exchange_with_peers(
 	rt_buf_done(&out);
 }
 
-/* False after the letter that stops it. */
+/* Returns false once it has read the letter that stops the thread. */
 static bool read_letters(struct archive_thread *t, struct run_letter *letters)
 {
 	bool goes_on = true;
@@ -122,7 +122,7 @@ static void maintain(struct archive_thread *t)
 			t->dir, store_file_text(error));
 }
 
-/* One page at a time, since the state file waits for the loads. */
+/* Answers only one page between looks at the queue, since the state file waits for the loads there. */
 static void *archive_main(void *arg)
 {
 	struct archive_thread *t = arg;
@@ -178,7 +178,7 @@ struct archive_thread *archive_thread_open(
 		.root = conf->http.etcd.port.root,
 		.exclude = conf->history_exclude,
 		.max_bytes = max_bytes,
-		/* On a full disk it keeps two, out of a reserve of over two of the log's. */
+		/* On a full disk the archive keeps two segments, out of a reserve of over two log segments. */
 		.segment_bytes =
 			min_u64(SEGMENT_BYTES, min_u64(max_bytes, data->limits.segment_bytes) / 16),
 		.max_age_ms = conf->history_max_age_ms,

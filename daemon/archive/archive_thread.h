@@ -12,10 +12,10 @@ typedef void archive_answer_fn(void *arg, struct key_page *page);
 /* Sends a copy of a peer_sketch to that member, or with MEMBER_ID_NONE to all. */
 typedef void archive_tell_fn(void *arg, uint32_t peer, struct rt_slice message);
 
-/* Between data_init and start_recover. NULL if the configuration wants none; its old files are then deleted. */
+/* Call it between data_init and start_recover. If no archive is configured, it deletes any old one and returns NULL. */
 struct archive_thread *archive_thread_open(
 	struct data *data, archive_answer_fn *answer, archive_tell_fn *tell, void *arg);
-/* Until this, the core writes the archive itself. */
+/* Starts the thread. Until then, the core writes the archive itself. */
 void archive_thread_start(struct archive_thread *t);
 /* After the core and the shards have ended. */
 void archive_thread_stop(struct archive_thread *t);

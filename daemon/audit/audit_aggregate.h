@@ -17,8 +17,8 @@ struct audit_aggregate {
 	uint32_t max_groups; /* a quarter of them for one address */
 	uint64_t hash_seed;
 	struct rt_set groups, addresses;
-	struct rt_list all; /* both, in the order of their first event */
-	uint64_t others;    /* events that fitted neither */
+	struct rt_list all; /* the entries of both sets, in the order of their first events */
+	uint64_t others;    /* events that fitted in neither set */
 };
 
 void audit_aggregate_init(

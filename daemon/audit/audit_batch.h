@@ -27,7 +27,7 @@ struct audit_batch {
 	struct audit_progress progress; /* after them: entries without a line count too */
 	uint32_t epoch;                 /* the queue's */
 
-	/* The writer's place in it. */
+	/* The writer's position in `records`. */
 	size_t at;
 	struct audit_record_header record; /* `lines` counts down */
 	struct rt_slice shared;

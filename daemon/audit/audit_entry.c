@@ -9,7 +9,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/wire_gen.h"
 
-/* Of a path, of all identities, and of an ACL. Escaped, the three together fit AUDIT_LINE_BYTES. */
+/* The limit on a path, on all identities, and on an ACL. Even escaped, the three together fit AUDIT_LINE_BYTES. */
 #define TEXT_BYTES LIMIT_IDENTITY_BYTES
 
 /* A request carries its logins once, and the scheme `auth` copies them into any number of ACLs. Repeated in
@@ -104,7 +104,7 @@ static const char *type_of(const struct change_node *node)
 				       : "persistent";
 }
 
-/* Of the newest purge in the list. */
+/* The path of the newest purge in the list. */
 static struct rt_slice purged_path(const struct change_node *list)
 {
 	struct rt_slice data = rt_blob_slice(list->data);
@@ -178,7 +178,7 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 		audit_put_text(out, "znode", node->path, TEXT_BYTES);
 		put_changed_accounts(out, node);
 	} else if (state_change_is_policy(change)) {
-		/* not the text: it binds roles to digest hashes */
+		/* The policy's text is not logged, because it binds roles to digest hashes. */
 		audit_put_what(out, "admin",
 			change->kind == CHANGE_DELETED ? "deleteRoles" : "setRoles", "success");
 		audit_put_text(out, "znode", node->path, TEXT_BYTES);

@@ -108,7 +108,7 @@ static void close_gap(struct audit_queue *q, int64_t wall_ms)
 
 static size_t queued_bytes(const struct audit_queue *q) { return q->records.len + q->taken_bytes; }
 
-/* If not, a gap is open. */
+/* Whether another line may be queued. If it returns false, a gap is open. */
 static bool has_room(struct audit_queue *q)
 {
 	if (queued_bytes(q) >= q->options.max_bytes)
@@ -145,7 +145,7 @@ void audit_queue_begin(struct audit_queue *q, int64_t zxid, struct audit_time ti
 	skip_to(q, zxid, "not_recorded", time.wall_ms);
 }
 
-/* A member may have applied entries that its own log then lost in a crash. Others cannot have. */
+/* A member may have applied entries that its own log then lost in a crash. A standalone server cannot. */
 static bool is_other_history(const struct audit_queue *q, const struct audit_history *history)
 {
 	static const uint8_t unknown[AUDIT_ENSEMBLE_BYTES];
@@ -178,7 +178,7 @@ void audit_queue_identify(
 
 /* ---- Events ---- */
 
-/* False if there is no room for a line about so many events. */
+/* False if there is no room for a line about `count` events. */
 static bool admit_events(struct audit_queue *q, uint64_t count)
 {
 	if (has_room(q))

@@ -42,15 +42,15 @@ struct audit_history {
 	int64_t applied_zxid;
 	int64_t last_zxid; /* in the Raft log */
 };
-/* If that is not the history which the audit log has followed, its zxids mean other writes, and none
- * may be taken for recorded. */
+/* Checks that this is the history which the audit log has followed. If not, the same zxids now mean other writes, so
+ * none of them counts as recorded already. */
 void audit_queue_identify(
 	struct audit_queue *q, const struct audit_history *history, struct audit_time time);
 
-/* A batch with provenance, or a snapshot's. */
+/* Takes a batch of the feed, which has provenance unless it comes from a snapshot. */
 void audit_queue_feed(
 	struct audit_queue *q, const struct feed_batch *batch, struct audit_time time);
-/* Any other event; it may only be counted (audit_aggregate.h). */
+/* Takes an event that is not in the feed. It may be counted instead of getting a line (audit_aggregate.h). */
 void audit_queue_event(
 	struct audit_queue *q, const struct audit_event *event, struct audit_time time);
 /* A line about the server itself, which is never dropped. fields: from audit_format.h, or empty. */
@@ -59,7 +59,7 @@ void audit_queue_server(struct audit_queue *q, const char *operation, struct rt_
 
 /* When the counts of events are due (monotonic); INT64_MAX if there are none. */
 int64_t audit_queue_due_ms(const struct audit_queue *q);
-/* Turns them into lines, due or not. */
+/* Turns the counts into lines, due or not. */
 void audit_queue_flush_counts(struct audit_queue *q, struct audit_time time);
 
 /* Whether audit_queue_take has anything, if only progress. */
@@ -68,7 +68,7 @@ bool audit_queue_has_work(const struct audit_queue *q);
  * next take and frees them. */
 struct audit_batch audit_queue_take(struct audit_queue *q, struct audit_time time);
 void audit_queue_written(struct audit_queue *q, struct audit_batch *batch);
-/* The batches that were written are durable. */
+/* Notes that all batches written so far are durable. */
 void audit_queue_synced(struct audit_queue *q);
 
 /* Every entry up to this one has its lines, or its gap, on the disk. */

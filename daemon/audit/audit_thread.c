@@ -35,20 +35,20 @@ struct audit_thread {
 	_Atomic enum audit_pressure pressure; /* written under the mutex */
 	bool abandoned;                       /* the thread is stuck, and keeps all of this */
 
-	/* The core's. */
+	/* Only the core uses these. */
 	bool holds_flush;
 	enum audit_pressure announced; /* the shards were woken for it */
 	int64_t due_ms;                /* when the pressure may rise without anything happening */
 
-	/* The thread's. */
+	/* Only the audit thread uses these. */
 	struct audit_key *key;
 	struct audit_writer *writer;
 
-	pthread_mutex_t mutex; /* of the rest; never held during I/O */
+	pthread_mutex_t mutex; /* guards the rest, and is never held during I/O */
 	pthread_cond_t wake, progress;
 	struct audit_queue *queue;
 	bool idle;           /* the thread waits for work */
-	int64_t idle_due_ms; /* or for this */
+	int64_t idle_due_ms; /* when that wait times out */
 	bool replaying;      /* the core does not run yet */
 	bool sync_wanted, stopping, stopped, failing;
 	int64_t busy_since_ms;   /* 0: the thread is not writing */

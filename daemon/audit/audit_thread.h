@@ -17,14 +17,14 @@ int audit_thread_check(const struct run_conf *conf, struct rt_err *ret_err);
  * again. *ret is untouched without audit.enable. 0 or PANDO_E... with text. */
 int audit_thread_open(const struct run_conf *conf, struct data *data, struct run_mail *core_mail,
 	struct audit_thread **ret, struct rt_err *ret_err);
-/* The way in for events, from any thread. */
+/* Returns the recorder through which any thread can report events. */
 struct audit_recorder audit_thread_recorder(struct audit_thread *audit);
 /* Once the server knows its ensemble, before core_start. */
 void audit_thread_identify(struct audit_thread *audit, bool standalone);
 
-/* For the core, at the end of a turn. True if the pressure has changed: wake the shards. */
+/* The core calls it at the end of each iteration. True if the pressure has changed, so that the shards need waking. */
 bool audit_thread_end_turn(struct audit_thread *audit);
-/* For the core: when it has to end another turn, even if nothing happens; or INT64_MAX. */
+/* When the core must call audit_thread_end_turn even if nothing happens; INT64_MAX for never. */
 int64_t audit_thread_due_ms(const struct audit_thread *audit);
 /* What the shards are to do with writes that grow the tree; from any thread. */
 enum audit_pressure audit_thread_pressure(const struct audit_thread *audit);

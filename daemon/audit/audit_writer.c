@@ -29,7 +29,7 @@ struct audit_writer {
 	struct audit_head head, synced_head;
 	struct audit_progress progress;
 	struct rt_buf unsynced;
-	size_t written; /* of that */
+	size_t written; /* bytes of `unsynced` */
 };
 
 static int fail(const struct audit_writer *w, int error, const char *what, const char *name,
@@ -68,7 +68,7 @@ static int write_checkpoint(struct audit_writer *w, struct rt_err *ret_err)
 	return error != 0 ? fail(w, error, "write", AUDIT_CHECKPOINT_NAME, ret_err) : 0;
 }
 
-/* As if it were the line that it names; seq is 0 if there is none. */
+/* Returns the checkpoint in the form of the line that it names. Its seq is 0 if there is no checkpoint. */
 static struct audit_line read_checkpoint(
 	const struct audit_writer *w, uint8_t ret_ensemble_id[AUDIT_ENSEMBLE_BYTES])
 {
@@ -90,7 +90,7 @@ static struct audit_line read_checkpoint(
 
 /* ---- Recovery ---- */
 
-/* For a current file without a line: the crash came right after a rotation. Nothing if there is none. */
+/* Reads the tail of the newest rotated file, if any. A crash just after a rotation leaves the current file empty. */
 static void read_rotated_tail(const struct audit_writer *w, struct audit_tail *inout)
 {
 	uint64_t *numbers = NULL;
@@ -130,7 +130,7 @@ static int repair_file(const struct audit_writer *w, uint64_t synced_seq, struct
 	return rc != 0 ? fail(w, -rc, "recover", AUDIT_FILE_NAME, ret_err) : 0;
 }
 
-/* What is authentic comes first: a forged position could keep later writes out of the log. */
+/* An authentic line wins over one that is not, since a forged position could keep later writes out of the log. */
 static const struct audit_line *later(const struct audit_line *a, const struct audit_line *b)
 {
 	if (a->authentic != b->authentic)

@@ -31,7 +31,7 @@ struct audit_recovery {
 	struct audit_progress progress;
 	uint64_t torn_bytes;    /* removed from the end of the file */
 	uint64_t missing_lines; /* were synced, and are not at the end of the file */
-	bool other_key;         /* the chain so far was made with one */
+	bool other_key;         /* the chain so far was made with another key */
 };
 
 struct audit_writer;
@@ -45,7 +45,7 @@ void audit_writer_free(struct audit_writer *w);
  * After a failure nothing is lost: call it again with the same batch. */
 __attribute__((warn_unused_result)) int audit_writer_write(
 	struct audit_writer *w, struct audit_batch *batch, int64_t wall_ms, struct rt_err *ret_err);
-/* Makes the batches durable that were written completely. 0 or PANDO_E... with text; it may be repeated. */
+/* Makes all completely written batches durable. 0 or PANDO_E... with text; it may be repeated. */
 __attribute__((warn_unused_result)) int audit_writer_sync(
 	struct audit_writer *w, struct rt_err *ret_err);
 /* The last line that is durable. */

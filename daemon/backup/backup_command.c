@@ -27,7 +27,7 @@ static int spawn(const char *script, const char *path, int output_fd, pid_t *ret
 	sigset_t none, all;
 	sigemptyset(&none);
 	sigfillset(&all);
-	/* Had our parent left it ignored, the exit status would be lost. */
+	/* Had our parent left SIGCHLD ignored, the exit status would be lost. */
 	(void)signal(SIGCHLD, SIG_DFL);
 	int error = posix_spawn_file_actions_init(&files) ?: posix_spawnattr_init(&attributes);
 	if (error != 0)

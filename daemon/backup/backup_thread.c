@@ -160,7 +160,7 @@ static int take_backup(struct backup_thread *p, struct rt_err *ret_err)
 		append_path(conf->backup_dir, &origin, &p->newest);
 		p->command_due_ms = 0;
 		prune(conf, &origin, retain);
-		rc = fetch(p, part, &m, ret_err); /* confirms it */
+		rc = fetch(p, part, &m, ret_err); /* confirms that the backup was stored */
 	}
 	rt_free(m);
 	return rc;
@@ -168,7 +168,7 @@ static int take_backup(struct backup_thread *p, struct rt_err *ret_err)
 
 /* ---- the key ---- */
 
-/* Logs it if so. */
+/* Whether the newest backup needs another key than the configured one, which is then logged. */
 static bool newest_needs_another_key(const struct backup_thread *p)
 {
 	const char *path = (const char *)p->newest.p;
@@ -224,7 +224,7 @@ static int64_t first_due_ms(struct backup_thread *p)
 	return run_now_ms() + server->conf->backup_interval_ms - age_ms;
 }
 
-/* Returns when the next one is due. */
+/* Takes a backup if it can, and returns when the next is due. */
 static int64_t run_once(struct backup_thread *p)
 {
 	struct rt_err err;
@@ -268,7 +268,7 @@ static int64_t run_command(struct backup_thread *p)
 static void *backup_main(void *arg)
 {
 	struct backup_thread *p = arg;
-	/* as the store thread: waking up must not push a client's thread aside */
+	/* Like the store thread, this one must not preempt a thread that serves clients when it wakes. */
 	(void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &(struct sched_param){ 0 });
 	for (int64_t due_ms = first_due_ms(p); !atomic_load(&p->stopping);) {
 		if (reload_key(p) && newest_needs_another_key(p))

@@ -22,7 +22,7 @@ struct audit_event {
 	const char *operation;  /* NULL: the name of `op` */
 	int32_t op;             /* enum wire_op */
 	const char *result;     /* NULL: as the kind implies */
-	int32_t err;            /* codes zk, or 0 */
+	int32_t err;            /* a ZK_ code, or 0 */
 	const char *reason;     /* or NULL; never a client's text */
 	const char *scheme;     /* of a login, or NULL */
 	struct rt_slice path;   /* or null */

@@ -51,7 +51,7 @@ struct history_query {
 	/* In a query for changes, ancestors whose paths are at least this long protect their children's names. */
 	uint32_t top_len;
 	int64_t wait_until_ms; /* monotonic: a query for changes waits this long for one */
-	/* Of a query for nodes: the live nodes that existed at its zxid, as wire_history_node in path order. They begin
+	/* In a query for nodes, the live nodes that existed at its zxid, as wire_history_node in path order. They begin
 	 * with the cursor's ancestors, and are complete up to live_end; if that is empty, to the end. */
 	struct rt_buf live;
 	struct rt_buf live_end;
@@ -59,12 +59,12 @@ struct history_query {
 	size_t verdict_count;
 	bool is_recheck; /* only last_acls is to be replaced */
 
-	/* The recorder's: how far a waiting query has looked. */
+	/* The recorder notes here how far a waiting query has looked. */
 	int64_t resume_zxid;
 	int64_t recorded_block; /* the first that can have a change after recorded_zxid */
 
 	/* From the recorder. */
-	int32_t err;          /* codes zk */
+	int32_t err;          /* a ZK_ code */
 	struct rt_buf answer; /* the operation's response, unfiltered */
 	/* The text of the access policy that was in force throughout the page. */
 	struct rt_buf policy;
@@ -73,8 +73,8 @@ struct history_query {
 	size_t last_acl_count;
 	struct rt_buf acl_entries;
 	int64_t recorded_zxid; /* last_acls covers the deletions up to this */
-	/* A uint32_t for each change; missing ones are 0. If it is not 0, a gap may hide ACLs that protect the change,
-	 * unless the node whose path is so much of the change's has lived on ever since. */
+	/* A uint32_t for each change; missing ones are 0. A nonzero one says that a gap may hide ACLs which protect the
+	 * change, unless the ancestor whose path has that length has existed ever since. */
 	struct rt_buf survivor_lens;
 	int64_t unchecked_names_zxid; /* as in disk_history_access */
 };

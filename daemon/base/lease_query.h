@@ -9,9 +9,9 @@
 #include "schema/runtime/rt_list.h"
 
 #define LEASE_QUERY_ITEMS 256u
-/* Instead of a remaining time: the lease has probably ended, which the tree will show after a barrier. */
+/* Stands in for a remaining time if the lease has probably ended. The tree will show that after a barrier. */
 #define LEASE_UNCONFIRMED INT64_C(-1)
-/* Likewise: its grant or its end may be in a log that has stalled. */
+/* Stands in for it if the lease's grant or end may be among log entries that have stalled. */
 #define LEASE_UNDECIDED INT64_C(-2)
 
 struct lease_ref {

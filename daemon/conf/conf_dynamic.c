@@ -79,7 +79,7 @@ static bool replace(const char *name, struct rt_slice text)
 	struct stat st;
 	if (realpath(name, path) == NULL || stat(path, &st) != 0 || access(path, W_OK) != 0)
 		return false;
-	if ((st.st_mode & (S_IWUSR | S_IWGRP | S_IWOTH)) == 0) { /* access lets root pass */
+	if ((st.st_mode & (S_IWUSR | S_IWGRP | S_IWOTH)) == 0) { /* access(2) would let root pass */
 		errno = EACCES;
 		return false;
 	}

@@ -55,7 +55,7 @@ static const char *skip_prefix(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
 }
 
-/* Templates leave variables empty that they have no value for. */
+/* An empty variable counts as unset, since templates leave a variable empty if they have no value for it. */
 static const char *value_of(const char *name)
 {
 	const char *value = getenv(name);
@@ -178,7 +178,7 @@ static bool spells(struct rt_slice name, struct rt_slice key)
 	}
 }
 
-/* The row whose name or alias that is. Patterns such as server.N have no variable. */
+/* The row of the table of keys with this name or alias. Patterns such as server.N have no variable. */
 static const struct run_conf_key *row_spelled(struct rt_slice name)
 {
 	size_t count;
@@ -244,7 +244,7 @@ static void take_own_variable(const struct reading *r, const char *name, const c
 	rt_buf_done(&key);
 }
 
-/* The pando command has variables of its own, so only one that spells a key is taken for a slip. */
+/* The pando command has variables of its own, so only one that spells a key is taken for a mistake. */
 static void check_own_name(const struct reading *r, const char *name, const char *stem)
 {
 	const struct run_conf_key *row = row_spelled(rt_slice_str(stem));

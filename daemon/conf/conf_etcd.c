@@ -99,7 +99,7 @@ void run_conf_etcd_hosts(const struct run_conf *conf, struct rt_buf *out)
 	}
 }
 
-/* Clients parse it as a semantic version, whose numbers have no leading zeros. */
+/* Clients parse etcdVersion as a semantic version, whose numbers have no leading zeros. */
 static bool is_version(const char *text)
 {
 	if (text == NULL || !skip_prefix(&text, "3"))

@@ -56,7 +56,7 @@ static void add_address(struct ports *ports, struct conf_http_port port, const c
 			run_conf_given_at(ports->conf, port.key), port.key, CUT(text));
 }
 
-/* Without a host of their own these would be open to machines that the client port keeps out. */
+/* Without a host of their own, monitoring ports use the client port's, so as to keep out the same machines. */
 static void add_monitoring(
 	struct ports *ports, struct conf_http_port port, const char *host_key, const char *host)
 {
@@ -161,7 +161,7 @@ enum tls_client_auth run_conf_https_client_auth(const struct run_conf *conf)
 	return run_conf_client_auth(conf, conf->http.client_auth);
 }
 
-/* No configuration of ZooKeeper's has httpsClientAuth, and whoever sets it relies on it. */
+/* Whether httpsClientAuth covers admin.serverPort. ZooKeeper has no such key, so whoever sets it expects it to. */
 static bool admin_follows_https(const struct run_conf *conf)
 {
 	return conf->http.client_auth != CONF_HTTPS_AUTH_INHERIT &&

@@ -61,7 +61,7 @@ struct conf_http {
 enum conf_http_service { CONF_SERVICE_PANDO, CONF_SERVICE_ETCD, CONF_SERVICE_CONSUL };
 
 struct conf_http_port {
-	const char *key; /* that asks for it; static */
+	const char *key; /* the configuration key that opens the port; static */
 	char host[256];  /* without brackets; "" for all addresses */
 	uint16_t port;
 	enum conf_http_service service;
@@ -86,7 +86,7 @@ struct conf_http_limits {
 };
 struct conf_http_limits run_conf_http_limits(const struct run_conf *conf);
 
-/* What an enum conf_https_client_auth comes to. */
+/* Resolves an enum conf_https_client_auth, which may say to inherit. */
 enum tls_client_auth run_conf_client_auth(const struct run_conf *conf, int setting);
 /* Whether httpsAddress asks for a client certificate, and whether admin.serverPort does. */
 enum tls_client_auth run_conf_https_client_auth(const struct run_conf *conf);
@@ -107,12 +107,12 @@ struct conf_etcd_member {
 	uint32_t server_id;
 	const char *host; /* for clients, by its server line; "" if that names none */
 	bool shares_host; /* with another member, so that they cannot have the same port */
-	/* Of this server: */
+	/* The rest describes this server. */
 	uint16_t port;
 	const char *authority; /* by which a client has called it, unchecked; or "" */
 	const char *own_name;
 };
-/* Appends the URL that MemberList gives for it, or nothing if there is no telling. */
+/* Appends the URL that MemberList gives for the member, or nothing if that cannot be determined. */
 void run_conf_etcd_url(
 	const struct run_conf *conf, const struct conf_etcd_member *member, struct rt_buf *out);
 

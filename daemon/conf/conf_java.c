@@ -1,5 +1,5 @@
-/* Settings in the form of Java's options, which is how many reach ZooKeeper. With --env, those of the variables that
- * its image reads are taken. Whatever else would have closed ZooKeeper stops the start. */
+/* Settings in the form of Java's options, which is how ZooKeeper gets many of its own. With --env, the options in the
+ * variables that its image reads are applied. Any other option that would have restricted access stops the start. */
 #include "daemon/conf/conf_int.h"
 
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 
 #define BLANKS " \t\n\r"
 
-/* Each overrides those before it. */
+/* Each variable overrides those before it. */
 static const struct java_variable {
 	const char *name;
 	enum { BY_JAVA, BY_SCRIPT, BY_OTHERS } reader; /* only Java knows quotes */
@@ -30,8 +30,8 @@ static const char *const scripts[] = { "zookeeper-env.sh", "java.env", "environm
 static const char *const refused_options[] = { "-XX:Flags=", "-XX:VMOptionsFile=",
 	"-Djava.security.properties=", "-Djdk.tls.server.", "-Dcom.sun.net.ssl.checkRevocation=" };
 
-/* Keys that close a server, unless they have the value in `open`. Others either cannot be
- * overlooked, or do nothing without a port that only the configuration file can open. */
+/* Keys that restrict access, unless they have the value in `open`. Others either cannot be overlooked, or do nothing
+ * without a port that only the configuration file can open. */
 static const struct {
 	const char *name;
 	const char *open;
@@ -226,7 +226,7 @@ void run_conf_java_check(const struct run_conf *conf, bool env, struct run_conf_
 		if (text != NULL && (!env || variables[i].reader == BY_OTHERS))
 			check_text(conf, variables[i].name, text, report);
 	}
-	/* A container's own command may bypass the image's entry point, which runs them. */
+	/* A container's own command may bypass the image's entry point, which runs these scripts. */
 	bool ran = env && getenv("PANDO_ENTRY_POINT") != NULL;
 	for (size_t i = 0; !ran && conf->file != NULL && i < sizeof scripts / sizeof scripts[0];
 		i++)

@@ -41,7 +41,7 @@ static const char *explain(uint8_t reason)
 	}
 }
 
-/* Nothing is known from the head up to zxid, which becomes the head. */
+/* Records a gap from the head up to zxid, which becomes the new head. */
 static void add_gap(struct history *h, uint8_t reason, int64_t zxid, int64_t time_ms)
 {
 	if (zxid <= h->meta.zxid)
@@ -53,7 +53,7 @@ static void add_gap(struct history *h, uint8_t reason, int64_t zxid, int64_t tim
 		h->gaps[h->gap_count++] = (struct wire_history_gap){ .after_zxid = h->meta.zxid,
 			.after_time_ms = h->meta.time_ms,
 			.reason = reason };
-		/* The other two are reported where they happen. */
+		/* Gaps for a full disk or a corrupt file are reported where they happen. */
 		if (reason != WIRE_GAP_REASON_DISK_FULL && reason != WIRE_GAP_REASON_DAMAGED)
 			rt_err_set(&h->notice, PANDO_ELIMIT,
 				"the history has a gap after zxid 0x%llx: %s",
@@ -330,7 +330,7 @@ int history_read_zxid(const char *path, int64_t *ret_zxid, struct rt_err *ret_er
 	return failure.code == 0 ? 0 : rt_err_set(ret_err, failure.code, "%s", failure.text);
 }
 
-/* For a file that is intact, but is not the history of this log. */
+/* Replaces a file that is intact, but is not the history of this log. */
 static void replace_file(struct history *h)
 {
 	bool is_kept = h->file != NULL && h->options.quarantines;
@@ -478,7 +478,7 @@ static void record_item(struct history *h, const struct history_item *item)
 	history_check(h);
 }
 
-/* Before the load's records, any of which may be followed by a commit. */
+/* Must come before the load's records, any of which may be followed by a commit. */
 static void add_subtree_gaps(struct history *h, const struct history_load *load)
 {
 	const struct subtree_gaps *gaps = &load->gaps, *acl_gaps = &load->acl_gaps;
@@ -498,7 +498,7 @@ static void add_subtree_gaps(struct history *h, const struct history_load *load)
 
 void history_record(struct history *h, const struct history_load *load)
 {
-	/* First, since a commit part of the way through also covers entries that have no record. */
+	/* This comes first, since a commit in mid-load also covers entries that have no record. */
 	h->meta.latest_time_ms = load->head.latest_time_ms;
 	if (h->file != NULL)
 		index_load(h);
@@ -510,7 +510,7 @@ void history_record(struct history *h, const struct history_load *load)
 	}
 	for (const struct history_item *item = load->items; item != NULL; item = item->next) {
 		record_item(h, item);
-		if (item->kind == HISTORY_ITEM_RESTART) /* which has discarded them */
+		if (item->kind == HISTORY_ITEM_RESTART) /* a restart has discarded the gaps */
 			add_subtree_gaps(h, load);
 	}
 	if (h->file != NULL)

@@ -53,7 +53,7 @@ int history_read_zxid(const char *path, int64_t *ret_zxid, struct rt_err *ret_er
 bool history_claim(struct history *h, const uint8_t ensemble_id[HISTORY_ID_BYTES],
 	const uint8_t directory_id[HISTORY_ID_BYTES]);
 
-/* Records a load, and carries out its purges. Queries see it at once, and a crash of the process does after
+/* Records a load, and carries out its purges. Queries see it at once. It survives a crash of the process after
  * history_commit. */
 void history_record(struct history *h, const struct history_load *load);
 void history_commit(struct history *h);

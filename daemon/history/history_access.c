@@ -84,7 +84,7 @@ int64_t acl_gap_after(const struct history *h, struct rt_slice path, int64_t zxi
 
 /* ---- changes before a gap ---- */
 
-/* Its gap_zxid is INT64_MAX if the change is before no gap. */
+/* The result's gap_zxid is INT64_MAX if no gap follows the change. */
 static struct incarnation incarnation_of(
 	const struct history *h, const struct wire_history_change *c)
 {
@@ -134,7 +134,7 @@ static bool visit(void *arg, const struct record *r)
 }
 
 /* The path's first deletion from a change on. Either index leads to it, and a busy node or a busy parent makes only one
- * of them slow. What takes too long even so is not found, which hides more. */
+ * of them slow. A search that still takes too long finds nothing, which errs towards hiding. */
 static struct deletion find_deletion(struct history *h, struct rt_slice path,
 	const struct wire_history_change *since, int64_t *inout_work_bytes)
 {

@@ -6,7 +6,7 @@
 #define PAGE_BYTES ((uint64_t)DISK_HISTORY_PAGE_BYTES)
 /* 128 GiB, for which the bitmap takes 4 MiB. Further blobs go into the database. */
 #define PAGES_MAX (1u << 25)
-/* A blob is padded to whole pages if that adds at most one part in so many. */
+/* A blob is padded to whole pages if that adds at most 1/PADDING_RATIO to its size. */
 #define PADDING_RATIO 16
 
 /* ---- pages ---- */
@@ -29,7 +29,7 @@ static void take(struct blobs *b, uint32_t page)
 		b->file_pages = page + 1;
 }
 
-/* Takes the first free page and those directly after it, up to so many. */
+/* Allocates the first free page and the free ones directly after it, up to `pages` in all. */
 static struct disk_history_extent allocate(struct blobs *b, uint64_t pages)
 {
 	while (is_taken(b, b->search_page))
@@ -75,7 +75,7 @@ static bool next_extent(struct file_row *row, struct disk_history_extent *ret)
 	return true;
 }
 
-/* Whether all its pages are in the file, and are taken, or all are not. */
+/* Whether all of the extent's pages are in the file, and are all taken or all free, as `taken` says. */
 static bool is_all(const struct blobs *b, struct disk_history_extent e, bool taken)
 {
 	if ((uint64_t)e.page + e.count > b->file_pages)

@@ -27,7 +27,7 @@ void blocks_done(struct history *h)
 	(void)ZSTD_freeDCtx(h->decompressor);
 }
 
-/* Empties a buffer, and does not keep what one large block has made of it. */
+/* Empties a buffer, and frees its memory if one large block has made it grow. */
 static void recycle(struct rt_buf *b)
 {
 	if (b->cap > KEEP_BUFFER_BYTES) {

@@ -23,7 +23,7 @@ static bool is_by_author(const struct wire_history_changes_request *q)
 	return q->scope == WIRE_HISTORY_SCOPE_COMMAND || q->scope == WIRE_HISTORY_SCOPE_WRITER;
 }
 
-/* For such a query, wherever the change is. */
+/* Whether the change, at whatever path, is by the command or writer that the query names. */
 static bool has_author(
 	const struct wire_history_changes_request *q, const struct wire_history_change *c)
 {
@@ -103,7 +103,7 @@ static struct keys keys_of(const struct history *h, const struct wire_history_ch
 	return keys;
 }
 
-/* Then or since, so that what became of its ACLs is unknown. */
+/* Whether the change's path was excluded then or has been since, so that the fate of its ACLs is unknown. */
 static bool was_excluded(const struct history *h, const struct wire_history_change *c)
 {
 	for (size_t i = 0; i < h->subtree_gaps.count; i++) {
@@ -200,7 +200,7 @@ static bool gap_concerns(const struct wire_history_changes_request *q, const str
 {
 	struct rt_slice path = subtree_gap_path(g);
 	bool is_overload = g->gap.reason == WIRE_GAP_REASON_OVERLOAD;
-	if (g->gap.reason == WIRE_GAP_REASON_PURGED) /* it has kept the changes */
+	if (g->gap.reason == WIRE_GAP_REASON_PURGED) /* a purge keeps the changes */
 		return false;
 	if (q->scope >= WIRE_HISTORY_SCOPE_SESSION)
 		return is_overload &&

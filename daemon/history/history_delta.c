@@ -2,7 +2,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* A saving of less than one part in so many is not worth a base, or decompression. */
+/* A saving of less than this fraction is not worth depending on a base, or decompressing. */
 #define SAVING_RATIO 16
 #define COMPRESS_BYTES_MIN 64u
 #define COMPARE_BYTES 256u
@@ -63,7 +63,7 @@ static struct rt_slice compress(
 	must(ZSTD_CCtx_setParameter(z, ZSTD_c_compressionLevel, 1));
 	must(ZSTD_CCtx_setParameter(z, ZSTD_c_minMatch, 7));
 	if (dictionary.len > 0) {
-		/* Both have to cover the dictionary. The library lowers them for smaller inputs. */
+		/* Both parameters have to cover the dictionary. The library lowers them for smaller inputs. */
 		must(ZSTD_CCtx_setParameter(z, ZSTD_c_windowLog, 27));
 		must(ZSTD_CCtx_setParameter(z, ZSTD_c_hashLog, 17));
 		must(ZSTD_CCtx_refPrefix(z, dictionary.p, dictionary.len));

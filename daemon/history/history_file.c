@@ -160,7 +160,7 @@ static int64_t number(struct history_file *f, const char *text)
 	return value;
 }
 
-/* With the id bound; NULL after a failure. */
+/* Returns a prepared statement with the id bound; NULL after a failure. */
 static sqlite3_stmt *statement(struct history_file *f, enum file_table table, int which, int64_t id)
 {
 	sqlite3_stmt **s = &f->statements[table][which];
@@ -192,8 +192,8 @@ static void close_values(struct history_file *f)
 	f->values = NULL;
 }
 
-/* Opens or creates it; false after a failure. As a journal, it gets the database's owner and mode, and its first sync
- * includes its directory. */
+/* Opens or creates the values file; false after a failure. As a journal, it gets the database's owner and mode, and its
+ * first sync includes its directory. */
 static bool open_values(struct history_file *f)
 {
 	if (f->failure.code == 0 && f->values == NULL) {

@@ -30,7 +30,7 @@ struct fold_table {
 	int64_t after_zxid; /* the span begins after it */
 };
 
-/* An empty span, whose table takes at most so much memory. */
+/* Starts an empty span, whose table takes at most max_bytes. */
 void fold_table_init(struct fold_table *t, size_t max_bytes, uint64_t seed, int64_t after_zxid);
 void fold_table_done(struct fold_table *t);
 

@@ -205,7 +205,7 @@ static void seal(struct history *h)
 	x->open_fold_zxid = 0;
 }
 
-/* A lookup in a cold file waits for the disk once for each segment, so they are as large as memory allows. */
+/* A lookup in a cold file waits for the disk once for each segment, so segments are as large as memory allows. */
 static size_t most_postings(const struct history *h)
 {
 	return POSTINGS_STEP + h->options.query_bytes / 6 / sizeof(struct posting);

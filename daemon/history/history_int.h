@@ -17,7 +17,7 @@
 #include "schema/errors_gen.h"
 
 #define BLOCK_BYTES (32u << 10) /* of records; one large record makes a larger block */
-/* Of the large values that a block refers to, since they are pruned together. */
+/* The limit on the large values that a block refers to, since they are pruned together. */
 #define BLOCK_VALUE_BYTES (256u << 10)
 #define SEGMENT_BLOCKS 8192u
 #define ROW_WORK_BYTES 4096 /* what it costs to fetch a row, in bytes of records */
@@ -83,7 +83,7 @@ static inline void file_delete_before(struct history_file *f, enum file_table ta
 }
 /* Raises the file's format, so that older releases leave it alone. */
 void file_require_format(struct history_file *f, uint32_t format);
-/* Moves so many bytes of free pages out of the file. */
+/* Moves this many bytes of free pages out of the file. */
 void file_vacuum(struct history_file *f, uint64_t bytes);
 
 /* Syncs the values file, but not the commit. Checkpoints, which does, once the write-ahead log has wal_bytes; with 0,
@@ -121,7 +121,7 @@ struct posting {
 	uint32_t block;
 };
 
-/* Those of one segment, while it is written. */
+/* The postings of one segment, while it is written. */
 struct postings {
 	struct posting *v;
 	size_t count, cap;
@@ -165,19 +165,19 @@ struct history {
 	int64_t unchecked_names_zxid;
 	struct disk_history_step steps[LIMIT_HISTORY_STEPS];
 	size_t step_count;
-	bool has_new_lists;   /* the last two have changed since the last commit */
+	bool has_new_lists;   /* the gaps of subtrees or the steps need writing */
 	struct rt_buf policy; /* the newest */
 	bool has_policy;
 	int64_t applied_zxid;
 	struct rt_buf purges; /* as state_purges */
-	int64_t purged_zxid;  /* those up to it are done in this file */
+	int64_t purged_zxid;  /* the purges up to this zxid are done in this file */
 	int64_t committed_zxid;
 	uint64_t uncommitted_bytes;
 	bool is_dirty;
 	bool has_begun; /* meta says where the history stands: from the file, or from a RESTART */
 
 	uint64_t allowed_bytes; /* max_bytes, or less on a full disk */
-	uint64_t room_bytes;    /* that the disk has for it; 0 if that is not known yet */
+	uint64_t room_bytes;    /* the disk space available; 0 if not known yet */
 	uint64_t bytes;
 	uint8_t pause_reason; /* why there is no file */
 	int64_t wall_ms;      /* of the last history_maintain */
@@ -224,7 +224,7 @@ static inline bool change_is_of_node(const struct wire_history_change *c)
 	return c->kind <= WIRE_HISTORY_KIND_ACL;
 }
 
-/* Whether it creates or deletes a child of its parent. */
+/* Whether the change creates or deletes a child of its parent. */
 static inline bool change_is_structural(const struct wire_history_change *c)
 {
 	return c->kind == WIRE_HISTORY_KIND_CREATED || c->kind == WIRE_HISTORY_KIND_DELETED;
@@ -257,7 +257,7 @@ uint64_t prune_wal_bytes(const struct history *h);
 /* Beyond a bound, thins a segment or drops some of the oldest blocks; true if it did. */
 bool prune_step(struct history *h);
 
-/* Commits, and takes up to so many bytes of free pages out of the values file. */
+/* Commits, and takes up to this many bytes of free pages out of the values file. */
 void prune_free_pages(struct history *h, uint64_t bytes);
 /* Neither file can use the other's free pages, so this returns those while the two exceed the bound. May commit. */
 void prune_rebalance(struct history *h);
@@ -266,13 +266,13 @@ void prune_for_copy(struct history *h);
 
 /* ---- history_purge.c ---- */
 
-/* If a purge that is not done yet covers the change, removes its values and marks it. True if that is news. */
+/* If a purge that is not done yet covers the change, removes its values and marks it. True if it was not yet marked. */
 bool purge_change(const struct history *h, struct wire_history_change *c);
 /* Whether the path is in the subtree of such a purge. */
 bool purge_is_pending(const struct history *h, struct rt_slice path);
 /* Adds the gaps of the purges that are not done yet. */
 void purge_add_gaps(struct history *h);
-/* Carries them out. Only between loads. */
+/* Carries out the pending purges. Call it only between loads. */
 void purge_run(struct history *h);
 
 /* ---- history_values.c ---- */
@@ -292,16 +292,16 @@ void values_trim(struct history *h);
 
 /* ---- history_thin.c ---- */
 
-/* Thins the oldest sealed segment that has not been; false if the older half of the file has none. */
+/* Thins the oldest sealed segment that is not thinned yet; false if the older half of the file has none. */
 bool thin_step(struct history *h);
 
 /* ---- history_time.c ---- */
 
 /* Records a step of the clock, once. A full list forgets an older step, or the history before it. */
 void steps_add(struct history *h, struct disk_history_step step);
-/* Drops those that are older than the history. */
+/* Drops the steps that are older than the history. */
 void steps_prune(struct history *h);
-/* A zxid at which the tree was as at that time. Codes zk. */
+/* Finds a zxid at which the tree was as it was at that time. Returns a ZK_ code. */
 int32_t time_resolve(struct history *h, int64_t time_ms, int64_t *ret_zxid);
 
 /* ---- history_block.c ---- */
@@ -319,7 +319,7 @@ static inline bool block_is_full(const struct block_writer *w)
 }
 /* Forgets the records. */
 void block_clear(struct block_writer *w);
-/* Writes the records, of which there are some, as that block. Returns its stored_bytes. */
+/* Writes the records, of which there must be at least one, as that block. Returns its stored_bytes. */
 size_t block_put(struct history *h, struct block_writer *w, int64_t id);
 /* Writes h->open, if it has records, as the next block. */
 void block_write(struct history *h);
@@ -342,7 +342,7 @@ enum key_kind {
 	KEY_NODE,         /* a change of the path */
 	KEY_CHILD,        /* of one of its children */
 	KEY_CHILD_SET,    /* a child was created or deleted */
-	KEY_CHILD_SET_UP, /* a grandchild was */
+	KEY_CHILD_SET_UP, /* a grandchild was created or deleted */
 	KEY_BELOW,        /* a change anywhere below it */
 	KEY_SESSION,      /* an event of the session */
 	KEY_ACTOR,        /* a change by the session, or of its ephemeral node */
@@ -366,10 +366,10 @@ struct keys keys_of_subtree(const struct history *h, struct rt_slice path);
 
 /* The key of all folds. */
 struct keys keys_of_folds(const struct history *h);
-/* No fold before this position reaches beyond the zxid. It is after the zxid if none does. */
+/* Returns a position before which no fold reaches beyond the zxid. It is after the zxid if no fold does. */
 struct wire_history_position folds_start(struct history *h, int64_t zxid);
 
-/* The record is in the current block. */
+/* Adds the keys of a record in the current block. */
 void postings_add(const struct history *h, struct postings *p, const struct record *record);
 void postings_end_block(struct postings *p);
 void postings_done(struct postings *p);
@@ -387,9 +387,9 @@ int64_t index_next_block(const struct history *h, int64_t block);
 void index_reset(struct history *h);
 /* Reads the list of segments and rebuilds the open one's index, unless that has been done. */
 void index_load(struct history *h);
-/* The record is in the newest block. */
+/* Indexes a record of the newest block. */
 void index_add(struct history *h, const struct record *record);
-/* A block of so many bytes is complete. */
+/* Notes that the newest block is complete, and has that size. */
 void index_end_block(struct history *h, uint64_t bytes);
 /* The first block of the segment that has this one. */
 int64_t index_segment_of(const struct history *h, int64_t block);
@@ -406,7 +406,7 @@ static inline bool candidates_have(const struct candidates *c, int64_t block)
 	uint64_t bit = (uint64_t)(block - c->first_block);
 	return block < c->used_end_block && (c->bits[bit / 64] >> bit % 64 & 1) != 0;
 }
-/* Those of the segment that has the block. Of the open segment, none before `lowest`. */
+/* Finds the candidates in the segment that has the block. In the open segment, it ignores blocks before `lowest`. */
 void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
 	struct candidates *ret);
 
@@ -431,7 +431,7 @@ struct tombstone_search {
 
 /* Keeps the ACL that the change ends, if it is needed. The change is in that segment. */
 void tombstones_add(struct history *h, int64_t segment, const struct wire_history_change *change);
-/* Drops those of the segments that have no block left. */
+/* Drops the tombstones of the segments that have no block left. */
 void tombstones_prune(struct history *h);
 void tombstones_begin(struct history *h, struct history_query *q, struct tombstone_search *ret);
 /* To be called for each item of the page: adds the last ACLs of the nodes that were deleted at or above the record's
@@ -457,13 +457,13 @@ struct incarnations {
 	size_t count;
 };
 
-/* With the other rows of the table meta. */
+/* These read and write the rows about access in the table meta, when its other rows are read and written. */
 void history_access_read(struct history *h);
 void history_access_write(struct history *h);
 /* Adds to the tombstones what release 0.2.0 has recorded without them. The index has to be loaded. */
 void history_access_migrate(struct history *h);
-/* The zxid after which the first gap begins that ends after `zxid`, and may hide ACLs at or above the path; INT64_MAX
- * for none. */
+/* Where the first gap begins that ends after `zxid` and may hide ACLs at or above the path, as the last zxid before
+ * that gap. INT64_MAX if there is none. */
 int64_t acl_gap_after(const struct history *h, struct rt_slice path, int64_t zxid);
 /* For each change, before it is added to a page. False if the page has no room for it. */
 bool incarnations_add(
@@ -486,7 +486,7 @@ struct scan {
 /* True if the range is done. False if visit stopped it, h->work_bytes ran out, or the file failed. */
 bool scan_run(struct history *h, struct scan *scan);
 
-/* ---- history_changes.c, history_nodes.c: each sets q->answer, and returns codes zk ---- */
+/* ---- history_changes.c, history_nodes.c: each sets q->answer, and returns a ZK_ code ---- */
 
 /* The newest zxid that a query may be told of. */
 int64_t query_newest_zxid(const struct history *h, const struct history_query *q);

@@ -133,8 +133,8 @@ static bool mark_unknown(
 	struct wire_history_version *v = &node->version;
 	uint8_t marks = gap_marks(m, node->path);
 	if (marks == WIRE_HISTORY_MARK_UNKNOWN_SUBTREE) {
-		/* Only its root is named, under a parent that existed. The shard decides who sees that, and learns from
-		 * the parent's mark whether the name is one that was dropped. */
+		/* Only the gap's root is named, under a parent that existed. The shard decides who sees that, and
+		 * learns from the parent's mark whether the name is one that was dropped. */
 		struct rt_slice parent = path_parent(node->path);
 		node->marks |= marks | gap_marks(m, parent);
 		*v = (struct wire_history_version){ true,

@@ -250,7 +250,7 @@ static bool scan_folds(struct overlay *w, struct keys keys,
 
 static bool catch_up(struct overlay *w, int64_t newest_zxid)
 {
-	/* A fold that hides the state may have begun before it. One of the top's siblings is outside the scope. */
+	/* A fold that hides the state may begin before its zxid, or be of the top's siblings, outside the scope. */
 	struct keys siblings = { 0 };
 	keys_add_path(w->history, &siblings, KEY_CHILD_FOLD, path_parent(history_slice(&w->top)));
 	if (!scan_folds(w, keys_of_folds(w->history), &w->folds_scanned, w->zxid) ||
@@ -311,7 +311,7 @@ int32_t overlay_open(struct history *h, const struct wire_history_nodes_request 
 	struct overlay *w = h->overlays[slot];
 	w->used_ms = now_ms;
 	w->is_current = catch_up(w, newest_zxid);
-	/* What one request can find again is not worth another's overlay. */
+	/* An overlay that one request can rebuild does not displace another. Only an unfinished one gets a slot. */
 	if (slot == OVERLAYS && !w->is_current) {
 		slot = free_slot(h, now_ms);
 		if (slot == OVERLAYS)

@@ -134,7 +134,7 @@ void prune_for_copy(struct history *h)
 static void share_disk(struct history *h, int64_t spare_bytes)
 {
 	int64_t room = spare_bytes > INT64_MAX / 2 ? INT64_MAX : (int64_t)h->bytes + spare_bytes;
-	/* It takes more to start again than to go on, so that the file does not come and go. */
+	/* Starting again takes more free space than going on, so that the file does not come and go. */
 	if (room < (int64_t)LIMIT_HISTORY_MIN_BYTES * (h->file != NULL ? 1 : 2)) {
 		if (h->pause_reason != WIRE_GAP_REASON_DISK_FULL)
 			rt_err_set(&h->notice, PANDO_ENOSPC,

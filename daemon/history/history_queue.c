@@ -188,7 +188,7 @@ static void queue_policy(struct history_queue *q)
 	q->policy_is_queued = true;
 }
 
-/* From the state and not from the changes, so that neither a snapshot nor a flood can hide one. */
+/* Purges are read from the state and not from the feed, so that neither a snapshot nor a flood can hide one. */
 static void follow_purges(struct history_queue *q, const struct state *view)
 {
 	struct rt_slice list = state_purges(view);
@@ -239,7 +239,7 @@ static bool append_command(struct rt_buf *out, struct rt_vec identities)
 	return false;
 }
 
-/* Without the address and markers, and without anything that a login could be derived from. */
+/* Keeps the identities without the address and markers, and without anything that a login could be derived from. */
 static void set_identities(struct history_queue *q, struct rt_vec identities)
 {
 	struct rt_reader r = rt_reader_of_vec(identities);
@@ -293,7 +293,7 @@ static void describe_node(const struct change *ch, struct record *record)
 		(int32_t)past->parent_children };
 }
 
-/* Everything but the change's kind, index and op. */
+/* Fills in everything but the change's kind, index and op. */
 static void describe(const struct feed_entry *e, struct rt_vec identities, const struct change *ch,
 	struct record *record)
 {
@@ -336,7 +336,7 @@ static struct history_value hold(
 	return (struct history_value){ data, rt_blob_ref(block) };
 }
 
-/* False if there is no room for it. Takes large values out of the record. */
+/* False if there is no room in the queue. Takes large values out of the record. */
 static bool queue_record(struct history_queue *q, const struct change *ch, struct record *record,
 	struct fold_slot *slot)
 {
@@ -385,8 +385,8 @@ static bool is_left_out(const struct history_queue *q, struct wire_history_chang
 	       subtree_gaps_find(&q->excluded, path_parent(change->path), 0) != NULL;
 }
 
-/* Of the change's values that will be stored apart. They cost the recorder little, so they make a flood only when it
- * falls behind. */
+/* The size of the change's values that will be stored apart. They cost the recorder little, so they make a flood only
+ * when it falls behind. */
 static size_t apart_bytes(const struct history_queue *q, const struct wire_history_change *c)
 {
 	if (!q->may_store_apart)
@@ -395,7 +395,7 @@ static size_t apart_bytes(const struct history_queue *q, const struct wire_histo
 	       (value_is_large(c->after.data) ? c->after.data.len : 0);
 }
 
-/* Whether records or values take more than one part in so many of their memory. */
+/* Whether records or values take more than 1/parts of their memory. */
 static bool is_fuller_than(const struct history_queue *q, unsigned parts)
 {
 	return q->bytes > q->options.max_bytes / parts || q->held_bytes > q->max_held_bytes / parts;
@@ -485,7 +485,7 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 
 /* ---- entries ---- */
 
-/* Whether its time is from another clock than the last entry's, or that clock was set. */
+/* Whether the entry's time is from another clock than the last entry's, or that clock was set. */
 static bool begins_epoch(const struct feed_batch *fb, const struct feed_entry *e)
 {
 	return e->change_count > 0 && fb->changes[e->first_change].kind == CHANGE_CLOCK;

@@ -1,5 +1,5 @@
 /* The queue between apply and the recorder. It turns batches of the change feed into encoded records, and accounts for
- * every zxid without ever making apply wait. Under load it loses detail before it loses the way back:
+ * every zxid without ever making apply wait. Under load it gives up detail first, and the ability to restore last:
  *
  * - Large values are not copied. The queue holds on to the tree's own blocks.
  * - In a flood, changes are folded (history_fold.h), which costs far less than recording them.
@@ -66,7 +66,7 @@ struct history_load {
 	struct history_item *items;
 	struct subtree_gaps gaps;     /* of the changes that were dropped among them */
 	struct subtree_gaps acl_gaps; /* of those that ended an ACL which protects the past */
-	struct history_head head;     /* with them */
+	struct history_head head;     /* how far the history reaches with this load */
 	uint8_t *purges;              /* a copy of state_purges; NULL if they have not changed */
 	size_t purge_bytes;
 	int64_t applied_zxid; /* below head.zxid while a start replays what is recorded already */
@@ -102,7 +102,7 @@ struct history_queue {
 	/* The last entry's identities, in the entry's own form and in the form in which they are recorded. */
 	struct rt_buf proved, identities;
 	int32_t identity_count;
-	bool is_of_command; /* that entry */
+	bool is_of_command; /* the last entry belongs to a recorded command */
 	bool may_shorten;   /* the level allows the short form */
 	bool may_store_apart;
 	struct digest_names digest_names;
@@ -114,7 +114,7 @@ void history_queue_init(struct history_queue *q, const struct history_queue_opti
 /* On the core, or after it has ended. */
 void history_queue_done(struct history_queue *q);
 
-/* Once, with the state that the first batch will follow, and its time. */
+/* Call it once, with the state that the first batch will follow, and its time. */
 void history_queue_begin(struct history_queue *q, const struct history_found *found,
 	const struct state *view, int64_t time_ms);
 /* Has everything before this state discarded, as belonging to another ensemble. */
@@ -128,8 +128,8 @@ void history_queue_add(struct history_queue *q, const struct feed_batch *fb,
 /* On the core: drops the references of the loads that have been released. */
 void history_queue_collect(struct history_queue *q);
 
-/* Whether the recorder should take the load soon, and whether it had better leave it, since a flood folds the better
- * the longer it stays. */
+/* Whether the recorder should take the load soon, and whether it should rather wait, since a flood folds better the
+ * longer it stays in the queue. */
 bool history_queue_is_filling(const struct history_queue *q);
 bool history_queue_is_folding(const struct history_queue *q);
 /* Whether recorded commands have used up their part of the queue. */

@@ -41,15 +41,15 @@ static inline size_t record_value_bytes(const struct record *record)
  * are erased. */
 bool record_fits_short(const struct wire_history_change *change);
 
-/* No form of it takes more. */
+/* An upper bound on the record's encoded size, in either form. */
 static inline size_t record_max_bytes(const struct record *record)
 {
 	return 1 + DISK_HISTORY_REFERENCES_BYTES + DISK_HISTORY_RECORD_BYTES +
 	       wire_history_change_size(&record->change) + WIRE_HISTORY_FOLD_BYTES;
 }
 
-/* Writes it to `out`, which has room for record_max_bytes, and returns its size. If the change has the mark FOLDED, the
- * fold is in the last bytes. */
+/* Writes the record to `out`, which has room for record_max_bytes, and returns its size. If the change has the mark
+ * FOLDED, the fold is in the last bytes. */
 size_t record_encode(const struct record *record, uint8_t *out);
 
 /* The next record, without its block and offset; false at the end, or (and r->bad) if it is malformed. */

@@ -1,4 +1,4 @@
-/* Queries in turn. Each does a bounded amount of work, and then is answered or waits for the next load. */
+/* Serves queries in turn. Each does a bounded amount of work, and then is answered or waits for the next load. */
 #include "daemon/history/history_int.h"
 
 void history_submit(struct history *h, struct history_query *q)

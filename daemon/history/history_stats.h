@@ -6,7 +6,7 @@
 
 struct history_stats {
 	uint64_t enabled;
-	uint64_t recording;   /* 0 while a full or failing disk keeps it from that */
+	uint64_t recording;   /* 0 while a full or failing disk prevents recording */
 	uint64_t last_gap_ms; /* the wall time at which the newest gap ends; 0 without one */
 	uint64_t bytes;
 	uint64_t oldest_zxid;

@@ -55,7 +55,7 @@ void subtree_gaps_add(struct subtree_gaps *gaps, struct rt_slice path,
 		if (g->gap.reason != gap->reason)
 			continue;
 		bool is_overload = gap->reason == WIRE_GAP_REASON_OVERLOAD;
-		/* A gap of the past does not grow over the whole of its subtree for one path in it. */
+		/* A gap that has ended is not extended, for all of its subtree, because of one path within it. */
 		bool is_current = is_overload && g->gap.last_zxid >= gap->after_zxid;
 		if ((its.len == 0 && path.len == 0) || rt_slice_eq(its, path) ||
 			(is_current && path_is_within(path, its))) {

@@ -39,7 +39,7 @@ void subtree_gaps_exclude(struct subtree_gaps *gaps, const char *list);
 const struct subtree_gap *subtree_gaps_find(
 	const struct subtree_gaps *gaps, struct rt_slice path, int64_t zxid);
 
-/* Drops those that end at or before the zxid. */
+/* Drops the gaps that end at or before the zxid. */
 void subtree_gaps_prune(struct subtree_gaps *gaps, int64_t zxid);
 
 /* As a run of history_subtree_gap. Decoding adds to `gaps`, and is false if the bytes are malformed. */

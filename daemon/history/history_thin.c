@@ -54,7 +54,7 @@ static bool plan(struct thinning *t)
 					left - rt_left(&r) + record_value_bytes(&record);
 		}
 	}
-	/* The busiest that save nearly all there is to save. */
+	/* Find the highest threshold at which the remaining folds still save nearly all that can be saved. */
 	t->busy_bytes = 1;
 	uint64_t most = saved_bytes(t);
 	while (most > 0 && saved_bytes(t) >= most - most / 16)

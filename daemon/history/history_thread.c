@@ -48,15 +48,15 @@ struct history_thread {
 	/* Until when commands wait; 0 while the queue has room for them. Written under the mutex. */
 	atomic_llong behind_until_ms;
 
-	pthread_mutex_t mutex; /* of the next two */
+	pthread_mutex_t mutex; /* guards the next two */
 	struct history_queue queue;
 	struct history_stats stats;
 
-	/* The core's. */
+	/* Only the core uses these. */
 	int64_t time_ms; /* of the newest entry */
 	int64_t awaited_zxid, awaited_until_ms;
 
-	/* The thread's. */
+	/* Only the recorder thread uses these. */
 	struct history *history;
 	int64_t loaded_ms, commit_due_ms, maintain_due_ms;
 	struct say_limiter notices;
@@ -89,7 +89,7 @@ static uint64_t spare_memory_bytes(const struct history_thread *t, const struct 
 	return spare < t->file_bytes ? spare : t->file_bytes;
 }
 
-/* Under the mutex. Only progress renews the patience, so a history that is stuck delays commands just once. */
+/* Call it with the mutex. Only progress extends the deadline, so a stuck history delays commands just once. */
 static void pace_commands(struct history_thread *t, bool has_progressed)
 {
 	if (!history_queue_delays_commands(&t->queue))

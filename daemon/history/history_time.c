@@ -54,7 +54,7 @@ void steps_add(struct history *h, struct disk_history_step step)
 	h->has_new_lists = true;
 }
 
-/* The run that has the time, or that ends before it and is followed by the next later one. Codes zk. */
+/* Finds the run that has the time, or that ends before it and is followed by the next later one. Returns a ZK_ code. */
 static int32_t find_run(const struct history *h, int64_t time_ms, struct run_of_time *ret)
 {
 	size_t claims = 0, before = SIZE_MAX, after = SIZE_MAX;
@@ -88,7 +88,7 @@ struct instant {
 	struct run_of_time run;
 	int64_t time_ms;
 	int64_t earliest, latest; /* zxids, between which no change is kept */
-	bool is_blurred;          /* one that is not kept may lie between the time and `latest` */
+	bool is_blurred;          /* a dropped change may lie between the time and `latest` */
 };
 
 static bool is_later(const struct instant *t, int64_t zxid, int64_t time_ms)

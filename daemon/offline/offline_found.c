@@ -27,7 +27,7 @@ struct founding {
 	struct store_db *db;     /* the staged file, or NULL */
 };
 
-/* Gives a file of the data folder another name, durably. */
+/* Renames a file in the data directory, durably. */
 static int rename_file(struct data *r, const char *from, const char *to, struct rt_err *ret_err)
 {
 	int dir = r->fs->ops->dir_open(r->fs->ctx, r->conf->data_dir, false);
@@ -41,7 +41,7 @@ static int rename_file(struct data *r, const char *from, const char *to, struct 
 				 r->conf->data_dir, from, to, store_file_text(rc));
 }
 
-/* An empty log behind the new state; the old ensemble's, if it is still there, goes aside. */
+/* Creates an empty log that follows the new state. The old ensemble's log, if it is still there, is quarantined. */
 static int begin_log(struct data *r, const struct disk_meta *m, int number, struct rt_err *ret_err)
 {
 	struct store_log *log;
@@ -81,7 +81,7 @@ static int begin_log(struct data *r, const struct disk_meta *m, int number, stru
 	return rc;
 }
 
-/* Root may be doing this: what it makes must belong to who runs the server, as the lock does. */
+/* This may run as root, but the new files must belong to the server's user, who owns the lock file. */
 static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_err)
 {
 	struct stat st;
@@ -91,7 +91,7 @@ static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_e
 	DIR *d = opendir(r->log_dir);
 	bool done = d != NULL && fstat(lock_fd, &st) == 0 &&
 		    lchown(file, st.st_uid, st.st_gid) == 0;
-	/* the folder itself is among its names */
+	/* The entry "." covers the directory itself. */
 	for (struct dirent *e; done && (e = readdir(d)) != NULL;)
 		if (strcmp(e->d_name, "..") != 0)
 			done = fchownat(dirfd(d), e->d_name, st.st_uid, st.st_gid,
@@ -117,11 +117,11 @@ static int put_history_aside(const char *dir, int number)
 	return rc != 0 ? rc : put_aside(dir, HISTORY_FILE_NAME, number, &count);
 }
 
-/* From the moment that there is a complete new state file: again after a crash at any point. */
+/* Installs the complete new state file. It can be run again after a crash at any point. */
 static int put_in_place(struct founding *f, struct rt_err *ret_err)
 {
 	struct data *r = &f->data;
-	/* the file last: what belongs to it must not meet the new one */
+	/* state.db is moved last, so that its WAL or journal is never left beside the new file. */
 	static const char *const names[] = { "state.db-wal", "state.db-journal", "state.db" };
 	struct store_db *db;
 	struct store_db_meta meta;

@@ -115,7 +115,7 @@ static int read_zookeeper(const struct run_conf *conf, const struct run_conf_zoo
 		.snapshot_dir = im->snapshot_dir,
 		.log_dir = im->log_dir,
 		.tree_bytes = budget_tree_bytes,
-		/* The rest is for writing the state file. */
+		/* The rest of the budget is for writing the state file. */
 		.max_bytes = (uint64_t)conf->memory_budget_bytes / 4 * 3,
 		.ignore_digest = conf->zookeeper_ignore_digest };
 	if (getrandom(&source.hash_seed, sizeof source.hash_seed, 0) !=

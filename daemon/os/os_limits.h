@@ -1,10 +1,10 @@
-/* How much of the machine this process may use, and does. */
+/* How much of the machine this process may use, and how much memory it does use. */
 #ifndef PANDO_OS_LIMITS_H
 #define PANDO_OS_LIMITS_H
 
 #include <stdint.h>
 
-/* CPUs that it can keep busy: its affinity mask, capped by its cgroups' quota. At least 1. */
+/* The CPUs that the process can keep busy: its affinity mask, capped by its cgroups' quota. At least 1. */
 uint32_t os_cpu_count(void);
 
 /* The tightest CPU quota of its cgroup and that one's ancestors (v1 or v2), in CPUs, rounded up;

@@ -50,7 +50,7 @@ static void each_peer(void *arg, consul_peer_fn *add, void *sink)
 	rt_free(all);
 }
 
-/* As the other members know it, or else by the machine's name. */
+/* Appends this member's host as the other members know it, or else the machine's name. */
 static void own_host(void *arg, struct rt_buf *out)
 {
 	const struct run_consul *source = arg;

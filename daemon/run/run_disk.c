@@ -35,7 +35,7 @@ void disk_init(struct run *r)
 
 void disk_done(struct run *r)
 {
-	/* each worker may have written to the other after that had stopped */
+	/* Each worker may have sent messages to the other after the other had stopped. */
 	data_letters_free(DATA_TO_LOG, mail_take(&r->log_mail));
 	data_letters_free(DATA_TO_STORE, mail_take(&r->store_mail));
 	data_letters_free(DATA_TO_CORE, mail_take(&r->core_mail));
@@ -64,7 +64,7 @@ void *store_main(void *arg)
 	struct run *r = arg;
 	struct store_worker *worker = store_worker_new(&r->data);
 	struct rt_err err;
-	/* so that waking up does not push a client's thread aside; where that cannot be had, it does */
+	/* With SCHED_BATCH, this thread does not preempt one that serves clients when it wakes. It is best effort. */
 	(void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &(struct sched_param){ 0 });
 	while (!store_worker_stopped(worker)) {
 		struct run_letter *letters =

@@ -1,6 +1,6 @@
-/* The client port before there is a node. A server may read its data for minutes, or wait for other
- * members for ever, and probes have to see that it runs and why it does not serve. So a thread
- * answers four-letter commands, with a shard of its own that lets every client go.
+/* The client port before there is a node. A server may read its data for minutes, or wait for other members for ever,
+ * and probes have to see that it runs and why it does not serve. So a thread answers four-letter commands, with a shard
+ * of its own that disconnects every client.
  *
  * It begins only when the start is slow: until then clients wait in the listen queue, and are served
  * by the real shards instead of being turned away. */
@@ -16,11 +16,11 @@
 #define FRAME_BYTES 1024u /* a handshake is shorter */
 
 struct run_early {
-	struct replica_shard shard; /* first */
+	struct replica_shard shard; /* must be the first member */
 	struct replica replica;     /* without a core */
 	struct run *run;
 	pthread_t thread;
-	struct run_mail mail; /* is only poked */
+	struct run_mail mail; /* is used only for wake-ups */
 	atomic_bool stopping;
 	struct tr_loop *loop;
 	uint32_t connections;

@@ -43,7 +43,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.fault = report.counters.audit.unavailable ? AUDIT_UNAVAILABLE_TEXT
 							   : report.etcd_fault,
 		.joining = status->contact_ms == 0,
-		/* One that has diverged stays reachable, for its alarm. */
+		/* A member that has diverged stays reachable, for its alarm. */
 		.withdrawn = status->contact_ms < 0 && status->differs_index == 0,
 		.cut_off = is_cut_off(&report),
 		.stuck = turn_began_us != 0 &&

@@ -17,7 +17,7 @@ int http_thread_start(struct run *r, struct rt_err *ret_err);
 bool http_uses_shards(const struct run *r);
 /* Says that the node and the I/O threads run, and waits until the workers know. */
 void http_thread_started(struct run *r);
-/* Whether that has happened; for the HTTP threads. */
+/* Whether http_thread_started has been called. It is for use on the HTTP threads. */
 bool http_has_started(const struct run *r);
 /* Closes the ports and waits for the threads; also after a start that failed. */
 void http_thread_stop(struct run *r);

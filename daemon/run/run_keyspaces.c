@@ -38,7 +38,7 @@ static const char *find_fault(const struct run *r, const struct node_status *sta
 						: kind->root_taken;
 }
 
-/* Refusals have the original's words, so this is where an operator learns whom the root admits. False without one. */
+/* Logs whom the root admits, which refusals in etcd's or Consul's words do not say. False if there is no root. */
 static bool log_owners(const struct run *r, const char *path)
 {
 	const struct state *tree = node_state(r->data.node);
@@ -93,7 +93,7 @@ void run_check_keyspaces(struct run *r, const struct node_status *status)
 	static const struct port_kind consul =
 		PORT_KIND("Consul", KEYS_DIALECT_CONSUL, "consulRoot", "pando-consul(7)");
 	if (status->not_serving != NULL)
-		return; /* its tree may be one of long ago */
+		return; /* this member's tree may be far out of date */
 	check(r, status, &etcd, &r->conf->http.etcd.port, &r->standing.etcd);
 	check(r, status, &consul, &r->conf->http.consul.port, &r->standing.consul);
 }

@@ -55,7 +55,7 @@ static bool is_cut_off(const struct run_conf *conf, char ret[TR_ADDRESS_BYTES])
 {
 	const struct run_conf_member *self = run_conf_self(conf);
 	int64_t until_ms = run_now_ms() + LOOKUPS_MS;
-	/* Whoever writes digits or localhost means it, and may have a proxy in front. */
+	/* A numeric address or localhost is taken to be deliberate: there may be a proxy in front. */
 	if (self == NULL || tr_is_numeric(self->host) || strcasecmp(self->host, "localhost") == 0 ||
 		locate(self->host, until_ms, ret) != PLACE_HERE || !ip_is_loopback(ret))
 		return false;

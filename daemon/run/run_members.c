@@ -9,7 +9,7 @@ static void copy_host(char to[RUN_HOST_BYTES], struct rt_slice host)
 	to[host.len] = '\0';
 }
 
-/* A later line overrides what it knows. */
+/* Takes the addresses from a server line, in place of any from an earlier line. */
 static void take_line(struct listed_member *member, struct rt_slice text)
 {
 	struct member line;

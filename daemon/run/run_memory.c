@@ -9,10 +9,10 @@
 /* Below this, what the allocator keeps in reserve would be a large part of the budget. */
 #define TIGHT_BYTES (UINT64_C(1) << 30)
 
-/* The process is measured so often, and whenever the tree has grown by so much. */
+/* The process is measured at this interval, and whenever the tree has grown by MEASURE_BYTES. */
 #define MEASURE_MS 1000
 #define MEASURE_BYTES (1u << 20)
-/* Returning free pages to the kernel stops all threads, so it gets one part in so many of the time. */
+/* Returning free pages to the kernel stops all threads, so it may take only 1/RELEASE_DUTY of the time. */
 #define RELEASE_DUTY 200
 
 void memory_settle(struct run_conf *conf)
@@ -27,7 +27,7 @@ void memory_settle(struct run_conf *conf)
 			"memoryBudgetBytes=%llu is more than this process may use (RAM, cgroup, rlimits), so it can "
 			"run out of memory; remove the key, or set it to at most %llu",
 			(unsigned long long)budget, (unsigned long long)safe);
-	/* Curator's caches take a refused watch for a missing node, so one connection may have much. */
+	/* Curator's caches take a refused watch for a missing node, so one connection may have many watches. */
 	struct budget shares = budget_divide(&(struct budget){
 		.total_bytes = budget, .client_bytes = (uint64_t)conf->max_client_bytes });
 	if (run_conf_given_at(conf, "maxWatchBytesPerConnection") == NULL)

@@ -7,7 +7,7 @@
 struct memory_guard {
 	uint64_t ceiling_bytes;
 	struct budget_cap cap;
-	/* The least since the last measurement. */
+	/* The tree's smallest size since the last measurement. */
 	uint64_t tree_bytes;
 	/* When the next measurement is due, and when the heap may next be trimmed. */
 	int64_t measure_ms, release_ms;

@@ -7,7 +7,7 @@
 
 #include "daemon/core/node/node.h"
 
-/* Before the first thread. */
+/* Call it before any other thread starts. */
 void notify_init(void);
 /* The data are about to be loaded, which the unit's start timeout must not cut short. */
 void notify_loading(void);

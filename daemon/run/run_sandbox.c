@@ -51,7 +51,7 @@ bool sandbox_warn(const struct run_conf *conf)
 			"dynamicConfigFile %s: the service cannot rewrite it after a reconfig; keep it in "
 			"/var/lib/pando, owned by the service's user",
 			conf->dynamic_file);
-	/* The library silently does without it. */
+	/* The Kerberos library silently ignores a krb5.conf that it cannot read. */
 	bool kerberos = conf->auth.krb5_conf != NULL && access(conf->auth.krb5_conf, R_OK) != 0;
 	if (kerberos)
 		say(RUN_CONF_WARN,

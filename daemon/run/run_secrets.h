@@ -12,7 +12,7 @@ struct run;
 
 struct run_secrets {
 	struct run *run;       /* set by its owner, after secrets_open */
-	pthread_mutex_t mutex; /* of the rest */
+	pthread_mutex_t mutex; /* guards the rest */
 	struct keyring ring;   /* empty if none is configured */
 	bool is_stale;         /* its file has become unusable, which has been logged */
 };

@@ -22,9 +22,9 @@ struct run_stages {
 	uint32_t first, count;
 };
 
-/* Brackets a turn of the core. What was appended or committed in it counts as of its beginning. */
+/* Begins an iteration of the core. What is appended or committed in it counts as of this time. */
 void stages_begin_turn(struct run_stages *stages, int64_t now_us);
-/* The other bracket, with the node's status after the turn. */
+/* Ends the iteration, with the node's status after it. */
 void stages_end_turn(struct run_stages *stages, const struct node_status *st);
 
 #endif

@@ -33,8 +33,8 @@ enum consul_step consul_query_step(
 	return CONSUL_ANSWER;
 }
 
-/* After a change it is answered whatever the index. A client that still has the index of another cluster then sees it
- * fall and starts afresh, instead of missing every change. COMPACTED says only that the member cannot tell. */
+/* After a change the query is answered whatever the index. A client that still has the index of another cluster then
+ * sees it fall and starts afresh, instead of missing every change. COMPACTED says only that the member cannot tell. */
 void consul_query_wake(struct consul_query *q, const struct keys_notice *notice)
 {
 	q->is_over |= notice == NULL || notice->kind != KEYS_NOTICE_KIND_COMPACTED;

@@ -23,7 +23,7 @@ struct consul_found {
 
 enum consul_step { CONSUL_READ_AGAIN, CONSUL_WAIT, CONSUL_ANSWER };
 
-/* Whether its next request may have the flag STALE. */
+/* Whether the query's next request may have the flag STALE. */
 bool consul_query_is_local(const struct consul_query *q);
 /* Whether a read has to be sent again, because the member's newest index is below the caller's. */
 bool consul_query_must_catch_up(struct consul_query *q, int64_t newest_index);

@@ -17,7 +17,7 @@
 		record##_encode(&writer_, &value_);                                                \
 	} while (0)
 
-/* Of what a shard has encoded. */
+/* Decodes a record that a shard has encoded, and that is therefore valid. */
 #define DECODE(reader, record, ret)                                                                \
 	(*(ret) = (struct record){ 0 },                                                            \
 		record##_decode(reader, ret) == 0 ? (void)0 : UNREACHABLE(#record))
@@ -165,7 +165,7 @@ int32_t contender_request(struct contender *c, struct rt_buf *out)
 
 /* ---- Answers ---- */
 
-/* Of a transaction whose last operation, if any has run, is a range of one pair at most. */
+/* The result of a transaction whose last operation, if any has run, is a range of one pair at most. */
 struct outcome {
 	bool succeeded;
 	int64_t revision;

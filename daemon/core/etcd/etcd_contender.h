@@ -10,7 +10,7 @@
 #include "schema/runtime/rt_buf.h"
 
 enum contender_phase {
-	/* These have a request. */
+	/* In the first four phases, contender_request has a request to send. */
 	CONTENDER_GRANTING,
 	CONTENDER_QUEUEING,
 	CONTENDER_LOOKING,
@@ -33,10 +33,10 @@ struct contender {
 	int64_t queued;      /* the revision at which this call put the key */
 	int64_t looked;      /* and that of its last look at the queue */
 	int64_t watch_id;    /* the latest */
-	bool must_leave;     /* if the call ends now */
+	bool must_leave;     /* whether to delete its key if the call ends now */
 };
 
-/* With the lease 0 it has one granted. The space's root must outlive it; the rest is copied. */
+/* If `lease` is 0, the contender first obtains one. The space's root must outlive it; the rest is copied. */
 void contender_init(struct contender *c, struct keys_space space, struct rt_slice name,
 	int64_t lease, struct rt_slice value);
 void contender_done(struct contender *c);
@@ -46,11 +46,11 @@ static inline struct rt_slice contender_key(const struct contender *c)
 	return rt_slice_of(c->key.p, c->key.len);
 }
 
-/* Appends the request of its phase, and returns the operation. */
+/* Appends the request for the current phase, and returns its opcode. */
 int32_t contender_request(struct contender *c, struct rt_buf *out);
-/* That has succeeded. The reader stands after the answer's header. */
+/* Takes the answer to a request that has succeeded. The reader is positioned after the answer's header. */
 void contender_take_answer(struct contender *c, struct rt_reader *answer);
-/* After its watch's notice, or the loss of a request or of the watch. False if it has no place yet: the call fails. */
+/* Call it when the watch fires, or a request or the watch is lost. False, which fails the call, if not yet queued. */
 bool contender_look_again(struct contender *c);
 
 /* For a call that ends: appends the KEYS_WRITE that gives up its place, and returns true, if one is due. That may be

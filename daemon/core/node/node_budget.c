@@ -25,7 +25,7 @@
 #define SESSION_BYTES 512u
 #define ENTRY_BYTES 256u /* of an entry that is replayed, beside its payload */
 
-/* Of one write at the same time: network buffers, entry, log batch, node, and SQLite's row. */
+/* The copies of one write that exist at once: network buffers, entry, log batch, node, and SQLite's row. */
 #define WRITE_COPIES 6u
 
 uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes)
@@ -36,7 +36,7 @@ uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes)
 	return max_u64(usable - usable / 8, LIMIT_BUDGET_MIN_BYTES);
 }
 
-/* It follows from the tree's limit alone, which is all that members tell each other. */
+/* The working space follows from the tree's limit alone, which is all that members tell each other. */
 static uint64_t work_for(uint64_t limit_bytes)
 {
 	uint64_t wanted = max_u64(limit_bytes / WORK_FRACTION, WORK_MIN_BYTES);
@@ -80,7 +80,7 @@ struct budget budget_divide(const struct budget *wanted)
 	b.cache_bytes = min_u64(b.cache_bytes, total / 32);
 	b.queue_bytes = min_u64(b.queue_bytes, total / 64);
 	b.window_bytes = min_u64(b.window_bytes, max_u64(b.queue_bytes / 4, LIMIT_APPEND_BYTES));
-	/* The window keeps a peer's queue far below its limit. This is for four, allocated at twice their contents. */
+	/* The window keeps a peer's queue far below its limit. Allow for four queues, each twice its contents. */
 	uint64_t queues = min_u64(4 * b.queue_bytes, 8 * b.window_bytes);
 	/* Shards admit twice pending_bytes. */
 	uint64_t buffers = min_u64(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +

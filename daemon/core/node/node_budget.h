@@ -12,7 +12,7 @@
 
 #include "daemon/core/state/view.h"
 
-/* The budget for a process that may have so much resident memory (RAM, cgroup) and so much mapped memory (rlimits);
+/* The budget for a process that may have this much resident memory (RAM, cgroup) and this much mapped memory (rlimits);
  * UINT64_MAX for no limit. */
 uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes);
 
@@ -50,7 +50,7 @@ struct budget budget_beside(const struct budget *b, uint64_t tree_bytes);
 
 /* How many TLS connections clients may have. Their state comes out of the clients' share. */
 uint64_t budget_tls_connections(const struct budget *b);
-/* What that share leaves for buffers and watches beside so many of them. */
+/* What the clients' share leaves for buffers and watches, given this number of TLS connections. */
 uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections);
 /* What the tree and the clients' share leave unused, for HTTP's connections to borrow. A quarter of the latter is
  * never lent, since it is needed faster than it could be given back. */
@@ -61,9 +61,9 @@ uint64_t budget_spare_bytes(const struct budget *b, uint64_t tree_bytes, uint64_
  * side, and is the same on every member. */
 uint64_t budget_tree_bytes(const struct state_counts *counts);
 
-/* Whether replaying so much log after a restart would take more memory than this server has for it. */
+/* Whether replaying this much log after a restart would take more memory than this server has for it. */
 bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes);
-/* Whether it is so much more that a follower must stop taking entries. */
+/* Whether the backlog is so far above that limit that a follower must stop taking entries. */
 bool budget_backlog_overruns(const struct budget *b, uint64_t log_bytes, uint64_t changes);
 /* The changes that may wait for the state file; UINT64_MAX without a budget. */
 uint64_t budget_backlog_changes(const struct budget *b);
@@ -87,7 +87,7 @@ bool budget_cap_update(struct budget_cap *cap, uint64_t ceiling_bytes, uint64_t 
 /* What may be admitted to a tree of a given size. */
 struct budget_verdict {
 	bool full;              /* no write may grow the tree */
-	bool low;               /* that is near */
+	bool low;               /* the tree is nearly full */
 	uint64_t request_bytes; /* a larger request may not grow it either */
 	/* Limits one server's writes in flight, and so how far the tree can overshoot its limit. */
 	uint64_t in_flight_bytes;

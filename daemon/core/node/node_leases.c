@@ -1,7 +1,7 @@
 /* The leader proposes the end of the keyspaces' leases (daemon/core/state/keys/keyspace_deadline.c has the deadlines).
  *
- * It asks no member, as it must for a session, since every renewal comes to it (node_renewals.c). Below
- * DISK_RENEWAL_LEVEL a renewal is an entry. An expiry names the last of those that the leader had applied, and apply
+ * Unlike for a session, it need not ask the members, since every renewal comes to it (node_renewals.c). Below
+ * DISK_RENEWAL_LEVEL a renewal is an entry. An expiry names the last renewal that the leader had applied, and apply
  * ignores it after a later one. */
 #include "daemon/core/node/node_int.h"
 

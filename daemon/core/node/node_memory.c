@@ -8,7 +8,7 @@
 
 #define TELL_EVERY_MS 1000 /* a message may be lost */
 
-/* Where that server's limit is kept; peer_count if it has not told one. */
+/* The index of that server's limit; peer_count if it has not reported one. */
 static uint32_t place_of(const struct node_memory *m, uint32_t server_id)
 {
 	uint32_t i = 0;

@@ -31,7 +31,7 @@ void quiet_tick(struct node *n)
 void quiet_receive(struct node *n, const struct peer_header *h, struct rt_reader *r)
 {
 	struct peer_quiet m;
-	/* A change of members moves the places. What that confuses is put right within TRUST_MS. */
+	/* A change of members shifts their indexes. Any mix-up that this causes expires within TRUST_MS. */
 	uint32_t place = members_place(n, h->from);
 	if (peer_quiet_decode(r, &m) == 0 && place < n->member_count)
 		n->quiet.until_ms[place] = m.has_quiet_clients ? n->now_ms + TRUST_MS : 0;

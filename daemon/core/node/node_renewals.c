@@ -30,8 +30,8 @@ struct pending {
 	int64_t give_up_ms;
 	uint64_t term;   /* in which it was last sent, or begun by this leader; 0 for none */
 	int64_t sent_ms; /* or begun */
-	uint64_t round;  /* at the leader, which has to confirm that */
-	uint64_t index;  /* and to apply this entry */
+	uint64_t round;  /* the ReadIndex round that the leader has to confirm */
+	uint64_t index;  /* the entry that the leader has to apply first */
 };
 
 struct revocation {
@@ -50,7 +50,7 @@ static bool is_own(const struct node *n, const struct pending *p)
 	return p->from == n->config.server_id;
 }
 
-/* A shard's query goes back to it, with the answers that it has. */
+/* Ends a query. A local shard's is returned to that shard, with the answers so far. */
 static void finish(struct node *n, struct pending *p)
 {
 	if (is_own(n, p))
@@ -189,7 +189,7 @@ static int64_t serve_item(struct node *n, const struct lease_item *item)
 			    : state_lease_remaining_ms(n->state, item->lease, n->now_ms);
 }
 
-/* The leases are renewed now already, so that none expires while the query waits. */
+/* The leases are renewed at once, so that none expires while the query waits. */
 static void begin(struct node *n, struct pending *p)
 {
 	p->term = n->now.term;

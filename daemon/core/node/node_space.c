@@ -4,7 +4,7 @@
 #include "daemon/core/node/node_flow.h"
 
 #define WORKING_SEGMENTS 3u  /* that the log needs anyway: two partly used ones, and a spare */
-#define HEADROOM_SEGMENTS 2u /* by which it may grow before it looks again */
+#define HEADROOM_SEGMENTS 2u /* by which the log may grow between two checks */
 #define PLENTY (UINT64_C(1) << 60)
 
 static uint64_t positive(int64_t bytes) { return bytes > 0 ? (uint64_t)bytes : 0; }

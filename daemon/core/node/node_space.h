@@ -1,11 +1,12 @@
-/* Who gives way on a disk that fills up. Pure arithmetic; daemon/disk/data/data_space.c feeds it.
+/* Decides what has to shrink when a disk fills up. Pure arithmetic; daemon/disk/data/data_space.c feeds it.
  *
- * The order is that of the harm: the log that is retained for lagging members, which a snapshot can replace; then the
- * archive, whose readers can list again; then the history, which undo needs; and only then the growth of the tree.
+ * Space is taken first where that does least harm: the log that is retained for lagging members, which a snapshot can
+ * replace; then the archive, whose readers can list again; then the history, which undo needs; and only then the growth
+ * of the tree.
  *
  * They shrink on different threads and at different times, so thresholds alone would not keep that order when much
  * space goes at once. Instead each counts as free what those before it have yet to give. If that does not come in time,
- * as when the log waits for a state file that waits for space, nobody counts on anybody. */
+ * as when the log waits for a state file that waits for space, each counts only what is really free. */
 #ifndef PANDO_NODE_SPACE_H
 #define PANDO_NODE_SPACE_H
 
@@ -18,17 +19,17 @@
 struct space_usage {
 	uint64_t data_free, log_free; /* on the disks of those directories; UINT64_MAX if unknown */
 	uint64_t least_free;          /* flow_least_free */
-	uint64_t wanted;              /* on top of that, by a snapshot */
+	uint64_t wanted;              /* what a snapshot needs beyond least_free */
 	uint64_t free_pages;          /* in the state file */
 	uint64_t segment;
 	uint64_t log, archive, history;
-	int64_t short_ms; /* for so long less than least_free has been free */
+	int64_t short_ms; /* how long free space has been below least_free */
 	bool was_full;
 };
 
 /* In bytes. */
 struct space_shares {
-	/* Of entries that the log may keep, whether they are retained or wait for the state file. */
+	/* The size of the entries that the log may keep, whether they are retained or wait for the state file. */
 	uint64_t log_entries;
 	/* How much more each may take, or if negative, has to give up. */
 	int64_t log_spare, archive_spare, history_spare;
@@ -37,7 +38,7 @@ struct space_shares {
 	bool is_full;         /* the tree may not grow */
 };
 
-/* What each may have, given what all have now. */
+/* Computes the shares of the log, the archive and the history from the current usage. */
 struct space_shares space_divide(const struct space_usage *u);
 
 #endif

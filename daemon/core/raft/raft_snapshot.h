@@ -23,7 +23,7 @@ struct snapshot_sender {
 
 	/* Offsets. */
 	uint64_t arrived;
-	uint64_t furthest; /* that has ever arrived */
+	uint64_t furthest; /* the highest value that `arrived` has had */
 	uint64_t sent;
 	uint64_t limit; /* of what the receiver can queue; 0: it takes one chunk at a time */
 	bool sent_last;
@@ -52,13 +52,13 @@ struct catch_up {
 	uint64_t goal; /* the log's last index at goal_ms; 0 while the snapshot is sent */
 	int64_t goal_ms;
 	uint64_t loading;    /* the index of an earlier snapshot that it may be loading, or 0 */
-	int64_t load_ms;     /* that it is allowed for loading what it was sent */
+	int64_t load_ms;     /* how long the member may take to load its snapshot */
 	uint32_t rejections; /* times that it was sent a whole snapshot, and asked for it again */
 };
 
-/* The member needs a snapshot, or another one. */
+/* Starts or restarts a snapshot transfer to the member. */
 void snapshot_begin(struct raft *r, struct peer *p);
-/* The entry that it must have for the log to give it the rest. */
+/* The entry that the member must have in order to get the rest from the log. */
 uint64_t snapshot_floor(const struct raft *r, const struct peer *p);
 /* Asks the driver for what can be sent now. */
 void snapshot_effects(struct raft *r, struct peer *p);
@@ -88,7 +88,7 @@ struct snapshot_receiver {
 };
 
 void snapshot_receiver_done(struct snapshot_receiver *in);
-/* A chunk. It is copied, and goes to the driver with those that arrive next to it. */
+/* Takes a chunk, which is copied and goes to the driver together with adjacent ones. */
 void receive_state(struct raft *r, const struct peer_header *h, const struct peer_state *m);
 
 #endif

@@ -20,7 +20,7 @@ void snapshot_receiver_done(struct snapshot_receiver *in)
 	part_clear(&in->writing);
 }
 
-/* Drops what is queued, and goes on from there. */
+/* Drops what is queued, and expects the transfer to continue at `offset`. */
 static void expect(struct snapshot_receiver *in, uint64_t transfer, uint64_t index, uint64_t offset)
 {
 	part_clear(&in->queued);
@@ -48,7 +48,7 @@ static void say_received(struct raft *r, uint64_t transfer)
 	message_end(r);
 }
 
-/* For a leader of an older release, which sends its next chunk in answer. */
+/* Sends STATE_TAKEN, which a leader of an older release answers with its next chunk. */
 static void say_taken(struct raft *r, uint64_t transfer)
 {
 	const struct snapshot_receiver *in = &r->receiver;

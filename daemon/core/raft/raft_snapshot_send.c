@@ -96,7 +96,7 @@ static void adjust_window(
 
 /* ---- sending ---- */
 
-/* Forgets what is in flight, and goes on from there. */
+/* Forgets the chunks in flight, and resumes sending at `offset`. */
 static void resume_at(struct snapshot_sender *s, uint64_t offset)
 {
 	s->arrived = s->sent = offset;
@@ -214,7 +214,7 @@ static void advance(struct raft *r, struct peer *p, uint64_t offset)
 	s->flight_count -= landed;
 	memmove(s->flights, s->flights + landed, s->flight_count * sizeof s->flights[0]);
 	s->arrived = offset;
-	if (offset > s->sent) /* it has more, from before this server was elected again */
+	if (offset > s->sent) /* the receiver got more in an earlier term of this leader */
 		resume_at(s, offset);
 	if (offset > s->furthest) {
 		s->furthest = offset;
@@ -229,7 +229,7 @@ static void go_back(struct raft *r, struct peer *p, uint64_t offset)
 	p->catch_up.rejections += rejected;
 	resume_at(s, offset);
 	if (rejected && s->index < snapshot_floor(r, p))
-		*s = new_sender(r); /* the log no longer follows it */
+		*s = new_sender(r); /* the log no longer reaches back to that snapshot */
 }
 
 static void acknowledge(struct raft *r, struct peer *p, uint64_t offset, uint64_t limit)
@@ -279,7 +279,7 @@ void receive_state_taken(
 
 /* ---- what the log has to keep ---- */
 
-/* In rounds, as for a new voter (4.2.1): it has caught up once a round is short. */
+/* Catching up goes in rounds, as for a new voter (dissertation, 4.2.1), and is complete once a round is short. */
 void catch_up_note_match(struct raft *r, struct peer *p)
 {
 	struct catch_up *c = &p->catch_up;
@@ -296,7 +296,7 @@ void catch_up_note_match(struct raft *r, struct peer *p)
 	c->goal_ms = r->now_ms;
 }
 
-/* UINT64_MAX while it waits for a snapshot to begin. */
+/* The first entry that the member needs; UINT64_MAX while it waits for a snapshot to begin. */
 static uint64_t first_needed(const struct peer *p)
 {
 	if (p->progress != RAFT_NEEDS_STATE)
@@ -323,7 +323,7 @@ uint64_t raft_catch_up_pin(const struct raft *r)
 		if (!p->catch_up.active || p->catch_up.rejections >= CATCH_UP_REJECTIONS ||
 			r->now_ms - p->catch_up.progress_ms >= patience_ms)
 			continue;
-		/* The snapshot that it is about to get may be of any entry that the log has. */
+		/* The snapshot that the member is about to get may be of any entry that the log has. */
 		uint64_t oldest = r->log.runs[0].first + 1, index = first_needed(p);
 		if (index == UINT64_MAX)
 			index = oldest;

@@ -54,8 +54,8 @@ static void widen(struct key_restriction *restriction, const struct key_restrict
 		restriction->revision = other->revision;
 }
 
-/* Leaves one restriction for each ACL, at the common ancestor of its paths. So deleting thousands of closed keys costs
- * neither their readers nor other directories their past. */
+/* Leaves one restriction for each ACL, at the common ancestor of its paths. So deleting thousands of protected keys
+ * hides no past changes from their own readers, nor any in other directories. */
 static void merge_older_half(struct rt_buf *list)
 {
 	struct key_restriction merged[MERGED_MAX], restriction;

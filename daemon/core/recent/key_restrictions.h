@@ -18,7 +18,7 @@ enum key_restriction_kind {
 	RESTRICTION_OVERFLOW, /* stands for dropped restrictions with that ACL; if null, for any */
 };
 
-/* It concerns the changes at and below the path, up to the revision. */
+/* A restriction applies to the changes at and below the path, up to the revision. */
 struct key_restriction {
 	uint8_t kind;
 	int64_t revision;

@@ -11,7 +11,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define CHUNK_CHANGES 1024u
-/* Of a compaction, under one hold of the lock. The rest goes with the following batches. */
+/* How many changes a compaction drops under one hold of the lock. The rest go with the following batches. */
 #define TRIM_CHANGES 16384u
 
 struct chunk {
@@ -180,7 +180,7 @@ static void trim_compacted(struct key_history *h, struct space_history *sp)
 	}
 }
 
-/* The largest keyspace pays, so that a flood in one leaves the others their past. */
+/* Trims the largest keyspace, so that a flood of writes in one does not evict the changes of the others. */
 static void trim_to_size(struct key_history *h)
 {
 	while (h->bytes > h->max_bytes) {
@@ -342,7 +342,7 @@ const struct key_restrictions *key_history_restrictions(const struct key_history
 	return &space_of(h, id)->restrictions;
 }
 
-/* Those of later revisions are true as well, and the replay adds them once more. */
+/* The list may have restrictions of later revisions. They are valid too, and the replay merely adds them again. */
 void key_history_restore_restrictions(struct key_history *h, uint32_t id, struct rt_slice list)
 {
 	rt_buf_slice(&space_of(h, id)->restrictions.list, list);

@@ -36,7 +36,7 @@ struct key_change {
 struct key_change key_change_of(const struct change_node *n, uint32_t number);
 void key_change_release(const struct key_change *ch);
 struct rt_slice key_change_key(const struct key_change *ch);
-/* The memory that it may be the only one to keep in use, without its ACL. */
+/* The memory that the change alone may keep in use, not counting its ACL. */
 size_t key_change_bytes(const struct key_change *ch);
 
 struct key_history {
@@ -52,10 +52,10 @@ struct key_history {
 void key_history_init(struct key_history *h, uint64_t max_bytes, const struct state *state);
 /* Forgets all changes, and keeps the restrictions. */
 void key_history_clear(struct key_history *h);
-/* All zeros is fine. */
+/* Accepts a zeroed struct. */
 void key_history_done(struct key_history *h);
-/* In order, each batch once. state: as the batch has left it. The changes of the latest batch stay
- * even if they are above max_bytes, until the next batch that changes a znode. */
+/* Takes each batch once, in order. `state` is as the batch has left it. The changes of the latest batch stay even if
+ * they are above max_bytes, until the next batch that changes a znode. */
 void key_history_add(
 	struct key_history *h, const struct feed_batch *batch, const struct state *state);
 
@@ -67,11 +67,12 @@ int64_t key_history_floor(const struct key_history *h, uint32_t id);
 uint64_t key_history_seek(const struct key_history *h, uint32_t id, struct key_place place);
 /* The change with that index; NULL behind the last. */
 const struct key_change *key_history_at(const struct key_history *h, uint32_t id, uint64_t index);
-/* Passes over changes outside the span, though not over all. Returns the index that it was given, or that of a later
- * change which is outside the span, like all between them. Takes a step off *steps for each key that it compares. */
+/* Skips changes outside the span, though not always all of them. Returns the index that it was given, or that of a
+ * later change which is outside the span, like all between them. Takes a step off *steps for each key that it
+ * compares. */
 uint64_t key_history_skip(const struct key_history *h, uint32_t id, uint64_t index,
 	struct keys_span span, int64_t *steps);
-/* They also cover the changes that have left the key history. */
+/* The keyspace's restrictions, which also cover changes that have left the key history. */
 const struct key_restrictions *key_history_restrictions(const struct key_history *h, uint32_t id);
 /* At a start: takes the list that the archive has kept. */
 void key_history_restore_restrictions(struct key_history *h, uint32_t id, struct rt_slice list);

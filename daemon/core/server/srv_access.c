@@ -7,7 +7,7 @@
 #include "common/policy/policy_warn.h"
 #include "schema/runtime/rt_mem.h"
 
-/* A client that retries must neither flood the log nor crowd out what a dry run has to say of the others. */
+/* A client that retries must neither flood the log nor crowd out a dry run's lines about other clients. */
 #define REPEAT_AFTER_MS 60000
 #define REPEAT_SLOTS 256u
 #define LINES_PER_SECOND 10u
@@ -74,7 +74,7 @@ static void put_clipped(struct rt_buf *out, struct rt_slice text)
 	rt_buf_str(out, clipped ? "..." : "");
 }
 
-/* Begins a line with who it is about. */
+/* Begins a log line with the client's address and identities. */
 static struct rt_buf *begin_line(struct srv *s, const char *peer, struct rt_vec identities)
 {
 	struct rt_buf names, *line = &message_add(s, SRV_ACCESS)->buf;

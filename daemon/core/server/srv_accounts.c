@@ -26,7 +26,7 @@ struct conn_login {
 	uint8_t key[]; /* the hash of an account's password or token; otherwise a digest id */
 };
 
-/* Their number is bounded by DISK_SESSION_LOGINS and the connection's identities. False if it is not new. */
+/* Records a login; false if it is known already. DISK_SESSION_LOGINS and the identities bound their number. */
 static bool remember(
 	struct srv_conn *c, enum login_kind kind, struct rt_slice key, uint64_t map_hash)
 {
@@ -215,7 +215,7 @@ void accounts_record_all(struct srv *s)
 			accounts_record_logins(s, s->conns[i]);
 }
 
-/* U2. Apply cannot know of this by itself if the login was no account's, or was never recorded. */
+/* Terminates the session (U2). Apply cannot do that by itself if the login was no account's, or was never recorded. */
 void accounts_end_session(struct srv *s, struct srv_conn *c)
 {
 	if (can_propose_logins(s, c)) {
@@ -242,8 +242,8 @@ void conn_end_for_watches(struct srv *s, struct srv_conn *c)
 	conn_finish(s, c);
 }
 
-/* A client whose identities have only changed logs in again. A port is told of a revocation at once,
- * unless it would take that for the refusal of a write that may yet be applied. */
+/* A client whose identities have only changed logs in again. A port is told of a revocation at once, unless it would
+ * mistake that for the refusal of a write that may yet be applied. */
 static void end_login(struct srv *s, struct srv_conn *c, bool is_revoked)
 {
 	conn_notice(s, c, "connection closed: its login has been revoked or changed", 0,

@@ -135,7 +135,7 @@ static bool is_resuming(const struct srv *s, const struct srv_conn *c)
 	       !c->renew.asked;
 }
 
-/* This member's accounts are up to date. */
+/* Refuses a login for good. The caller has made sure that this member's accounts are up to date. */
 static void refuse_login(struct srv *s, struct srv_conn *c, int32_t xid)
 {
 	if (is_resuming(s, c)) {

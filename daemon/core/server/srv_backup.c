@@ -37,7 +37,7 @@ enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_re
 	} else if (q.part < 0) {
 		err = ZK_BAD_ARGUMENTS;
 	} else if (q.part == 0 && !sync_passed(s, c, frame_bytes)) {
-		/* It has to hold every write that any member has acknowledged by now. */
+		/* The backup has to hold every write that any member has acknowledged by now. */
 		return WAIT_BARRIER;
 	} else {
 		ASSERT(c->writes.count == 0); /* the backup has the connection's own writes */

@@ -21,7 +21,7 @@ struct srv_callers {
 	} all[SRV_CALLERS_MAX];
 };
 
-/* Adds the counts of a connection that has closed. The address that has been idle for longest makes way. */
+/* Adds the counts of a connection that has closed. The address that has been idle for longest is evicted. */
 void callers_add(
 	struct srv_callers *callers, const struct srv_conn *c, bool is_admitted, int64_t now_ms);
 /* Appends a line of cons for each address, with the port 0. */

@@ -44,8 +44,8 @@ struct srv_conn *carrier_borrow(struct srv *s, struct srv_conn *c)
 	return NULL;
 }
 
-/* Writes that are in flight when it ends get their results all the same: applied, or refused for
- * the session. Those that wait open the next one, for as long as their own connections last. */
+/* Writes that are in flight when the carrier's session ends get their results all the same: applied, or refused for the
+ * session. Those that wait open the next carrier, for as long as their own connections last. */
 void carrier_work(struct srv *s)
 {
 	struct srv_conn *c = s->carrier.conn;

@@ -44,7 +44,7 @@ void ping_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 
 void srv_peer_closed(struct srv *s, struct srv_conn *c)
 {
-	/* If this server had given up the connection first, the client has only followed. */
+	/* If this server gave up the connection first, the client's close starts no grace period. */
 	if (c->grace.ms == 0 || c->phase == CONN_FINISHED || c->phase == CONN_CLOSING)
 		return;
 	if (auth_is_missing(s, c, WIRE_OP_CLOSE_SESSION))

@@ -72,7 +72,7 @@ void internal_next_frame(struct srv_conn *c)
 		q->first = q->end = 0;
 }
 
-/* Replaces a full queue, or NULL, with one that has room for as many again. */
+/* Replaces a full queue, or NULL, with one that has room for twice as many frames. */
 static struct frame_queue *with_room(struct frame_queue *old)
 {
 	uint32_t count = old != NULL ? old->end - old->first : 0, room = 2 * count + 2;
@@ -122,7 +122,7 @@ static int32_t enter_session(
 	return ZK_OK;
 }
 
-/* With ZK_OK and no c->caller.carrier, the connection waits for one. */
+/* If this returns ZK_OK and c->caller.carrier is still NULL, the connection waits for a carrier. */
 static int32_t find_carrier(struct srv *s, struct srv_conn *c)
 {
 	if (c->read_only)

@@ -32,7 +32,7 @@ struct latency {
 
 /* Counts a request with that opcode as answered in this turn. Pings are left out. */
 void latency_note(struct latency *l, int32_t op, uint32_t since_us);
-/* The replies counted so far have been sent. */
+/* Enters the requests counted so far into the histograms. Call it once their replies have been sent. */
 void latency_flush(struct latency *l, uint32_t now_us);
 
 #endif

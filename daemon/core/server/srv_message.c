@@ -53,7 +53,7 @@ struct srv_message *srv_next_message(struct srv *s)
 {
 	if (!rt_list_empty(&s->want_login))
 		return auth_take_login(s);
-	/* Before anything else wakes the core: one that sleeps can be run inline. */
+	/* Proposals go first, before anything else wakes the core, since a sleeping core can be run inline. */
 	if (s->proposals.len > 0)
 		return take_proposals(s);
 	sync_ask_barrier(s);

@@ -28,7 +28,7 @@ enum srv_message_kind {
 	SRV_ACCESS,   /* buf: one about a refusal or a new policy, which is limited already */
 };
 
-/* Instead of a part: the connection is gone, and needs no answer. */
+/* In place of a part's number, says that the connection is gone and needs no answer. */
 #define SRV_BACKUP_CLOSED (-1)
 /* Instead of a write number: the client lacks permission, so a valid request gets ZK_NO_AUTH. */
 #define SRV_RECONFIG_DENIED INT64_MIN
@@ -38,7 +38,7 @@ struct node_touch {
 	int64_t session_id;
 	uint32_t generation; /* of the connection's attach, or the one that was asked about */
 	bool here;           /* false: no connection of that session at this shard */
-	bool silent; /* here, asked, and not heard for its timeout: the shard has let it go */
+	bool silent;         /* here, but silent for its timeout when probed, and so disconnected */
 	int64_t heard_ms; /* monotonic time of its last byte, when here or at the connection's end; else 0 */
 	int32_t grace_ms; /* not 0: the client has closed the connection, and had this grace period */
 };
@@ -75,7 +75,7 @@ struct srv_message {
 			int64_t read_us;
 		} proposals;
 		int64_t session_id; /* of a reconfig, whose `number` is that of the write, or 0 */
-		char peer[64];      /* that wants a backup */
+		char peer[64];      /* the client that wants a backup */
 		bool is_warning;    /* of a notice */
 		struct node_touch touch;
 		struct srv_auth auth;

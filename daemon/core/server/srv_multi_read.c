@@ -22,7 +22,7 @@ struct part {
 	bool refused_by_acl;
 };
 
-/* The next read, or false at the end, or (and r->bad) where something is wrong. */
+/* Decodes the next read. False at the end, and also, with r->bad set, if the request is malformed. */
 static bool next_part(struct rt_reader *r, struct part *ret)
 {
 	struct wire_multi_header h;
@@ -53,7 +53,7 @@ static enum policy_verdict look_up(struct multi_read *m, struct part *part)
 	return access.roles;
 }
 
-/* Adds the part to m->reply_bytes, unless it goes over the limit that is returned. */
+/* Adds the part to m->reply_bytes, or returns the limit that it would exceed. */
 static enum cost_limit measure(struct multi_read *m, struct part *part)
 {
 	enum policy_verdict verdict = look_up(m, part);

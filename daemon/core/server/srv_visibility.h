@@ -7,7 +7,7 @@
  * Names    the ACLs, then and now, of each znode from the path that it asked about down to that one
  * Unknown  and where one of those is not known, only if it would pass any
  *
- * Each of the three has its own record of what has ended, and gives that as evidence. */
+ * Each of the three readers has its own record of what has ended, and gives that as evidence. */
 #ifndef PANDO_SRV_VISIBILITY_H
 #define PANDO_SRV_VISIBILITY_H
 
@@ -21,18 +21,18 @@ struct visibility {
 	const struct state *view;
 	struct rt_slice path;
 
-	/* Lengths of the deepest parts of the path that keep the caller out, and that may. */
+	/* The lengths of the longest prefix of the path that denies the caller, and of the longest that might. */
 	uint32_t denied_len, unknown_len;
 	uint64_t work_bytes;
 };
 
 enum visibility_verdict { VISIBILITY_SHOWN, VISIBILITY_UNKNOWN, VISIBILITY_DENIED };
 
-/* A case without any evidence. */
+/* Starts a judgement that has no evidence yet. */
 struct visibility visibility_begin(
 	struct srv *s, struct srv_conn *c, const struct state *view, struct rt_slice path);
 
-/* For a part of the path, with the Stat of its live znode; czxid is INT64_MAX without one. */
+/* Called for each prefix of the path, with the Stat of its live znode; czxid is INT64_MAX without one. */
 typedef void visibility_level_fn(
 	void *arg, struct visibility *k, struct srv_way level, const struct base_stat *live);
 /* Takes the live tree as evidence, from the root down. at_level may be NULL. A path that costs too much is unknown. */
@@ -44,10 +44,10 @@ void visibility_add_acl(struct visibility *k, uint32_t len, struct rt_slice acl)
 void visibility_add_roles(struct visibility *k, const struct policy *policy);
 /* Takes the fact that the roles of that time are unknown. */
 void visibility_add_unknown_roles(struct visibility *k);
-/* top_len: of the path that the caller asked about. */
+/* The verdict on the evidence so far. top_len is the length of the path that the caller asked about. */
 enum visibility_verdict visibility_verdict(const struct visibility *k, uint32_t top_len);
 
-/* Today's roles, and the znode at the path or its nearest ancestor. */
+/* Whether the right is granted by today's roles, and by the znode at the path or else its nearest ancestor. */
 bool visibility_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
 	uint32_t right, struct rt_slice path);
 

@@ -24,7 +24,7 @@ enum op_right {
 	OP_RIGHT_READ_OR_ADMIN = WIRE_PERM_READ | WIRE_PERM_ADMIN,
 };
 
-/* Which part of a shard serves it when it is sent alone. */
+/* Which part of a shard serves an operation when it is sent alone. */
 enum op_route {
 	OP_ROUTE_NONE,  /* it is answered with UNIMPLEMENTED */
 	OP_ROUTE_WRITE, /* it enters the log */
@@ -39,7 +39,7 @@ enum op_route {
 	OP_ROUTE_KEYS, /* from a keyspace and its past revisions */
 };
 
-/* How apply runs it. */
+/* How apply runs an operation. */
 enum op_apply {
 	OP_APPLY_NONE,
 	OP_APPLY_STEP,   /* on one node, once the client's roles allow it; all or nothing */
@@ -49,8 +49,8 @@ enum op_apply {
 	OP_APPLY_CHOICE, /* it has no function: the multi evaluates it */
 };
 
-/* Where a multi may hold it. ZooKeeper's clients expect a plain multi with reads or a setACL to
- * be refused, so those need a PANDO_IF. */
+/* Where a multi may hold an operation. ZooKeeper's clients expect a plain multi with reads or a setACL to be refused,
+ * so those need a PANDO_IF. */
 enum op_multi {
 	OP_MULTI_NEVER,
 	OP_MULTI_ANY,
@@ -123,7 +123,7 @@ struct op_def {
 	uint8_t metric;
 	bool has_path;
 	bool needs_leader; /* a read-only connection may not send it */
-	bool grows;        /* the tree, its ACLs or the reply cache */
+	bool grows;        /* it can grow the tree, its ACLs or the reply cache */
 	const char *record;
 	const char *audit_name;
 	const char *cons_name;

@@ -81,7 +81,7 @@ void op_set_caller(const struct op_context *c, struct rt_vec identities)
 	caller_assign_roles(c->caller, c->s->policy);
 }
 
-/* For the shard that has the client, which counts and logs it. Of a multi, the first. */
+/* Notes a refusal by roles, which the client's shard counts and logs. Only a multi's first refusal is kept. */
 void op_note_roles(const struct op_context *c, enum policy_verdict verdict, uint32_t rights,
 	struct rt_slice path)
 {
@@ -129,7 +129,7 @@ static int write_policy(const struct op_context *c, struct write *w)
 		return ZK_BAD_ARGUMENTS;
 	if (replaces) {
 		next = policy_parse(creates ? w->q.create.data : w->q.set.data, NULL);
-		/* An older member cannot parse a newer statement, and answers just this. */
+		/* An older member cannot parse a newer statement, and returns this same error. */
 		if (next == NULL || policy_level(next) > c->level) {
 			policy_free(next);
 			return ZK_BAD_ARGUMENTS;
@@ -186,7 +186,7 @@ static bool concerns_policy(const struct op_context *c, const struct write *w, s
 	return rt_slice_is(path, POLICY_PATH) && c->level >= POLICY_LEVEL && op_creates(w->op);
 }
 
-/* Codes zk: OK when the write may go on to its other checks. */
+/* Returns ZK_OK if the write may go on to its other checks. */
 static int judge_write(const struct op_context *c, const struct write *w, struct access *request)
 {
 	struct rt_slice path = w->q.path;
@@ -204,7 +204,7 @@ static int judge_write(const struct op_context *c, const struct write *w, struct
 	enum policy_verdict verdict = request->roles;
 	if (c->caller->policy == NULL || request->matches_any_role)
 		return ZK_OK;
-	/* Clients make sure of a path by creating each of its nodes, and expect this of those that are there. */
+	/* Clients ensure a path by creating each of its nodes, and expect NODE_EXISTS for those that exist. */
 	if (creates && !sequential) {
 		struct access lookup = op_metered(c, access_begin(c->caller, POLICY_LOOKUP, path));
 		if (lookup.grant != NULL && tree_find(c->s, path) != 0) {

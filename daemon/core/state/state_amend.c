@@ -34,7 +34,7 @@ int op_amend(const struct op_context *c, struct write *w)
 		return ZK_BAD_ARGUMENTS;
 	if (znode_part(n) != PART_NONE)
 		return cost_refuse(c, COST_KEY_COUNTERS);
-	/* Who creates a node chooses all about it. Anybody else needs the rights for a raise. */
+	/* A node's creator may choose its versions and type. Anybody else needs the rights for a raise. */
 	struct write check = { .op = WIRE_OP_PANDO_RAISE, .q.raise = { .path = w->q.path } };
 	if (n->czxid != c->zxid)
 		write_run(c, &check);

@@ -17,10 +17,10 @@ static inline bool amend_applies(const struct op_context *c, struct rt_slice pat
 struct rt_blob *amend_block(const struct op_context *c, struct rt_slice name, struct rt_slice data,
 	struct written written);
 
-/* Makes a container persistent if that is asked for, and returns whether it did. The caller keeps the digest. */
+/* Makes a container persistent if that is asked for, and returns whether it did. The caller updates the digest. */
 bool amend_type(const struct op_context *c, uint32_t handle);
 
-/* Only decides whether that was allowed; a refusal rolls the multi back. */
+/* Only checks that the amendment was allowed. A refusal rolls the multi back. */
 int op_amend(const struct op_context *c, struct write *w);
 
 #endif

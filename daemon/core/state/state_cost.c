@@ -13,11 +13,11 @@
 
 #define QUOTA_ROOT_LEVELS 2u
 
-/* Hashing data is so much quicker than applying as many bytes of entries. */
+/* Hashing data is this many times faster than applying the same number of bytes of entries. */
 #define HASH_DISCOUNT 16u
 
 #define REFUSED(text) text, "request refused: " text "; limit"
-/* A rule that has no number. */
+/* A rule that forbids something outright, and so has no numeric limit. */
 #define FORBIDDEN(text) text, "request refused: " text, 0, ZK_BAD_ARGUMENTS
 
 const struct cost_limit_def *cost_limit_def(enum cost_limit limit)
@@ -165,7 +165,7 @@ static void exceed(struct txn_expansion *sum, enum cost_limit limit)
 		sum->survey.limit = limit;
 }
 
-/* Adds an ACL that apply expands so many times at most. */
+/* Adds an ACL that apply expands `times` times at most. */
 static void expand_acl(struct txn_expansion *sum, struct rt_vec acl, uint64_t times)
 {
 	uint64_t auth_bytes = acl_auth_bytes(acl, sum->identities);

@@ -11,7 +11,7 @@
 #include "daemon/core/state/state_int.h"
 #include "schema/runtime/rt_hash.h"
 
-/* What a key's result has beside the answer, at most, with the API's fingerprints. */
+/* The most that a key's result holds besides the answer, including the API's fingerprints. */
 #define FRAMING_BYTES 128u
 
 static uint64_t cost_of(const struct ledger *l) { return l->bytes + DISK_KEYED_KEY_BYTES; }

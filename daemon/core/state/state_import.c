@@ -180,7 +180,7 @@ void state_import_end_session(struct state *s, int64_t id, int64_t zxid)
 	session_remove(s, x);
 }
 
-/* These two also mark every list and session for the first batch of rows. */
+/* These two also mark every ACL and session for the first batch of rows. */
 static void finish_lists(struct state *s)
 {
 	s->touched_lists.count = 0;

@@ -23,7 +23,7 @@ struct state_node {
 
 /* Describes a node of any state. The data are valid until the node changes. */
 void state_node_describe(const struct state *s, const struct znode *n, struct state_node *ret);
-/* Whether it is the list of keyspaces, or a directory of leases or lock delays, which mean nothing to ZooKeeper. */
+/* Whether n is the list of keyspaces, or a directory of leases or lock delays, which mean nothing to ZooKeeper. */
 bool state_serves_keyspaces(const struct znode *n);
 
 /* Whether that path, in any state, has a quota with a hard limit; if so, whether the limit is reached. */
@@ -32,7 +32,7 @@ bool state_quota_is_hard(const struct state *s, struct rt_slice path, bool *ret_
 /* The number of an ACL with these entries (at least one), whatever schemes they name. The caller holds a reference,
  * which it must release before the finish. */
 uint32_t state_import_acl(struct state *s, struct rt_vec entries);
-/* Releases it. */
+/* Releases the reference from state_import_acl. */
 void state_import_acl_release(struct state *s, uint32_t number);
 
 /* Creates a node, in place of whatever is at and below that path, and leaves its parent's Stat alone. The four nodes
@@ -52,7 +52,7 @@ bool state_import_has_session(const struct state *s, int64_t id);
 /* Removes a session, if it is there, and deletes its ephemeral nodes. */
 void state_import_end_session(struct state *s, int64_t id, int64_t zxid);
 
-/* Makes it a valid state as of zxid: derives cversions, quota statistics and the digest. */
+/* Makes the state valid as of zxid: derives cversions, quota statistics and the digest. */
 void state_import_finish(struct state *s, int64_t zxid);
 /* Fills and seals an empty batch with the next rows of a state file. *cursor starts at 0. False after the last. */
 bool state_import_rows(struct state *s, uint32_t *cursor, struct feed_batch *fb);

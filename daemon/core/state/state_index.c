@@ -380,13 +380,13 @@ static uint32_t build_slice(const struct state *s, struct child_index *x)
 }
 
 struct keyed_child {
-	struct rt_name_key key; /* first, for compare_keys */
+	struct rt_name_key key; /* must be the first member, for compare_keys */
 	uint32_t handle;
 };
 
 static int compare_keys(const void *a, const void *b) { return rt_name_key_compare(a, b); }
 
-/* The first to be listed ends up last. */
+/* Sorts a few children without an index. The order is reversed, so the first to be listed ends up last. */
 static void sort_few(struct state_children *it, const struct kids *k)
 {
 	const struct state *s = it->state;

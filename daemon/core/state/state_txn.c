@@ -19,7 +19,7 @@ bool txn_charge(const struct op_context *c, uint64_t nodes, uint64_t bytes)
 	}
 	budget->nodes += (uint32_t)nodes;
 	budget->bytes += (uint32_t)bytes;
-	/* This stays after a rollback, which takes back neither the time nor the batch's memory. */
+	/* The charge stays after a rollback, which takes back neither the time nor the batch's memory. */
 	c->fb->expanded_bytes += nodes * LIMIT_TXN_NODE_WEIGHT + bytes;
 	return true;
 }

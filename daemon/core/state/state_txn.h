@@ -26,7 +26,7 @@ static inline uint64_t txn_limit(const struct txn_budget *budget, uint64_t limit
 
 write_fn txn_check_not_exists, txn_remove_recursive, txn_create_parents, txn_read;
 
-/* Charges c->budget. False if the entry may not do so much more. */
+/* Charges c->budget. False if that exceeds what one entry may do. */
 bool txn_charge(const struct op_context *c, uint64_t nodes, uint64_t bytes);
 
 /* What a rollback returns to. */
@@ -34,14 +34,14 @@ struct txn_start {
 	uint32_t changes;
 	uint64_t digest;
 };
-/* state_multi.c: before operations with op_context.undo. */
+/* state_multi.c: begins a transaction, whose operations run with op_context.undo. */
 struct txn_start txn_begin(const struct op_context *c);
-/* After them: keeps all that they did, or takes it back. */
+/* Commits the transaction if `keeps` is set, and otherwise rolls it back. */
 void txn_end(const struct op_context *c, const struct txn_start *start, bool keeps);
-/* The end of c->budget. */
+/* Frees what c->budget holds. */
 void txn_budget_done(const struct op_context *c);
 
-/* Whether its result rolls the multi back: any error, except that a read found no node. */
+/* Whether the operation's result rolls the multi back: any error, except that a read found no node. */
 bool txn_failed(const struct write *w);
 
 /* The last write_run that failed was only a probe: the entry's provenance is not to show it. */
@@ -79,11 +79,11 @@ bool compares_valid(struct rt_vec compares);
 /* Whether an order, as memcmp returns it, satisfies one of enum wire_compare_relation. */
 bool txn_relation_holds(uint8_t relation, int order);
 
-/* Evaluates all of them. If one is not permitted, `err` says why and `first_false` which. */
+/* Evaluates all comparisons. If one is not permitted, `err` says why and `first_false` which. */
 struct wire_if_response compares_run(const struct op_context *c, struct rt_vec compares);
 
-/* Finds a node for a client that wants to learn something about it. Returns codes zk: OK,
- * NO_NODE, or why the client may not know. */
+/* Finds a node for a client that wants to learn something about it. Returns a ZK_ code: OK, NO_NODE, or why the client
+ * may not know. */
 int txn_find_readable(const struct op_context *c, struct rt_slice path, const struct znode **ret);
 
 #endif

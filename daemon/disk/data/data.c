@@ -5,7 +5,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* Otherwise nobody can ask this member for a past revision. */
+/* Without a port for keyspaces, nobody can ask this member for a past revision. */
 static bool serves_keys(const struct run_conf *conf)
 {
 	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];

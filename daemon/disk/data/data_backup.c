@@ -11,7 +11,7 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
-/* Before each part while the log is being written, so that writers keep the processors and the disk. */
+/* The pause before each part while the log is being written, which leaves the CPUs and the disk to writers. */
 #define YIELD_MS 40
 
 struct transfer {

@@ -21,7 +21,7 @@ bool start_may_found(const struct data *r)
 {
 	if (r->join)
 		return false;
-	/* who has a log has used its initialize file on a founding that was not completed */
+	/* A server with a log has already used up its initialize file, on a bootstrap that did not complete. */
 	return r->conf->db_autocreate || r->log != NULL ||
 	       folder_has(r->fs, r->conf->data_dir, FOLDER_INITIALIZE_NAME);
 }
@@ -49,7 +49,7 @@ static int confirm_if_alone(const struct data *r, struct rt_err *ret_err)
 	return folder_unmark(r->fs, r->conf->data_dir, FOLDER_UNCONFIRMED_NAME, ret_err);
 }
 
-/* Left there, the file would let the next wipe begin a second tree. */
+/* Removes the initialize file, which would otherwise let the next wipe begin a second tree. */
 static int use_up_initialize(const struct data *r, struct rt_err *ret_err)
 {
 	if (r->conf->db_autocreate)
@@ -70,7 +70,7 @@ static int adopt_state_file(struct data *r, struct rt_err *ret_err)
 static int discard_log(struct data *r, struct rt_err *ret_err)
 {
 	ASSERT(r->tail.hard_state.term == 0 && r->tail.last_term == 0);
-	/* This log stands for the initialize file that it has used up, and the next may not get made. */
+	/* This log is the only trace of the initialize file, and a crash may come before the next log exists. */
 	if (!r->join && !r->conf->db_autocreate) {
 		int rc = folder_mark(r->fs, r->conf->data_dir, FOLDER_INITIALIZE_NAME, 0, ret_err);
 		if (rc != 0)
@@ -94,7 +94,7 @@ static int create_log(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYT
 	return rc != 0 ? rc : store_log_open(r->fs, r->log_dir, &o, &r->log, &r->tail, ret_err);
 }
 
-/* Whoever swaps the program and keeps the configuration must not find an empty tree in service. */
+/* An operator who replaces ZooKeeper with pandod and keeps the configuration must not end up serving an empty tree. */
 static int refuse_beside_zookeeper(const struct data *r, struct rt_err *ret_err)
 {
 	if (r->conf->ignore_zookeeper_data || r->log != NULL)
@@ -175,7 +175,7 @@ void start_admit(const struct data *r, const struct admit_hooks *hooks, struct a
 {
 	const struct run_conf *conf = r->conf;
 	struct admit_config config = { .server_id = (uint32_t)conf->server_id,
-		.life = rt_hash_u64(r->hash_seed, 2), /* the seed itself is nobody's business */
+		.life = rt_hash_u64(r->hash_seed, 2), /* the seed itself must stay secret */
 		.level = (uint32_t)conf->entry_level,
 		.initial_zxid = (uint64_t)conf->initial_zxid,
 		.joined = r->log != NULL && has_joined(&r->tail.ids),

@@ -123,9 +123,9 @@ static bool keeps_free_pages(const struct data_compactor *c, const struct store_
 	return !st->shrinks && is_worth_it(c, st->free_bytes, st->file_bytes);
 }
 
-/* What the rest of the copy needs, with so many steps' worth of WAL. It stays clear of the writer's
- * half of the reserve, unless it is small and so soon over. As a mere precaution, it does not begin
- * at the cost of the archive or the history (node_space.h). */
+/* How much more space the rest of the conversion needs, including WAL for some steps. A conversion stays clear of the
+ * writer's half of the reserve, unless it is small and so soon over. If it is only a precaution, it does not begin at
+ * the cost of the archive or the history (node_space.h). */
 static uint64_t missing_bytes(
 	const struct data_compactor *c, const struct store_db_status *st, uint64_t steps)
 {

@@ -29,7 +29,7 @@ struct data_history {
 	uint64_t term;          /* of the last entry */
 };
 
-/* At the start of each batch of the log, and for each record, in order. */
+/* Call the first at the start of each batch of the log, and the second for each record, in order. */
 void data_history_next_batch(struct data_history *h);
 void data_history_add(
 	struct data_history *h, const struct run_conf *conf, const struct store_log_record *record);

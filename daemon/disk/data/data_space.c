@@ -54,7 +54,7 @@ uint64_t space_least_free(const struct data *r)
 		atomic_load(&r->gauges.wal_pending));
 }
 
-/* All but the free space. That is read afterwards, so what is being deleted counts twice rather than not at all. */
+/* Fills in all but the free space. That is read later, so a file being deleted counts twice rather than not at all. */
 static struct space_usage usage_of(const struct data *r)
 {
 	const struct data_gauges *g = &r->gauges;

@@ -29,7 +29,7 @@ void taps_consume(struct data *r, const struct feed_batch *fb)
 bool taps_allow_flush(struct data *r, int64_t zxid, bool urgent)
 {
 	bool allowed = true;
-	/* All are asked, so that they catch up at the same time. */
+	/* All taps are asked, so that they catch up at the same time. */
 	for (const struct data_tap *t = r->taps; t < r->taps + r->tap_count; t++)
 		allowed &= t->allows_flush(t->arg, zxid, urgent);
 	return allowed;

@@ -52,7 +52,7 @@ static void serve_peers(struct http_request *req, void *arg)
 	http_reply_json(req, 200, peers.all);
 }
 
-/* Typed clients, such as Orbitz's, require these. They are a live member's in Consul, but no port gossips here. */
+/* Typed clients, such as Orbitz's, require these fields. They have a live member's values, though nothing gossips. */
 static void add_gossip_fields(json_t *member)
 {
 	static const struct {

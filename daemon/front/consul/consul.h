@@ -32,7 +32,7 @@ struct consul_options {
 struct consul *consul_new(struct http_server *server, const struct consul_options *options);
 /* For http_server_listen_for. */
 const struct http_service *consul_service(const struct consul *consul);
-/* The shards run. The hub must last until consul_stop. NULL is fine, as for the next two. */
+/* Call it once the shards are running. The hub must last until consul_stop. This and the next two accept NULL. */
 void consul_start(struct consul *consul, struct port_hub *hub);
 /* For an orderly stop, every few milliseconds: answers blocking queries as if their time were up. True once no request
  * is left. */

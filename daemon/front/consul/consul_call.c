@@ -329,7 +329,7 @@ static const char *token_of(const struct http_request *req)
 	return NULL;
 }
 
-/* A token without a colon gets a user's name, or all of it would stand in ACLs and logs as one. */
+/* A token without a colon is given a user name, or the whole token would appear as the name in ACLs and logs. */
 static void log_in(struct consul_call *call)
 {
 	const struct http_caller *caller = http_caller(call->req);

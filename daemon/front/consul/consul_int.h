@@ -40,7 +40,7 @@ struct consul_call {
 	struct port_login *login;
 	struct port_request request;
 	consul_reply_fn *on_reply;
-	uint8_t expected_status; /* beside OK, for on_reply */
+	uint8_t expected_status; /* a status besides OK that on_reply handles */
 	bool writes;
 	size_t json_bytes;    /* reserved for its parsed body */
 	struct port_body out; /* the body of its reply */
@@ -92,7 +92,7 @@ void consul_body_init(const struct consul_call *call, struct rt_buf *ret);
 void consul_set_index(struct consul_call *call, int64_t index);
 /* These finish the call. The first frees the body. */
 void consul_reply(struct consul_call *call, int status, const char *type, struct rt_buf *body);
-/* With call->out. The call lasts until a long one has been sent. */
+/* Replies with call->out. If that is long, the call lasts until it has been sent. */
 void consul_reply_body(struct consul_call *call, int status, const char *type);
 void consul_reply_bool(struct consul_call *call, bool value);
 void consul_reply_error(struct consul_call *call, const struct consul_error *error);
@@ -119,7 +119,7 @@ void consul_encode_ops(
 struct consul_result {
 	uint8_t failure;       /* enum keys_failure */
 	struct rt_vec pairs;   /* that it returns; after a failed check, the key as it is */
-	struct key_loan *loan; /* has them instead, unless it is NULL; the caller's */
+	struct key_loan *loan; /* if not NULL, holds the pairs instead; the caller owns it */
 };
 /* Positions a reader at the first result of a reply. */
 struct rt_reader consul_results(struct port_reply *reply);
@@ -129,7 +129,7 @@ struct consul_result consul_next_result(
 /* Appends why an operation has failed, in Consul's words. */
 void consul_format_failure(
 	const struct consul_op *op, const struct consul_result *result, struct rt_buf *out);
-/* Whether that is an error also outside a transaction, where others only make the answer false. */
+/* Whether the session was invalid. That is an error even outside a transaction, where other failures answer false. */
 bool consul_is_invalid_session(const struct consul_op *op, const struct consul_result *result);
 
 /* Appends a JSON string. */

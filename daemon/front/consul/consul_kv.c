@@ -169,8 +169,8 @@ static void redirect(struct http_request *req, struct rt_slice path)
 	rt_buf_done(&location);
 }
 
-/* As Consul does, so that a template with a doubled slash reads the key that it has always read.
- * False if the request has been answered. */
+/* Redirects to the cleaned path as Consul does, so that a template with a doubled slash reads the key that it has
+ * always read. False if the request has been answered. */
 static bool check_path(struct http_request *req)
 {
 	const char *path = http_path(req);

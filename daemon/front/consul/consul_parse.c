@@ -11,9 +11,9 @@
 
 #define DIGITS "0123456789"
 #define UUID_SHAPE "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
-#define LONG_NUMBER_DIGITS 19u /* with so many, an integer may be too large for jansson */
+#define LONG_NUMBER_DIGITS 19u /* an integer this long may be too large for jansson */
 #define TTL_MAX_MS 86400000
-#define TTL_FACTOR 2 /* Consul waits so much longer than the TTL, and Patroni counts on it */
+#define TTL_FACTOR 2 /* Consul waits twice the TTL, and Patroni counts on that */
 #define DEFAULT_LOCK_DELAY_MS 15000
 #define LOCK_DELAY_SECONDS_BELOW 1000 /* a smaller number means seconds, a larger one nanoseconds */
 #define NS_PER_MS 1000000
@@ -152,7 +152,7 @@ static json_t *load(struct rt_slice body, const char *prefix, struct consul_erro
 	rt_buf_done(&text);
 	if (json != NULL)
 		return json;
-	/* What follows quotes the input, which must stay out of the log. */
+	/* The rest of jansson's message quotes the input, which must stay out of the log. */
 	char *quote = strstr(error.text, " near ");
 	if (quote != NULL)
 		*quote = '\0';

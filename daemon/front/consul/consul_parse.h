@@ -15,7 +15,7 @@ struct consul_error {
 	int status;
 	char text[400];
 };
-/* Fills it in, with as much of the text as fits. The format is that of rt_buf_fmt. */
+/* Fills in the error, with as much of the text as fits. The format is that of rt_buf_fmt. */
 __attribute__((format(printf, 3, 0))) void consul_error_format(
 	struct consul_error *ret, int status, const char *format, va_list arguments);
 /* Likewise, and returns false. */
@@ -29,7 +29,7 @@ bool consul_parse_duration(const char *text, int64_t *ret_ms);
 
 /* A session's ID is its lease's id, as the first half of a UUID whose other half is zero. */
 #define CONSUL_NO_SUCH_LEASE (-1) /* apply chooses positive ids */
-/* False if it is no UUID. One that pando cannot have made gives CONSUL_NO_SUCH_LEASE. */
+/* False if the text is not a UUID. A UUID that pando cannot have made gives CONSUL_NO_SUCH_LEASE. */
 bool consul_parse_session_id(const char *text, int64_t *ret_lease);
 /* Appends the ID, without quotes. */
 void consul_format_session_id(int64_t lease, struct rt_buf *out);

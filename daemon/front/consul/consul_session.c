@@ -5,7 +5,7 @@
 
 #include "daemon/os/os_json.h"
 
-/* Leases cannot be watched, so a blocking query about them is answered after this. */
+/* Leases cannot be watched, so a blocking query about them is answered after this delay. */
 #define POLL_MS 1000
 #define NS_PER_MS 1000000
 

@@ -13,7 +13,7 @@
 
 int etcd_check_built(struct rt_err *ret_err) { return 0; }
 
-/* An idle stream or connection has nothing at the shard whose loss would tell it. */
+/* Polls the member's status, since an idle stream or connection has no request at the shard that could fail. */
 static void on_check(evutil_socket_t fd, short what, void *arg)
 {
 	struct etcd *etcd = arg;
@@ -76,7 +76,7 @@ bool etcd_drain(struct etcd *etcd)
 	if (etcd->drain_ms == 0)
 		etcd->drain_ms = run_now_ms();
 	int64_t elapsed_ms = run_now_ms() - etcd->drain_ms;
-	/* First, so that clients reopen their streams elsewhere. */
+	/* The GOAWAY goes first, so that clients reopen their streams elsewhere. */
 	grpc_drain(etcd, elapsed_ms > DRAIN_GRACE_MS);
 	rt_list_each (&etcd->calls, link, next) {
 		struct rpc *call = rt_list_entry(link, struct rpc, link);

@@ -11,7 +11,7 @@
 
 struct etcd;
 
-/* How this member stands. */
+/* This member's status. */
 struct etcd_node {
 	uint64_t cluster_id;
 	uint32_t server_id;
@@ -65,13 +65,13 @@ struct etcd_options {
 	void (*node)(void *arg, struct etcd_node *ret);
 	/* Only after etcd_start. The authority is the address that the client has called, or "". */
 	void (*members)(void *arg, const char *authority, etcd_member_fn *add, void *sink);
-	/* Only after etcd_start. Whether strangers are shut out, and a number that grows with the accounts. */
+	/* Only after etcd_start. Whether anonymous callers are shut out, and a number that grows with the accounts. */
 	bool (*is_closed)(void *arg, uint64_t *ret_revision);
 	/* Only after etcd_start. The caller frees the texts. */
 	void (*access)(void *arg, struct etcd_access *ret);
 	/* Only after etcd_start. As accounts_text_key. */
 	bool (*token_key)(void *arg, struct accounts_key *ret);
-	/* Whether that is the name of the configured super user, and unless it is NULL, its password. */
+	/* Whether `name` is the configured super user and, unless `password` is NULL, whether that is its password. */
 	bool (*is_super_user)(void *arg, const char *name, const char *password);
 	/* Appends the metrics that have etcd's names, in Prometheus's format. */
 	void (*metrics)(void *arg, struct rt_buf *out);
@@ -84,7 +84,7 @@ __attribute__((warn_unused_result)) int etcd_check_built(struct rt_err *ret_err)
 struct etcd *etcd_new(struct http_server *server, const struct etcd_options *options);
 /* For http_server_listen_for. */
 const struct http_service *etcd_service(const struct etcd *etcd);
-/* The shards run. The hub must last until etcd_stop. NULL is fine, as for all that follow. */
+/* Call it once the shards are running. The hub must last until etcd_stop. This and all that follow accept NULL. */
 void etcd_start(struct etcd *etcd, struct port_hub *hub);
 /* For an orderly stop, every few milliseconds: sends clients away and ends their streams, while calls in flight go on.
  * True once no call, connection or clean-up is left. */

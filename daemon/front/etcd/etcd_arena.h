@@ -19,14 +19,14 @@ void arena_done(struct arena *arena);
 
 /* Uninitialised, never NULL, and aligned for pointers and 64-bit numbers. */
 void *arena_alloc(struct arena *arena, size_t bytes);
-/* Room for so many pointers. */
+/* Allocates an array of `count` pointers. */
 void *arena_pointers(struct arena *arena, size_t count);
 /* A copy with a NUL after it. */
 char *arena_text(struct arena *arena, struct rt_slice text);
 /* A message of that type with its defaults. */
 void *arena_message(struct arena *arena, const ProtobufCMessageDescriptor *type);
 
-/* By the prefix of protoc-c's functions: ARENA_NEW(arena, mvccpb__event). */
+/* Allocates a message, named by the prefix of protoc-c's functions: ARENA_NEW(arena, mvccpb__event). */
 #define ARENA_NEW(arena, prefix) arena_message(arena, &prefix##__descriptor)
 
 /* The encoding of a record of keys.def, given by its initialisers, as a slice. */

@@ -1,5 +1,5 @@
 /* A call that manages users or roles. Like the pando command, it reads both texts, edits them, and writes what has
- * changed with the caller's own login, again if somebody else was first. */
+ * changed with the caller's own login, starting over if somebody else wrote first. */
 #include "daemon/front/etcd/etcd_int.h"
 
 #define REQUEST_BYTES_MAX 4096u
@@ -178,7 +178,7 @@ static void on_synced(struct port_request *request, struct port_reply *reply)
 		attempt(call);
 }
 
-/* Clients match etcd's text. But etcd lets an installer begin without a login, so that one is told what to do. */
+/* Clients match etcd's text. But etcd lets an installer begin without a login, so such a caller is told what to do. */
 static void refuse_caller(struct rpc *call)
 {
 	const char *remedy =

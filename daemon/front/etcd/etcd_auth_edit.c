@@ -16,7 +16,7 @@
 		"pando: that is the super user, whose password is configured; set "                \
 		"DigestAuthenticationProvider.superDigest on every member to what "                \
 		"`pando acl id NAME:PASSWORD` prints, restart them, and repeat this call")
-/* etcd says this of its root, which cannot lose its rights either. */
+/* etcd's error for taking rights from its root user. The super user cannot lose its rights either. */
 #define ROOT_STAYS ETCD_STATUS(INVALID_ARGUMENT, "etcdserver: invalid auth management")
 #define NEEDS_LEVEL_9(what, instead)                                                               \
 	ETCD_STATUS(FAILED_PRECONDITION, "pando: " what " needs feature version 9; "               \
@@ -62,7 +62,7 @@ static void put_rule(struct auth_edit *e, struct policy_rule rule)
 	e->changes_roles = true;
 }
 
-/* Its role stays. False if there is no such rule. */
+/* Removes the rule, but keeps its role. False if there is no such rule. */
 static bool revoke_rule(struct auth_edit *e, struct policy_rule rule)
 {
 	if (!drop_rule(e, rule))
@@ -119,7 +119,7 @@ static struct rt_slice identity_of(const struct auth_edit *e, const struct accou
 	return identity;
 }
 
-/* With a NULL password, by the name alone. */
+/* If the password is NULL, only the name is compared. */
 static bool is_super_user(const struct auth_edit *e, const char *name, const char *password)
 {
 	return e->options->is_super_user(e->options->arg, name, password);
@@ -172,7 +172,7 @@ struct etcd_status auth_user_change_password(struct auth_edit *e, const void *re
 	if (user == NULL)
 		return NO_USER;
 	if (is_super_user(e, q->name, NULL)) {
-		/* Any that an account of this name has been given would go on logging in. */
+		/* Passwords that an account of this name already has would otherwise go on working. */
 		accounts_draft_drop_passwords(&e->users, user, 0);
 		e->changes_users = accounts_draft_revokes(&e->users);
 		return is_super_user(e, q->name, q->password) ? ETCD_OK : SUPER_PASSWORD;
@@ -320,7 +320,7 @@ struct etcd_status auth_role_list(struct auth_edit *e, const void *request)
 	return list_roles(e, (struct rt_slice){ 0 });
 }
 
-/* In etcd, that role has all keys whatever its permissions are. */
+/* In etcd, the role "root" has all keys whatever its permissions are. */
 static bool defines_root_role(const struct auth_edit *e, const struct policy_rule *grant)
 {
 	return rt_slice_is(grant->role, ROOT_ROLE) && !policy_is_range(grant) &&

@@ -24,7 +24,7 @@ struct auth_edit {
 
 	/* The results. */
 	const char *password;                /* to be hashed before the edit is run again */
-	const struct account_entry *account; /* that it is for; NULL for a new one */
+	const struct account_entry *account; /* whose password it is; NULL for a new account */
 	bool changes_users, changes_roles;
 	const ProtobufCMessage *reply; /* of a call that only reads */
 };

@@ -159,7 +159,7 @@ static void put(struct bridge *b, struct rt_slice bytes, const char *end)
 
 void bridge_take_header(struct stream *stream, struct rt_slice name, struct rt_slice value)
 {
-	/* The framing is ours. */
+	/* The bridge frames the request itself, so it drops the client's headers for that. */
 	if ((name.len > 0 && name.p[0] == ':') || is_hop_by_hop(name) ||
 		rt_slice_is(name, "content-length") ||
 		(rt_slice_is(name, "host") && stream->kept[KEPT_AUTHORITY] != NULL))
@@ -240,7 +240,7 @@ void bridge_work(struct bridge *bridge)
 			     stream->session->h2, stream->id, stream->unconsumed) == 0);
 		stream->unconsumed = 0;
 	}
-	/* Not by a watermark, with which libevent calls back for as long as the buffer is full. */
+	/* A read watermark would not do: libevent would call back for as long as the buffer is full. */
 	bool is_full = stream->responding && evbuffer_get_length(bridge->reply) >= READ_AHEAD_BYTES;
 	MUST((is_full || bridge->closed ? bufferevent_disable : bufferevent_enable)(
 		     bridge->socket, EV_READ) == 0);

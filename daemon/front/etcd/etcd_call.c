@@ -192,14 +192,14 @@ void rpc_cancel(struct rpc *call)
 		port_body_done(&call->out);
 }
 
-/* The others are results that clients expect, such as a compacted revision, or follow from the member's state. */
+/* Other codes are results that clients expect, such as a compacted revision, or follow from the member's state. */
 static bool is_refusal(enum grpc_code code)
 {
 	return code != GRPC_OK && code != GRPC_UNKNOWN && code != GRPC_DEADLINE_EXCEEDED &&
 	       code != GRPC_NOT_FOUND && code != GRPC_OUT_OF_RANGE && code != GRPC_UNAVAILABLE;
 }
 
-/* A null path stands for the method's. */
+/* If the path is null, the method's path is logged. */
 static void log_refusal(const struct rpc *call, struct rt_slice path, const char *why)
 {
 	if (path.p == NULL && call->method != NULL)
@@ -241,7 +241,7 @@ void rpc_finish(struct rpc *call, struct etcd_status status)
 	end_call(call, status, (struct rt_slice){ 0 });
 }
 
-/* Not in etcd's words, which clientv3 turns into an error of its own that some calls do not repeat. */
+/* The text is not etcd's, which clientv3 turns into an error of its own that some calls do not retry. */
 void rpc_send_away(struct rpc *call)
 {
 	rpc_finish(call, ETCD_STATUS(UNAVAILABLE, "pando: this member is stopping"));

@@ -80,7 +80,7 @@ void handle_cluster_member_list(struct rpc *call, struct arena *arena, const voi
 
 /* ---- Status, alarms, metrics and Defragment ---- */
 
-/* They are wanted most when the member has no leader, and need a login but no access to any key. */
+/* These calls are needed most when the member has no leader. They require a login, but no access to any key. */
 static bool expect_logged_in(struct rpc *call, const struct port_reply *reply)
 {
 	return is_logged_in(call, reply) || rpc_expect_ok(call, reply);
@@ -94,7 +94,7 @@ static void on_status(struct rpc *call, struct arena *arena, struct port_reply *
 	Etcdserverpb__StatusResponse *out = ARENA_NEW(arena, etcdserverpb__status_response);
 	out->header = rpc_header(call, arena, call->etcd->revision);
 	out->version = arena_text(arena, rt_slice_str(call->etcd->options.version));
-	/* etcdctl divides by it, and the first flush may be still to come. */
+	/* etcdctl divides by the size, and the first flush may be still to come. */
 	out->dbsize = out->dbsizeinuse = node.data_bytes > 0 ? (int64_t)node.data_bytes : 1;
 	out->leader = node.has_leader ? etcd_member_id(node.leader_id) : 0;
 	out->raftindex = node.committed;

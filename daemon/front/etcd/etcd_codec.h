@@ -24,7 +24,7 @@
 /* Decodes a message of that type. */
 struct etcd_status etcd_protobuf_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
 	struct rt_slice bytes, ProtobufCMessage **ret);
-/* Appends what gzip has compressed, unless `out` has no room for it. */
+/* Decompresses gzip data and appends it. Fails if `out` has no room for the result. */
 struct etcd_status etcd_gunzip(struct rt_slice compressed, struct rt_buf *out);
 
 /* ---- etcd_reply.c ---- */
@@ -36,7 +36,7 @@ struct etcd_lent {
 	uint64_t bytes;        /* as protobuf, once that is known */
 };
 
-/* A list whose only element is that. */
+/* A list whose only element is a struct etcd_lent for the loan. */
 void *etcd_lent_list(struct arena *arena, struct key_loan *loan);
 /* Appends a message unless `out` is NULL, and returns its size. */
 uint64_t etcd_protobuf_encode(const ProtobufCMessage *message, struct port_body *out);
@@ -64,9 +64,9 @@ void etcd_format_message(const char *text, struct rt_buf *out);
 /* Appends the token for a "user:password", encrypted if there is a key. False if OpenSSL fails. */
 bool etcd_format_token(
 	const struct rt_buf *credential, const struct accounts_key *key, struct rt_buf *out);
-/* Whether parsing it needs the key. */
+/* Whether parsing the token needs the accounts' key. */
 bool etcd_token_is_sealed(struct rt_slice token);
-/* Whether it begins as one of pando's does, valid or not. */
+/* Whether the token has the prefix of pando's tokens, valid or not. */
 bool etcd_token_is_own(struct rt_slice token);
 /* Appends the "user:password" of a token. */
 bool etcd_parse_token(struct rt_slice token, const struct accounts_key *key, struct rt_buf *out);
@@ -77,11 +77,9 @@ bool etcd_parse_token(struct rt_slice token, const struct accounts_key *key, str
  * if all its operations may be. It writes if it has a put or a delete, in whichever branch. */
 struct etcd_status etcd_txn_translate(const Etcdserverpb__TxnRequest *request,
 	struct keys_space space, struct rt_buf *out, bool *ret_writes);
-/* Translates a txn_result. The headers of its operations have only a revision, and its own nothing. */
+/* Translates a txn_result. The headers of its operations have only a revision, and its own header is empty. */
 Etcdserverpb__TxnResponse *etcd_txn_response(struct arena *arena, struct rt_reader *result);
-/* Translates a pair. */
 Mvccpb__KeyValue *etcd_key_value(struct arena *arena, const struct keys_pair *pair);
-/* Translates an event. */
 Mvccpb__Event *etcd_event(struct arena *arena, const struct key_item *event);
 
 #endif

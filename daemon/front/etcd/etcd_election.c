@@ -1,7 +1,7 @@
 /* The Election service, but for Campaign, which queues like a lock: see etcd_lock.c. */
 #include "daemon/front/etcd/etcd_int.h"
 
-/* A transaction that runs if the candidate is still there. NULL if that has ended the call. */
+/* A transaction that runs only if the candidate's key still exists. NULL if the call has been refused. */
 static Etcdserverpb__TxnRequest *txn_of_candidate(
 	struct rpc *call, struct arena *arena, const V3electionpb__LeaderKey *leader)
 {
@@ -117,7 +117,7 @@ void handle_election_leader(struct rpc *call, struct arena *arena, const void *r
 
 struct observer {
 	bool has_leader;
-	int64_t watch_id;       /* notices of others are late */
+	int64_t watch_id;       /* notices with other ids are stale */
 	int64_t shown_revision; /* the mod_revision that was sent last */
 	int64_t shown_created;
 	struct rt_buf name;
@@ -145,7 +145,7 @@ static void stop_watching(struct rpc *call, struct arena *arena)
 	rpc_control_watch(call, arena, WIRE_OP_PANDO_KEYS_UNWATCH, o->watch_id++);
 }
 
-/* False if that has ended the call. */
+/* Sends the leader's pair to the client. False if that has ended the call. */
 static bool show(struct rpc *call, struct arena *arena, Mvccpb__KeyValue *kv, int64_t revision)
 {
 	struct observer *o = call->state;

@@ -4,7 +4,7 @@
 
 #include "daemon/front/etcd/etcd_arena.h"
 
-/* The size of one of its values in memory. */
+/* The size of one of the field's values in memory. */
 static inline size_t etcd_field_size(const ProtobufCFieldDescriptor *field)
 {
 	if (field->type == PROTOBUF_C_TYPE_BYTES)
@@ -18,7 +18,7 @@ static inline size_t etcd_field_size(const ProtobufCFieldDescriptor *field)
 	return sizeof(int);
 }
 
-/* How many values it has in the message, and where. A default counts as none. */
+/* How many values the field has in the message, and where. A default counts as none. */
 static inline size_t etcd_field_values(const ProtobufCFieldDescriptor *field,
 	const ProtobufCMessage *message, const char **ret_values)
 {

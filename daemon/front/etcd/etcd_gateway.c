@@ -215,7 +215,7 @@ static void serve_call(struct http_request *req, void *etcd)
 	serve_method(req, etcd, method_for_gateway(http_subpath(req)));
 }
 
-/* It is a call, so that its login is checked like any other. */
+/* /metrics is served as a call, so that its login is checked like any other. */
 static void serve_metrics(struct http_request *req, void *etcd)
 {
 	static const struct method method = { .grpc_path = "/metrics",

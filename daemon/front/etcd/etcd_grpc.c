@@ -11,10 +11,10 @@
 /* nghttp2's default of 33 a second is too few: each wait for a lock cancels a stream. */
 #define RESETS_BURST 20000u
 #define RESETS_PER_S 5000u
-/* It also limits frames for closed streams, and a refused request can have a window's worth on the way. */
+/* nghttp2 also limits frames for closed streams, and a refused request can have a window's worth on the way. */
 #define GLITCHES_PER_RESET 8u
 
-/* Each limit came with its setter, in 1.57 and 1.67 or as a backport. Without it, these are NULL. */
+/* nghttp2 got each limit with its setter, in 1.57 and 1.67 or as a backport. In older versions these are NULL. */
 typedef void rate_limit_fn(nghttp2_option *option, uint64_t burst, uint64_t rate);
 static rate_limit_fn set_reset_limit
 	__attribute__((weakref("nghttp2_option_set_stream_reset_rate_limit")));
@@ -153,7 +153,7 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
 	int32_t id = frame->hd.stream_id;
 	if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR)
 		count_protocol_error(session, nghttp2_http2_strerror(frame->goaway.error_code));
-	/* Only now, since nghttp2 lets a ping overtake. */
+	/* The ping is submitted only once the GOAWAY is sent, since nghttp2 would let it overtake. */
 	if (frame->hd.type == NGHTTP2_GOAWAY && session->goaway == GOAWAY_ANNOUNCED)
 		MUST(nghttp2_submit_ping(h2, NGHTTP2_FLAG_NONE, NULL) == 0);
 	/* The call has ended, so the client need not send the rest. A bridge drops it instead. */

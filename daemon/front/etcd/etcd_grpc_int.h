@@ -25,15 +25,15 @@ struct session {
 	struct port_client *client;
 	size_t budget;
 	struct rt_list streams;
-	size_t stream_count, lasting_max; /* above the second, only unary calls begin */
+	size_t stream_count, lasting_max; /* above lasting_max, only unary calls may begin */
 	struct rt_list ready;             /* streams for grpc_stream_work */
 	struct rt_list waiting;           /* streams with a large request, by G1 */
 	size_t bridges;
 	size_t kept_bytes;  /* by the streams */
-	size_t backlog;     /* of that, replies */
+	size_t backlog;     /* the replies among kept_bytes */
 	size_t large_bytes; /* of the requests that G1 has admitted */
 	size_t unconsumed;  /* of the connection's window */
-	size_t inflated;    /* by gzip, since it last let others run */
+	size_t inflated;    /* bytes decompressed since the session last yielded */
 	bool paused;        /* by G3 */
 	bool has_sent;      /* any reply's bytes, since the last tick */
 	int64_t idle_ms;
@@ -73,7 +73,7 @@ struct stream {
 	size_t in_at;
 	size_t unconsumed;  /* of its window */
 	size_t large_bytes; /* of the request at in_at, if that is large */
-	bool admitted;      /* that one, by G1 */
+	bool admitted;      /* G1 has admitted that large request */
 	int32_t window;
 	bool in_ended;
 
@@ -91,7 +91,7 @@ struct stream {
 void grpc_session_schedule(struct session *session);
 /* Logs what is refused before it has become a call. */
 void grpc_session_log(const struct session *session, const char *why);
-/* Whether it has done so much that it lets other connections run first. */
+/* Whether the session has done so much work that it yields to other connections. */
 bool grpc_session_rests(struct session *session);
 
 /* ---- etcd_grpc_stream.c ---- */
@@ -101,15 +101,15 @@ struct stream *grpc_stream_new(struct session *session, int32_t id);
 void grpc_stream_free(struct stream *stream);
 /* Takes a header of the request. False if there are too many. */
 bool grpc_stream_take_header(struct stream *stream, nghttp2_rcbuf *name, nghttp2_rcbuf *value);
-/* All headers have come. */
+/* Starts the call, once all headers have arrived. */
 void grpc_stream_begin(struct stream *stream);
 /* Takes bytes of the request's body. */
 void grpc_stream_take_data(struct stream *stream, struct rt_slice bytes);
 /* Gives the call the requests that it wants, and counts what the stream holds. */
 void grpc_stream_work(struct stream *stream);
-/* Admits the large request that it waits with, unless G1 forbids it. */
+/* Admits the stream's waiting large request, unless G1 forbids it. */
 bool grpc_stream_admit(struct stream *stream);
-/* Resets it if its client has stalled; once every timeout_ms. */
+/* Resets the stream if its client has stalled. Call it once every timeout_ms. */
 void grpc_stream_tick(struct stream *stream);
 
 /* ---- etcd_bridge.c ---- */
@@ -122,7 +122,7 @@ struct bridge *bridge_new(struct stream *stream, struct rt_slice method, struct 
 /* NULL is fine for these two. */
 void bridge_free(struct bridge *bridge);
 size_t bridge_bytes(const struct bridge *bridge);
-/* As for a stream. */
+/* The counterparts of grpc_stream_take_data and grpc_stream_work. */
 void bridge_take_data(struct bridge *bridge, struct rt_slice bytes);
 void bridge_work(struct bridge *bridge);
 /* Whether the client has part of the reply still to take. */

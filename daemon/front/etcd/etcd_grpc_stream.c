@@ -187,7 +187,7 @@ static bool send_reply(struct rpc *call, const ProtobufCMessage *message)
 	etcd_protobuf_encode(message, &call->out);
 	if (call->out.text.overflow)
 		return false;
-	/* Otherwise it would be sent whole before any later stream's reply. */
+	/* Otherwise this reply would be sent whole before any later stream's reply. */
 	if (!stream->responding && (len > FRAME_BYTES || call->method->kind != METHOD_UNARY))
 		(void)nghttp2_session_change_extpri_stream_priority(stream->session->h2, stream->id,
 			&(nghttp2_extpri){ NGHTTP2_EXTPRI_DEFAULT_URGENCY, 1 }, 1);
@@ -387,7 +387,7 @@ bool grpc_stream_admit(struct stream *stream)
 	stream->admitted = true;
 	session->large_bytes += stream->large_bytes;
 	rt_list_remove(&stream->waiting);
-	/* At once, so that what has come is not moved again and again. */
+	/* Reserve all the space at once, so that the bytes received are not moved again and again. */
 	size_t end = stream->in_at + PREFIX_BYTES + stream->large_bytes;
 	(void)rt_buf_reserve(&stream->in, end > stream->in.len ? end - stream->in.len : 0);
 	int32_t window = (int32_t)(stream->large_bytes + LARGE_BYTES);
@@ -418,7 +418,7 @@ static void await_rest(struct stream *stream, size_t left, size_t len)
 	}
 }
 
-/* False if there is none. */
+/* Passes the next request to the call. False if none can be passed now. */
 static bool take_next_message(struct stream *stream)
 {
 	size_t left = stream->in.len - stream->in_at;

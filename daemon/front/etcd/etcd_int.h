@@ -32,7 +32,7 @@ struct etcd {
 	struct port *port; /* NULL unless it has started */
 	struct rt_set methods;
 	struct rt_list gateway_calls;
-	struct rt_list calls, sessions; /* that have not ended; gRPC's connections */
+	struct rt_list calls, sessions; /* the calls in progress, and the gRPC connections */
 	struct event check;             /* see etcd_keep_checking */
 	uint64_t hash_seed;
 	struct etcd_node node; /* see etcd_node */
@@ -64,7 +64,7 @@ struct method {
 	const char *text_type; /* of a page of the gateway, whose handler writes to call.out */
 	bool ignores_token, needs_authority;
 	bool login_is_optional; /* so a bad token counts as none */
-	bool describes_member;  /* so it does not wait for that to be ready */
+	bool describes_member;  /* so it does not wait for the member to be ready */
 };
 
 struct transport {
@@ -72,7 +72,7 @@ struct transport {
 	bool (*send)(struct rpc *call, const ProtobufCMessage *message);
 	/* The call has ended. The status is valid for this call. */
 	void (*finish)(struct rpc *call, struct etcd_status status);
-	/* rpc_wants_request or call.kept_bytes has changed: to be looked at from the event loop. */
+	/* Says that rpc_wants_request or call.kept_bytes has changed. The transport reacts from the event loop. */
 	void (*wake)(struct rpc *call);
 	bool is_half_duplex; /* a client sends all its requests before it gets a reply */
 };
@@ -98,9 +98,9 @@ struct rpc {
 	bool has_request, requests_ended;
 	/* The replies that the client has not read yet. They are kept after the call has ended. */
 	struct port_body out;
-	bool congested; /* those are too many */
+	bool congested; /* `out` has grown too long */
 
-	/* The handler's. */
+	/* The rest is for the handler. */
 	struct port_request request;
 	rpc_reply_fn *on_reply;
 	bool borrows;                 /* its reads get their pairs as loans */
@@ -127,11 +127,11 @@ struct rpc_metadata {
 
 /* ---- etcd.c ---- */
 
-/* How this member stands, or stood a few milliseconds ago if it had a leader then. */
+/* This member's status. It may be a few milliseconds old, if the member had a leader then. */
 const struct etcd_node *etcd_node(struct etcd *etcd);
-/* The same as of now. */
+/* The same, but never cached. */
 const struct etcd_node *etcd_node_now(struct etcd *etcd);
-/* A call or a connection has begun. While there are any, they are ended if the member cannot keep them. */
+/* Call it when a call or connection begins. A timer then ends them all if the member can no longer serve them. */
 void etcd_keep_checking(struct etcd *etcd);
 /* etcd's id for a server, which cannot be 0. */
 uint64_t etcd_member_id(uint32_t server_id);
@@ -157,11 +157,11 @@ void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *tran
 bool rpc_wants_request(const struct rpc *call);
 /* Gives the handler a request. */
 void rpc_take_request(struct rpc *call, struct arena *arena, const ProtobufCMessage *request);
-/* The client sends no more. */
+/* Tells the call that the client will send no more requests. */
 void rpc_end_requests(struct rpc *call);
-/* The backlog may have fallen. */
+/* Tells the call that its backlog of replies may have shrunk. */
 void rpc_drained(struct rpc *call);
-/* Ends a call without a word to the transport, and drops its replies. Any zeroed or ended one is fine. */
+/* Ends a call without telling the transport, and drops its replies. Any zeroed or ended call is fine. */
 void rpc_cancel(struct rpc *call);
 
 /* Ends the call if the member has withdrawn, or lacks the leader that the call requires. */
@@ -171,7 +171,7 @@ void rpc_check_member(struct rpc *call, const struct etcd_node *node);
 
 /* Ends the call. */
 void rpc_finish(struct rpc *call, struct etcd_status status);
-/* Ends it because the server stops, so that its client tries another. */
+/* Ends the call because the server is stopping, so that its client tries another member. */
 rpc_step_fn rpc_send_away;
 /* Sends a reply. False if that has ended the call. */
 bool rpc_send(struct rpc *call, const ProtobufCMessage *message);
@@ -207,7 +207,7 @@ bool rpc_expect_ok(struct rpc *call, const struct port_reply *reply);
 
 /* ---- etcd_kv.c: transactions of the port's own making. They borrow their arguments. ---- */
 
-/* With room for one comparison and one operation. */
+/* A new transaction with room for one comparison and one operation. */
 Etcdserverpb__TxnRequest *kv_txn_new(struct arena *arena);
 /* Adds the comparison that the key was created at that revision; 0 for a missing key. */
 void kv_txn_require_created(
@@ -247,7 +247,7 @@ void grpc_close_all(struct etcd *etcd);
 void grpc_drain(struct etcd *etcd, bool is_late);
 /* Adds /v3, /metrics and the probes. */
 void gateway_add_routes(struct etcd *etcd);
-/* Frees the calls that have ended, once all have. */
+/* Frees the gateway's calls, which must all have ended. */
 void gateway_stop(struct etcd *etcd);
 
 #endif

@@ -57,14 +57,14 @@ static bool take_bytes(struct arena *arena, const json_t *value, ProtobufCBinary
 	if (!json_is_string(value))
 		return false;
 	size_t len = json_string_length(value), room = (len + 3) / 4 * 3;
-	/* It is at its maximum, so it never reallocates. */
+	/* The buffer starts at its maximum size, so it is never reallocated. */
 	struct rt_buf bytes = { .p = arena_alloc(arena, room), .cap = room, .max = room };
 	bool valid = base64_decode_lenient(&bytes, rt_slice_of(json_string_value(value), len));
 	*ret = (ProtobufCBinaryData){ bytes.len, bytes.p };
 	return valid;
 }
 
-/* NULL, or what the value should be. */
+/* Returns NULL on success, and otherwise a description of the value that was expected. */
 static const char *take_scalar(
 	struct arena *arena, const ProtobufCFieldDescriptor *field, const json_t *value, void *to)
 {
@@ -171,7 +171,7 @@ struct etcd_status etcd_json_decode(struct arena *arena, const ProtobufCMessageD
 	json_t *object = json_loadb(
 		text.len > 0 ? (const char *)text.p : "", text.len, JSON_DISABLE_EOF_CHECK, &error);
 	if (object == NULL) {
-		/* What follows quotes the input, which may be a password. */
+		/* The rest of jansson's message quotes the input, which may be a password. */
 		char *quote = strstr(error.text, " near ");
 		if (quote != NULL)
 			*quote = '\0';

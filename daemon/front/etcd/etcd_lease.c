@@ -169,7 +169,7 @@ void handle_lease_time_to_live(struct rpc *call, struct arena *arena, const void
 {
 	const Etcdserverpb__LeaseTimeToLiveRequest *query = request;
 	call->number = query->id;
-	if (query->id == 0) /* which would ask for all */
+	if (query->id == 0) /* the shard would take 0 for all leases */
 		rpc_ask_revision(call, arena, on_time_to_live);
 	else
 		rpc_ask(call, WIRE_OP_PANDO_KEYS_LEASES,

@@ -12,7 +12,7 @@ struct lock_call {
 
 static struct lock_call *lock_of(const struct rpc *call) { return call->state; }
 
-/* etcd serves these through a client of its own, which loses the code. */
+/* etcd serves Lock and Campaign through an internal client, which loses an error's gRPC code. */
 bool contender_expect_ok(struct rpc *call, const struct port_reply *reply)
 {
 	struct etcd_status status = rpc_status_of(call, reply);

@@ -3,7 +3,7 @@
 #include "common/text/key_path.h"
 #include "daemon/front/etcd/etcd_int.h"
 
-/* As a key the first, and as an end, none. */
+/* A single NUL means the first possible key, or as the end of a range, no upper bound. */
 static const struct rt_slice zero = { (const uint8_t *)"", 1 };
 
 static struct rt_slice copy_of(struct arena *arena, const struct rt_buf *text)
@@ -11,7 +11,7 @@ static struct rt_slice copy_of(struct arena *arena, const struct rt_buf *text)
 	return rt_slice_of(arena_text(arena, rt_slice_of(text->p, text->len)), text->len);
 }
 
-/* The prefix / alone is none: the root also holds the keys that begin otherwise. */
+/* The prefix / alone is not a directory, since the root also holds the keys that do not begin with a slash. */
 static bool is_directory(struct rt_slice key, struct rt_slice end)
 {
 	return key.len > 1 && key.len == end.len && key.p[key.len - 1] == '/' &&

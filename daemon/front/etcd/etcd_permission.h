@@ -9,9 +9,9 @@
  * feature version knows. Its texts are the arguments, or in the arena. policy_check_range may refuse its keys. */
 struct policy_rule permission_grant(
 	struct arena *arena, struct rt_slice root, struct rt_slice key, struct rt_slice end);
-/* 0 for an unknown type. */
+/* The rights that a type of permission stands for; 0 for an unknown type. */
 uint32_t permission_rights(Etcdserverpb__Permission__Type type);
-/* NULL if the grant gives no right on any key. */
+/* Translates a grant into a permission. NULL if it gives no right on any key. */
 Etcdserverpb__Permission *permission_of_grant(
 	struct arena *arena, struct rt_slice root, const struct policy_rule *grant);
 

@@ -12,9 +12,9 @@ struct etcd_totals {
 };
 
 struct etcd_stats {
-	_Atomic uint64_t connections, calls, watches; /* now; connections with HTTP/2 */
+	_Atomic uint64_t connections, calls, watches; /* gauges; `connections` counts HTTP/2 only */
 	_Atomic uint64_t stalled;                     /* streams that were reset for a timeout */
-	_Atomic uint64_t protocol_errors; /* connections that were closed for one, or a flood */
+	_Atomic uint64_t protocol_errors; /* connections closed for a protocol error or a flood */
 };
 
 #endif

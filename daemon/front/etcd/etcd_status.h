@@ -42,14 +42,14 @@ struct etcd_status {
 		"etcdserver: authentication failed, invalid user ID or password")
 #define ETCD_INVALID_TOKEN ETCD_STATUS(UNAUTHENTICATED, "etcdserver: invalid auth token")
 
-/* For one of the codes zk in a reply about keys, other than ZK_OK and ZK_CONNECTION_LOSS. */
+/* Translates a ZK_ code in a reply about keys, other than ZK_OK and ZK_CONNECTION_LOSS. */
 struct etcd_status etcd_status_of_error(int32_t err);
-/* For an enum keys_status. */
+/* Translates an enum keys_status. */
 struct etcd_status etcd_status_of_keys(unsigned status);
 
 /* A code as Go's gRPC prints it. */
 const char *grpc_code_name(enum grpc_code code);
-/* The status with which the JSON gateway reports it. */
+/* The HTTP status with which the JSON gateway reports a code. */
 int grpc_code_http_status(enum grpc_code code);
 /* The reason phrase of that status. */
 const char *grpc_code_http_phrase(enum grpc_code code);

@@ -1,4 +1,4 @@
-/* etcd's transactions as those of keys.def, and their results back. */
+/* Translates etcd's transactions into those of keys.def, and their results back. */
 #include "daemon/front/etcd/etcd_codec.h"
 
 #include "daemon/front/port/port_keys.h"

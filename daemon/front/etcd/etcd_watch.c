@@ -107,7 +107,7 @@ static Etcdserverpb__WatchResponse *response_new(
 	return out;
 }
 
-/* As Go prints a status, which is what clients compare a cancel_reason with. */
+/* Formats a status as Go prints it, since that is what clients compare a cancel_reason with. */
 static char *reason_of(struct arena *arena, struct etcd_status status)
 {
 	struct rt_buf text;
@@ -144,7 +144,7 @@ static void split(const struct watch *watch, struct key_loan *events, struct rt_
 	rt_list_append(fragments, &events->link);
 }
 
-/* Returns the reply that says so, for the caller to complete and send. */
+/* Ends the watch, and returns the cancellation for the caller to complete and send. */
 static Etcdserverpb__WatchResponse *end_watch(
 	struct rpc *call, struct arena *arena, struct watch *watch, int64_t revision)
 {
@@ -186,8 +186,8 @@ static void take_events(struct rpc *call, struct arena *arena, struct watch *wat
 	}
 }
 
-/* Only to watches that have asked for progress, since programs take any other reply for a change. And only if it is
- * news: older clients resume at that revision instead of after it, and would get its events again. */
+/* Sent only to watches that have asked for progress, since programs take any other reply for a change. And only if the
+ * revision is new: older clients resume at that revision instead of after it, and would get its events again. */
 static void send_last_progress(struct rpc *call, struct arena *arena, int64_t revision)
 {
 	rt_list_each (&stream_of(call)->watches, link, next) {
@@ -360,7 +360,7 @@ static uint8_t flags_of(const Etcdserverpb__WatchCreateRequest *create)
 static void create_watch(
 	struct rpc *call, struct arena *arena, const Etcdserverpb__WatchCreateRequest *create)
 {
-	/* Without a key it begins at the smallest. */
+	/* Without a key, the span begins at the smallest possible key. */
 	struct keys_span span = { create->key.len > 0 ? slice_of_bytes(create->key)
 						      : rt_slice_of("", 1),
 		slice_of_bytes(create->range_end) };

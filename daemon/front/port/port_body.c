@@ -1,6 +1,6 @@
 /* A part that is not encoded yet is expanded when it comes to the front: its next piece becomes new parts before it.
  *
- * B1  every part has something left, and is freed as soon as it has not
+ * B1  every part has something left, and is freed as soon as it is empty
  * B2  the items of a loan are popped only when the parts made of them are gone, since those may point into them */
 #include "daemon/front/port/port_body.h"
 
@@ -258,7 +258,7 @@ static void expand(struct port_body *body, struct port_part *part)
 	seal(body);
 	rt_list_move(&body->parts, &later);
 	body->text = last_text;
-	pop_expanded(body); /* if they have come to no bytes */
+	pop_expanded(body); /* in case the items produced no bytes */
 }
 
 size_t port_body_read(struct port_body *body, uint8_t *to, size_t room)

@@ -10,7 +10,7 @@
 /* Finds out, a bounded amount at a time, which blocks only the bodies of one event loop keep alive. */
 struct port_scale;
 struct port_scale *port_scale_new(struct event_base *base);
-/* Once its bodies are done. */
+/* Call it once all bodies that use the scale are done. */
 void port_scale_free(struct port_scale *scale);
 
 struct port_body {
@@ -30,7 +30,7 @@ struct port_body {
  * Both it and the scale may be NULL for a body that gets no loan. */
 void port_body_init(
 	struct port_body *body, struct port_scale *scale, void (*on_weighed)(void *arg), void *arg);
-/* Empties it. It can be used again. */
+/* Empties the body, which can then be used again. */
 void port_body_done(struct port_body *body);
 
 /* Appends one item to `out`. arg is the body's. */
@@ -42,7 +42,7 @@ void port_body_add_loan(
 void port_body_add_value(struct port_body *body, struct rt_slice value, bool in_base64);
 /* Has a loan count towards the body's memory before it can be sent. It stays the caller's, who may change it. */
 struct port_part *port_body_keep(struct port_body *body, struct key_loan *loan);
-/* Ends that, before the body is done, and returns the loan. NULL gives NULL. */
+/* Undoes port_body_keep, which must happen before port_body_done, and returns the loan. NULL gives NULL. */
 struct key_loan *port_body_release(struct port_part *kept);
 
 /* Takes out as many bytes as there are and fit, and returns how many. */

@@ -50,9 +50,9 @@ struct rt_list *port_hub_loans(const struct port_hub *hub);
 
 /* Whether a request should wait for the member to be ready. `stale` is for a read that needs no leader. */
 typedef bool port_defers_fn(void *arg, bool stale);
-/* Without this call, none waits. */
+/* Sets that function. Without one, no request waits. */
 void port_hub_set_defers(struct port_hub *hub, port_defers_fn *defers, void *arg);
-/* Asks that function. */
+/* Returns the answer of the hub's port_defers_fn. */
 bool port_hub_defers(const struct port_hub *hub, bool stale);
 
 /* A caller's address, and the identities that its certificate proves. */
@@ -70,11 +70,11 @@ struct port_conn;
 typedef void port_message_fn(
 	struct port_conn *conn, const struct wire_reply_header *header, struct rt_reader body);
 
-/* Each may close and free the connection. */
+/* Each hook may close and free the connection. */
 struct port_conn_hooks {
 	port_message_fn *on_reply;  /* in the order of the requests */
 	port_message_fn *on_notice; /* of a watch */
-	/* It has been closed. With another error than ZK_CONNECTION_LOSS, the login has failed or is missing. */
+	/* The connection has been closed. Any error but ZK_CONNECTION_LOSS means a failed or missing login. */
 	void (*on_lost)(struct port_conn *conn, int32_t err);
 	port_message_fn *on_token; /* the reply to a login that has one; may be NULL */
 };
@@ -85,7 +85,7 @@ struct port_conn {
 	uint64_t number; /* 0 while it is closed */
 	const struct port_conn_hooks *hooks;
 	size_t unanswered;
-	struct rt_list waiting; /* in the hub while there are any */
+	struct rt_list waiting; /* in the hub's list while a request is unanswered */
 	uint64_t heard_tick;
 	bool paused, in_handshake;
 	bool wrote_nothing; /* the shard has ended it before any of its writes was proposed */
@@ -104,13 +104,13 @@ void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame);
 void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body);
 /* Sends a request_header and that body. */
 void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct rt_slice body);
-/* Sends a connect_request as its last. The reply is a connect_response, and gets a header of zeros. */
+/* Sends a connect_request as the last request. The reply is a connect_response, and gets a header of zeros. */
 void port_conn_handshake(struct port_conn *conn, struct rt_slice request);
 /* Stops or resumes the delivery of its frames; some may be on their way. A closed one is fine. */
 void port_conn_pause(struct port_conn *conn, bool paused);
 /* As srv_withdraw. It must be open. */
 void port_conn_withdraw(struct port_conn *conn, int32_t xid);
-/* Closes it, and the shard drops the requests that it has not begun. A closed one is fine. */
+/* Closes the connection. The shard drops the requests that it has not begun. A closed one is fine. */
 void port_conn_close(struct port_conn *conn);
 
 /* Whether the shard gives this error in place of any reply, and then ends the connection: the login

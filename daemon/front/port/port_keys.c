@@ -138,7 +138,7 @@ static struct rt_blob *blob_of(struct port_frame frame)
 	return blob;
 }
 
-/* Those of the space with which its record begins. */
+/* The flags of the keys_space with which the frame's record begins. */
 static uint8_t *flags_of(struct rt_blob *frame)
 {
 	struct rt_reader reader = rt_reader_of(frame->bytes + HEAD_BYTES, frame->len - HEAD_BYTES);
@@ -279,7 +279,7 @@ static bool means_unavailable(int32_t err)
 	return err == ZK_NOT_READ_ONLY || err == ZK_SESSION_EXPIRED || err == ZK_SESSION_MOVED;
 }
 
-/* False unless the status asks for a second attempt. */
+/* Resends the request and returns true if the status asks for a second attempt. */
 static bool send_again(struct lane *lane, struct port_pending *pending, uint8_t status)
 {
 	if (status != KEYS_STATUS_NOT_SMALL && status != KEYS_STATUS_WOULD_BLOCK)
@@ -471,7 +471,7 @@ static bool is_unused(const struct port_login *login)
 	return login->users == 0 && rt_list_empty(&login->lanes[LANE_WRITES].pending); /* P5 */
 }
 
-/* Frees as much of a freed client as nobody uses. */
+/* For a client that its owner has freed, frees whatever is no longer in use. */
 static void collect(struct port_client *client)
 {
 	rt_list_each (&client->logins, link, next) {
@@ -521,7 +521,7 @@ void port_client_pause(struct port_client *client, bool paused)
 	}
 }
 
-/* In constant time, since a proxy may bring several users' credentials on one connection. */
+/* Compares in constant time, since a proxy may bring several users' credentials on one connection. */
 static bool has_credential(const struct port_login *login, struct rt_slice credential)
 {
 	if (login->credential.p == NULL || credential.p == NULL)
@@ -626,7 +626,7 @@ static void on_cleaned_up(struct port_request *request, struct port_reply *reply
 	cleanup_free(cleanup);
 }
 
-/* NULL if there are too many. */
+/* NULL if too many cleanups are unanswered. */
 static struct cleanup *cleanup_new(struct port_login *login)
 {
 	struct port *port = login->client->port;

@@ -29,7 +29,7 @@ struct port *port_new(struct port_hub *hub, struct keys_space space);
 void port_free(struct port *port);
 /* What a request's record begins with; `stale` adds the flag STALE. */
 struct keys_space port_space(const struct port *port, bool stale);
-/* For the bodies of its calls; NULL gives NULL. */
+/* The scale for the bodies of the port's calls. NULL gives NULL. */
 struct port_scale *port_scale_of(const struct port *port);
 /* During the callback for a reply or a notice, its loans. Those that are left in the list are freed afterwards. */
 struct rt_list *port_loans(const struct port *port);
@@ -40,7 +40,7 @@ struct rt_list *port_loans(const struct port *port);
  * may come from a call to this module, and must itself call none. */
 struct port_client *port_client_new(struct port *port, const struct http_caller *caller,
 	void (*on_answered)(void *arg), void *arg);
-/* Lets its certificate name an account, as on etcd's port. Call it before the first request. */
+/* Lets the client's certificate name an account, as on etcd's port. Call it before the first request. */
 void port_client_use_certificate(struct port_client *client);
 /* Its logins stay usable until they are put back. NULL is fine. */
 void port_client_free(struct port_client *client);
@@ -48,24 +48,24 @@ void port_client_free(struct port_client *client);
 const char *port_client_name(const struct port_client *client);
 /* The memory of its unanswered requests, cancelled ones included. The port has to bound it. */
 size_t port_client_bytes(const struct port_client *client);
-/* The same with its logins and connections: all that it takes here and in the shard, but for watches. */
+/* All memory that the client takes here and in the shard, with its logins and connections but not its watches. */
 size_t port_client_weight(const struct port_client *client);
 /* Holds back replies and notices, except those to renewals, while the client is not reading. */
 void port_client_pause(struct port_client *client, bool paused);
 
-/* The client as it is with that "user:password", or without one for null. NULL if it has
- * PORT_LOGINS_MAX others in use. A login that fails shows in the replies to its requests. */
+/* Returns the client's login for that "user:password", or its anonymous one for null. NULL if it has PORT_LOGINS_MAX
+ * others in use. A login that fails shows in the replies to its requests. */
 struct port_login *port_login_get(struct port_client *client, struct rt_slice credential);
 /* After a reply: the token that stands for its password, or "" if that is not an account's. */
 const char *port_login_token(const struct port_login *login);
-/* Once its requests are answered or cancelled, and its watchers are freed. NULL is fine. */
+/* Releases a login, once its requests are answered or cancelled and its watchers are freed. NULL is fine. */
 void port_login_put(struct port_login *login);
 
 /* ---- Requests ---- */
 
 struct port_reply {
-	/* Codes zk. ZK_CONNECTION_LOSS stands for every way of losing the shard or the leader, and only
-	 * then a write may have been applied nevertheless. */
+	/* A ZK_ code. ZK_CONNECTION_LOSS stands for every way of losing the shard or the leader, and only then may a
+	 * write have been applied nevertheless. */
 	int32_t err;
 	int64_t zxid;              /* that the member had applied; with ZK_OK */
 	struct keys_header header; /* likewise */
@@ -99,9 +99,9 @@ void port_send(struct port_login *login, int32_t op, struct rt_slice body,
 struct port_frame {
 	struct rt_buf bytes; /* append the record; rt_buf_done frees a frame that is not sent */
 };
-/* With room for a record of that size. A longer one is fine, but may be moved. */
+/* A frame with room for a record of that size. A longer one is fine, but may be moved. */
 struct port_frame port_frame_new(size_t record_bytes);
-/* With a copy of a record. */
+/* A frame with a copy of a record. */
 struct port_frame port_frame_of(struct rt_slice record);
 /* The size of its record so far. */
 size_t port_frame_bytes(const struct port_frame *frame);
@@ -111,7 +111,7 @@ void port_send_frame(struct port_login *login, int32_t op, struct port_frame fra
 /* Sends a small write that cleans up after a caller, and may outlive its login. It is dropped if
  * thousands of them are unanswered. */
 void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body);
-/* Whether any of those is unanswered. */
+/* Whether any write from port_send_cleanup is unanswered. */
 bool port_has_cleanups(const struct port *port);
 typedef void port_undo_fn(
 	struct port_login *login, struct keys_space space, struct port_reply *reply);
@@ -131,7 +131,7 @@ struct port_watcher_hooks {
 	void (*on_lost)(void *arg, int32_t err);
 };
 
-/* The hooks must outlive it. */
+/* The hooks must outlive the watcher. */
 struct port_watcher *port_watcher_new(
 	struct port_login *login, const struct port_watcher_hooks *hooks, void *arg);
 /* Ends its watches, once its requests are answered or cancelled. NULL is fine. */

@@ -30,15 +30,15 @@ void port_wait_done(struct port_wait *wait);
 
 /* Watches the client's connection. */
 void port_wait_watch(struct port_wait *wait);
-/* The same after so long. Quick requests are spared its cost. Slow ones must not outlive their clients, or the limit
- * on connections would not bound them. */
+/* Starts to watch it after `ms`, which spares quick requests the cost. Slow ones must not outlive their clients, or the
+ * limit on connections would not bound them. */
 void port_wait_watch_after(struct port_wait *wait, int64_t ms);
 
-/* Makes it a watched blocking query, which is over after so long. */
+/* Makes the request a watched blocking query, which times out after `ms`. */
 void port_wait_block(struct port_wait *wait, int64_t ms);
 /* Has `resume` called when the query is woken; at once if it is over. */
 void port_wait_sleep(struct port_wait *wait, void (*resume)(void *call));
-/* Wakes it. Unless that is final, it may read and sleep again. */
+/* Wakes the query. Unless is_final is set, it may read and sleep again. */
 void port_wait_wake(struct port_wait *wait, bool is_final);
 
 #endif

@@ -38,8 +38,8 @@ void api_set_secrets(struct api *api, struct api_secrets secrets);
 
 /* Aborts the requests that are left, and frees it. The server must take no more. NULL is fine. */
 void api_stop(struct api *api);
-/* Before that, every few milliseconds: ends waits as if their time were up, and streams. True once no request is left.
- * NULL is fine. */
+/* Call it every few milliseconds before api_stop. It ends streams, and ends waits as if their time were up. True once
+ * no request is left. NULL is fine. */
 bool api_drain(struct api *api);
 
 #endif

@@ -136,7 +136,7 @@ bool call_expect_ok(struct call *call, const struct reply *reply)
 {
 	if (reply->err == ZK_OK)
 		return true;
-	if (reply->err == ZK_NO_NODE) /* from which to wait for it */
+	if (reply->err == ZK_NO_NODE) /* the caller can wait for the node from this index */
 		call_set_index(call, reply->zxid);
 	call_fail_with(call, reply->err);
 	return false;

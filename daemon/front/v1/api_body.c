@@ -335,7 +335,7 @@ static bool take_path(const json_t *object, const struct api_txn *txn, bool sequ
 	       REFUSE(ret_err, "\"path\" must be the absolute path of a node");
 }
 
-/* Before the condition or operation is counted. */
+/* Call it before the condition or operation is counted. */
 static void note_path(struct api_txn *txn, const char *path, int32_t op)
 {
 	size_t at = txn->conditions + txn->count;

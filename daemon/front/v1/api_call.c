@@ -134,8 +134,8 @@ static void connect_caller(struct call *call)
 	port_caller_done(&caller);
 }
 
-/* A client's handshake goes through the log, so it never sees a member that is still catching up.
- * A call has no handshake, and gets the same from one sync for all. */
+/* A client's handshake goes through the log, so it never sees a member that is still catching up. A call has no
+ * handshake, and gets that guarantee from one sync that all calls share. */
 static void send_sync(struct call *call)
 {
 	if (!call->sync && call->api->caught_up)
@@ -394,7 +394,7 @@ static void on_key_tried(struct call *call, struct reply *reply)
 		call->refuse(call);
 }
 
-/* Only a write looks a key up. This one cannot be applied, so a success is the earlier request's. */
+/* Only a write looks up an idempotency key. This one is bound to fail, so a success is that of the earlier request. */
 void call_refuse_unless_applied(struct call *call, call_step_fn *refuse)
 {
 	if (!call->has_key) {

@@ -254,7 +254,7 @@ struct layers_read {
 	size_t failed;
 };
 
-/* False if they are too large. */
+/* False if the layers are too large. */
 static bool decode_layers(struct config_call *config, struct reply *reply, struct layers_read *out)
 {
 	size_t count = config->view.wanted.count, lines = 0;
@@ -282,7 +282,7 @@ static bool decode_layers(struct config_call *config, struct reply *reply, struc
 	return true;
 }
 
-/* What the reply lacks is not decrypted, and needs no grant. */
+/* Overridden values are dropped first, so that they are not decrypted and need no grant. */
 static void answer_table(struct config_call *config)
 {
 	struct table *table = &config->table;
@@ -416,7 +416,7 @@ static char *take_root(struct config_call *config)
 	return NULL;
 }
 
-/* What else Spring's server offers. False after the refusal. */
+/* Refuses, and returns false for, the features of Spring's server that pando does not have. */
 static bool check_offered(struct config_call *config, const char *profiles)
 {
 	struct http_request *req = config->call.req;

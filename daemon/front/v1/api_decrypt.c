@@ -16,7 +16,7 @@ bool decrypt_covers(const char *roots, const char *root)
 
 enum decrypt_verdict decrypt_judge(const struct http_caller *caller)
 {
-	/* First, so that no 401 invites a password over plain HTTP. */
+	/* This check comes first, so that no 401 invites a password over plain HTTP. */
 	if (!caller->secure && !ip_is_loopback(caller->address))
 		return DECRYPT_NEEDS_HTTPS;
 	return caller->identity_count > 0 || caller->basic.p != NULL ? DECRYPT_IF_GRANTED

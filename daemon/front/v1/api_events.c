@@ -1,4 +1,4 @@
-/* GET /v1/events: a lasting watch as server-sent events.
+/* GET /v1/events: a persistent watch as server-sent events.
  *
  * One zxid can have several events, so an id also counts them. A stream that resumes in the middle of
  * a zxid asks the server for all of that zxid again, and skips those that it has sent. The server
@@ -10,7 +10,7 @@
 struct stream_call {
 	struct call call;
 	bool recursive, resumes, begun, paused;
-	bool missed; /* and not said yet */
+	bool missed; /* a `reset` is still to be sent */
 	struct api_event_id from, at;
 	struct rt_buf text; /* not written yet */
 };
@@ -68,7 +68,7 @@ static void put_event(
 	api_put_event(&stream->text, name, api_json_event(path, zxid));
 }
 
-/* Without an id: a client that is cut off now must hear of the gap again. */
+/* A `reset` has no id, because a client that is cut off now must hear of the gap again. */
 static void put_reset(struct stream_call *stream)
 {
 	if (stream->missed)
@@ -143,13 +143,13 @@ static void on_live(struct call *call, struct reply *reply)
 	call_set_timer(call, HEARTBEAT_MS, send_heartbeat);
 }
 
-/* Reading first refuses a caller whom the watch would silently tell nothing. */
+/* The node is read first so that a caller without access gets an error, and not a watch that stays silent. */
 static void on_probed(struct call *call, struct reply *reply)
 {
 	struct stream_call *stream = stream_of(call);
 	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
 		return;
-	stream->missed = stream->from.zxid > reply->zxid; /* it is another tree's */
+	stream->missed = stream->from.zxid > reply->zxid; /* the id is from another tree */
 	if (!stream->resumes || stream->missed)
 		stream->from = (struct api_event_id){ reply->zxid, 0 };
 	call->on_event = on_event;

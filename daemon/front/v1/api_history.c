@@ -25,7 +25,7 @@ static void clean_page(struct call *call)
 	history_clean(call);
 }
 
-/* NULL if it has answered. */
+/* NULL if the request has been refused. */
 static struct page_call *page_new(struct http_request *req, void *arg, const char *const *known)
 {
 	struct page_call *page = history_new(arg, req, sizeof *page, known);

@@ -5,7 +5,7 @@
 #include "common/history/past_undo.h"
 #include "daemon/front/v1/api_int.h"
 
-/* What common/past needs to know of each change. */
+/* What common/history needs to know of each change. */
 #define HISTORY_PLAN_FLAGS                                                                         \
 	(WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS | WIRE_HISTORY_FLAG_COMMANDS)
 
@@ -24,7 +24,7 @@ struct history_call {
 	struct pando_history **pages;
 	size_t page_count;
 
-	/* Of the helpers that take several steps. */
+	/* The state of the helpers that take several steps. */
 	call_step_fn *then;
 	const struct pando_history *status; /* the first; one of the pages */
 	struct history_point *resolving;
@@ -53,7 +53,7 @@ bool history_take_choice(struct call *call, const char *name, const char *const 
 void history_resolve(struct call *call, call_step_fn *then);
 /* The page in a reply with ZK_OK, for rt_free. */
 struct pando_history *history_decode(const struct reply *reply);
-/* The page in a reply, which the call keeps and counts. NULL, and answered, for an error. */
+/* The page in a reply, which the call keeps and counts. After an error it fails the call, and returns NULL. */
 const struct pando_history *history_keep(struct call *call, const struct reply *reply);
 /* Reads all nodes of a scope at call.path as of a zxid, with data and ACLs, sorts them and calls `then`. The state is
  * empty if the node did not exist. A subtree may have nodes that are marked as unknown; a smaller scope fails instead.

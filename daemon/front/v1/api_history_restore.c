@@ -12,7 +12,7 @@ struct restore_call {
 	struct past_who by;
 	struct past_restore_options options;
 	struct past_restore x;
-	/* Of an undo. The subtrees are the path and its ancestors; the highest readable one is searched. */
+	/* For an undo. The subtrees are the path and its ancestors; the highest readable one is searched. */
 	struct past_extent extent;
 	char *subtrees[SUBTREES_MAX];
 	int scan_pages, survey_pages;
@@ -20,7 +20,7 @@ struct restore_call {
 
 static struct restore_call *restore_of(struct call *call) { return (struct restore_call *)call; }
 
-/* After a need has been met. */
+/* Continues the restore once it has been given what it asked for. */
 static void proceed(struct call *call);
 
 /* ---- The transaction ---- */
@@ -43,7 +43,7 @@ static void put_attributes(
 	keys_attributes_request_encode(&w, &q);
 }
 
-/* The operations that put_step makes of it. */
+/* The number of operations that put_step makes of a step. */
 static size_t parts_of(const struct past_step *step)
 {
 	return past_is_key_write(step) || past_amends(step) ? 2 : 1;
@@ -111,7 +111,7 @@ static void put_guard(void *arg, const char *path, enum pando_field field, int64
 	guards->count++;
 }
 
-/* False if the server would not take it. */
+/* False if the server would not accept the transaction. */
 static bool put_txn(struct call *call, const struct past_txn *txn)
 {
 	struct rt_buf *body = call_body(call);
@@ -468,7 +468,7 @@ static void clean(struct call *call)
 	history_clean(call);
 }
 
-/* NULL if it has answered. */
+/* NULL if the request has been refused. */
 static struct restore_call *restore_new(
 	struct http_request *req, void *arg, const char *const *known, const char *verb)
 {

@@ -12,7 +12,7 @@ struct values_call {
 	struct call call;
 	bool recursive, resumes;
 	bool begun, live; /* the headers, and `ready`, have been sent */
-	bool missed;      /* and not said yet */
+	bool missed;      /* a `reset` is still to be sent */
 	bool throttled;   /* the server has no room for another waiting query */
 	bool blocked;     /* by a client that reads too slowly */
 	struct wire_history_position from;
@@ -126,7 +126,7 @@ static void on_present(struct call *call, struct reply *reply)
 	struct wire_history_position present =
 		history_position_of((struct api_event_id){ status->newest_zxid, 0 });
 	rt_free(status);
-	v->missed |= v->resumes && v->from.zxid > present.zxid; /* it is another tree's */
+	v->missed |= v->resumes && v->from.zxid > present.zxid; /* the id is from another tree */
 	if (!v->resumes || v->missed)
 		v->from = present;
 	ask_changes(call);

@@ -22,7 +22,7 @@
 #define API_PAGE_DEFAULT 1000     /* names or nodes */
 #define API_PAGE_MAX 10000        /* also the nodes of one recursive delete */
 #define API_PAGE_BYTES (4u << 20) /* a page ends once it has so much */
-#define API_ATTEMPTS 16           /* of a write whose ground others keep changing */
+#define API_ATTEMPTS 16           /* of a write that keeps conflicting with other writers */
 #define API_JSON_VALUES 65536     /* of a body */
 #define API_JSON_CONTAINERS 8192  /* its objects and arrays */
 #define API_PARENTS_MAX 256       /* that are created one by one */
@@ -43,7 +43,7 @@ struct api {
 };
 
 struct reply {
-	int32_t err; /* codes zk */
+	int32_t err; /* a ZK_ code */
 	int64_t zxid;
 	int32_t op; /* whose answer it is: a replayed write may have been another */
 	struct rt_reader body;
@@ -65,7 +65,7 @@ struct call {
 	struct rt_list link;
 	struct port_conn conn; /* closed before the first request */
 	char *path;            /* of the node; NULL for a route without one */
-	bool sync;             /* before the next request */
+	bool sync;             /* whether to sync before the next request */
 	/* Bytes that its steps have piled up so far. The next request fails if there is no room. */
 	size_t collected;
 	size_t held; /* the same for what outlasts a walk */
@@ -95,7 +95,7 @@ struct call {
 	call_reply_fn *take, *next; /* of its reply: in api_call.c, and then in the handler */
 	unsigned write_attempts;    /* 0 unless it is a write */
 
-	/* Of the helpers that take several steps. */
+	/* The state of the helpers that take several steps. */
 	struct {
 		int64_t index;
 		int kind;
@@ -119,8 +119,8 @@ struct call {
 
 /* ---- api_call.c ---- */
 
-/* A call in `size` zeroed bytes. NULL, and answered, if the request has a query parameter that is
- * not in `known`, which ends with NULL, or a condition that its route cannot have. */
+/* Allocates a call in `size` zeroed bytes. Refuses the request and returns NULL if it has a query parameter that is not
+ * in `known`, which ends with NULL, or a condition that its route cannot have. */
 void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known);
 /* Frees a call whose request is finished. */
 void call_free(struct call *call);
@@ -128,7 +128,7 @@ void call_free(struct call *call);
 void call_abort(struct call *call);
 /* Has fn called when the client goes away. */
 void call_on_close(struct call *call, call_step_fn *fn);
-/* Has fn called after so long, instead of whatever was set before; NULL for nothing. */
+/* Has fn called after `ms`, instead of whatever was set before; NULL for nothing. */
 void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn);
 /* The emptied buffer for the body of the next request. */
 struct rt_buf *call_body(struct call *call);
@@ -139,7 +139,7 @@ void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *nex
 /* The same for exists, getData or getChildren2. */
 void call_read_node(
 	struct call *call, int32_t op, struct rt_slice path, bool watch, call_reply_fn *next);
-/* Sets a lasting watch on the call's path, which first reports what has happened after `since`. */
+/* Sets a persistent watch on the call's path, which first reports what has happened after `since`. */
 void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next);
 /* Sends that body as a write. */
 void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next);
@@ -153,7 +153,7 @@ static inline bool call_is_busy(const struct call *call) { return call->next != 
 
 /* ---- api_memory.c ---- */
 
-/* As http_reserve, but answers if there is no room. */
+/* As http_reserve, but fails the call if there is no room. */
 bool call_reserve(struct call *call, size_t bytes);
 /* Whether a page should end here, because of what the call has collected. */
 bool call_page_is_full(const struct call *call);
@@ -197,7 +197,7 @@ bool call_hash(struct call *call, struct rt_buf *input, uint8_t ret[API_HASH_BYT
 void call_fail(struct call *call, struct http_error error);
 /* Answers 400 with a message in rt_buf_fmt's format. Returns false. */
 __attribute__((format(printf, 2, 3))) bool call_refuse(struct call *call, const char *format, ...);
-/* The error for one of the codes zk, or for ZK_CONNECTION_LOSS before a write was sent. */
+/* The error for a ZK_ code, or for ZK_CONNECTION_LOSS before a write was sent. */
 struct http_error call_error_of(const struct call *call, int32_t err);
 /* Answers with that error. */
 void call_fail_with(struct call *call, int32_t err);

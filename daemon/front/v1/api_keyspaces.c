@@ -6,7 +6,7 @@
 
 static call_reply_fn on_listed;
 
-/* Their ids count from 0, without gaps. */
+/* Reads the next keyspace in the list. Their ids count from 0, without gaps. */
 static void read_listed(struct call *call)
 {
 	struct rt_buf path;
@@ -16,7 +16,7 @@ static void read_listed(struct call *call)
 	rt_buf_done(&path);
 }
 
-/* False for other data, which a tree from ZooKeeper may have there. */
+/* False if the data do not describe a keyspace. A tree from ZooKeeper may have anything at that path. */
 static bool add_listed(struct api_keyspaces *list, struct reply *reply)
 {
 	struct wire_get_data_response node;

@@ -20,7 +20,7 @@ struct api_keyspaces {
 		char text[KEYS_ROOT_BYTES];
 	} all[KEYS_SPACES];
 	size_t count;
-	bool is_hidden; /* from the caller */
+	bool is_hidden; /* the caller may not read the list */
 	call_step_fn *then;
 	struct {
 		const char *given;
@@ -35,7 +35,7 @@ struct api_keyspaces {
 
 /* Sets call.keyspaces, unless that has been done. */
 void call_load_keyspaces(struct call *call, call_step_fn *then);
-/* After that: the keyspace around the path; a zeroed one if there is none. */
+/* The keyspace that contains the path, or a zeroed one if there is none. It needs call_load_keyspaces first. */
 const struct api_keyspace *call_keyspace_of(const struct call *call, const char *path);
 /* With ?short, replaces call.path by that of the node which it means. Fails the call if it could mean two. `given`
  * is that path as the caller wrote it, with the slash with which a key may end; it must live until `then`. */

@@ -1,4 +1,4 @@
-/* The line of contenders under a lock's node, as the recipes, Curator and kazoo name them. */
+/* The queue of contenders under a lock's node, as the recipes, Curator and kazoo name them. */
 #ifndef PANDO_API_LINE_H
 #define PANDO_API_LINE_H
 
@@ -9,7 +9,7 @@ struct line {
 	struct rc_place *places; /* in their order */
 	size_t count;
 	char *names;  /* what they point into */
-	size_t bytes; /* that it takes */
+	size_t bytes; /* the memory that the line takes */
 	int64_t index;
 	bool has_others; /* the node has children that are not on this page, nor counted in `rest` */
 	bool has_keys;   /* or children that are named like keys */

@@ -13,7 +13,7 @@ struct show_call {
 	/* NULL unless the contenders are keys, which are then named by their paths. */
 	const struct api_keyspace *keyspace;
 	size_t at;     /* the place that is being read */
-	size_t held;   /* places at the front that hold it */
+	size_t held;   /* how many contenders at the front hold the lock */
 	size_t bytes;  /* of the ids so far */
 	int64_t limit; /* of waiters */
 	int64_t fence; /* to be checked; -1 for none */
@@ -62,7 +62,7 @@ static struct rt_slice lease_id_of(const char *contender)
 	return rt_slice_of(name, strlen(name) - 1);
 }
 
-/* A key's token is a revision. One that is the lock itself is older than its holder, so its last write has to do. */
+/* A key's fencing token is a revision. A key that is itself the lock predates its holder, so its last write counts. */
 static json_t *contender_json(const struct show_call *show, struct wire_get_data_response node)
 {
 	const struct rc_place *place = &show->line.places[show->at];
@@ -270,7 +270,7 @@ static void on_leases(struct call *call, struct reply *reply)
 	struct show_call *show = show_of(call);
 	if (!take_part(call, reply, &show->leases, RC_LEASES "/"))
 		return;
-	/* Who is next may have its token already, while its node is still at the gate. */
+	/* The next contender may have its token already, while its node is still at the gate. */
 	if (show->fence >= 0)
 		break_ties(show);
 	else
@@ -297,7 +297,7 @@ static void on_line(struct call *call, struct reply *reply)
 
 static void read_line(struct call *call)
 {
-	/* a holder, the read lock of its downgrade, and who shows that there are no more */
+	/* The three extra are a holder, the read lock of its downgrade, and one that shows whether there are more. */
 	int32_t limit = (int32_t)show_of(call)->limit + 3;
 	line_read_page(call, RC_EXCLUSIVE, (struct rt_slice){ 0 }, limit, on_line);
 }

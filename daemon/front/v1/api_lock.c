@@ -22,7 +22,7 @@ struct lock_call {
 	bool kazoo;                    /* its node has kazoo's kind of name */
 	bool mixed;                    /* it has met a blocker with another kind of name */
 	enum rc_family blocker_family; /* that blocker's kind */
-	bool stays;                    /* in line when it gives up */
+	bool stays;                    /* it stays in the queue when the request gives up */
 	bool giving_up;                /* its time is over, or its client gone */
 	bool stale;                    /* something has changed since the last look */
 	size_t released;               /* places */
@@ -58,7 +58,7 @@ static void clean_lock(struct call *call)
 	line_done(&lock->line);
 }
 
-/* Reads its session's places, of which there is at most one unless requests have raced. */
+/* Lists the session's nodes in the queue. There is at most one, unless requests have raced. */
 static void list(struct call *call, call_reply_fn *next)
 {
 	const struct rt_buf *prefix = &lock_of(call)->prefix;
@@ -154,7 +154,7 @@ static void on_left(struct call *call, struct reply *reply)
 		fail_busy(lock_of(call));
 }
 
-/* Its own node, or false if the call has gone another way. */
+/* Decodes the contender's own node. False if that is gone or another request has taken it over, which ends the call. */
 static bool take_own(struct call *call, struct reply *reply, struct wire_get_data_response *ret)
 {
 	if (reply->err == ZK_NO_NODE) {
@@ -183,7 +183,7 @@ static void on_confirmed(struct call *call, struct reply *reply)
 			with_warning(lock, line_contender_json(node_of(lock), lock->mark, &own)));
 }
 
-/* In the session's name, since one that the super user has ended keeps its nodes for a while. */
+/* Reads on behalf of the session, because one that the super user has terminated keeps its nodes for a while. */
 static void confirm(struct lock_call *lock)
 {
 	struct rt_buf *body = call_body(&lock->call);
@@ -229,7 +229,7 @@ static void stop_waiting(struct lock_call *lock)
 		delete_own(lock, lock->version, on_left); /* L3 */
 }
 
-/* Its path is in `scratch`. */
+/* The blocker's path is in `scratch`. */
 static void watch_blocker(struct lock_call *lock)
 {
 	call_read_node(&lock->call, WIRE_OP_EXISTS, rt_slice_str((const char *)lock->scratch.p),
@@ -290,7 +290,7 @@ static void seek_foreign(struct lock_call *lock, struct rt_slice before)
 			on_foreign_read);
 }
 
-/* The look has found it blocked, and its time is over. */
+/* Continues a request that is still blocked when its time is up. */
 static void on_ahead_counted(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
@@ -305,7 +305,7 @@ static void on_ahead_counted(struct call *call, struct reply *reply)
 		stop_waiting(lock);
 }
 
-/* Leaves its path in `scratch`. */
+/* Leaves the blocker's path in `scratch`. */
 static void take_blocker(struct lock_call *lock, struct rt_vec names)
 {
 	struct rt_reader reader = rt_reader_of_vec(names);
@@ -359,7 +359,7 @@ static void on_look(struct call *call, struct reply *reply)
 	else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)) &&
 		 rc_place_is_ordered(lock->line.places[0]))
 		line_read_page(call, lock->mark, own_name(lock), 1, on_blocker_read);
-	else /* It needs another number; or two requests have joined at once, and the earlier counts. */
+	else /* The node needs a new number, or two requests joined at once and the earlier counts. */
 		delete_own(lock, lock->version, on_duplicate_deleted);
 }
 
@@ -429,7 +429,7 @@ static void on_adopted(struct call *call, struct reply *reply)
 	}
 }
 
-/* The data stay as they are: they may be Curator's request to let go. */
+/* The data stay as they are: they may be Curator's request to release the lock. */
 static void on_found(struct call *call, struct reply *reply)
 {
 	if (reply->err == ZK_NO_NODE) {
@@ -552,7 +552,7 @@ static void on_release_listed(struct call *call, struct reply *reply)
 
 /* ---- The request ---- */
 
-/* Curator's form, _c_UUID-. Only who has the token can tell the name in advance. */
+/* The prefix has Curator's form, _c_UUID-. It cannot be predicted without the session's token. */
 static bool derive_prefix(struct lock_call *lock)
 {
 	struct api_token token = lock->call.token;

@@ -132,7 +132,7 @@ static bool hash_request(struct call *call, const char *const *known)
 	rt_buf_char(&input, (char)http_method(call->req));
 	put_text(&input, http_path(call->req));
 	for (; *known != NULL; known++) {
-		/* By name, so that a release with more parameters finds the same. */
+		/* Only the given parameters count, by name, so that a release that knows more gets the same hash. */
 		if (http_query(call->req, *known) == NULL)
 			continue;
 		put_text(&input, *known);

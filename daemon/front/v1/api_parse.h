@@ -11,7 +11,7 @@
 #define API_TXN_OPS 1000
 #define API_PASSWD_BYTES 16
 
-/* A writer over so many more bytes of a buffer without a bound. */
+/* A writer over `bytes` more bytes of a buffer without a bound. */
 struct rt_writer api_room(struct rt_buf *out, size_t bytes);
 
 /* Appends a record of wire.def, given by its initialisers, to a buffer without a bound. */
@@ -54,7 +54,7 @@ bool api_parse_event_id(const char *text, struct api_event_id *ret);
 
 /* Where a listing of the past goes on: its zxid, and the server's cursor in hexadecimal digits. */
 void api_format_cursor(struct rt_buf *out, int64_t zxid, struct rt_slice cursor);
-/* Reads that, and appends the server's cursor. */
+/* Reads what api_format_cursor wrote, and appends the server's cursor. */
 bool api_parse_cursor(const char *text, int64_t *ret_zxid, struct rt_buf *cursor);
 
 /* What a node is to be. */
@@ -72,7 +72,7 @@ void api_node_done(struct api_node *node);
 struct rt_slice api_node_data(const struct api_node *node);
 /* Its ACL, likewise. */
 struct rt_vec api_node_acl(const struct api_node *node);
-/* Whether its kinds go together. */
+/* Whether the node's flags and TTL can be combined. */
 bool api_node_is_valid(const struct api_node *node, struct rt_err *ret_err);
 /* Appends the request that creates it, and returns that request's opcode. */
 int32_t api_node_encode(struct rt_buf *out, struct rt_slice path, const struct api_node *node);

@@ -270,7 +270,7 @@ static bool take_view(struct read_call *read)
 	return call_forbid(&read->call, views[read->view].foreign, views[read->view].name);
 }
 
-/* An empty value is as none, so that a loop can begin with one. */
+/* An empty value counts as absent, so that a client's loop over pages can begin with one. */
 static struct rt_slice text_parameter(struct call *call, const char *name)
 {
 	const char *value = http_query(call->req, name);

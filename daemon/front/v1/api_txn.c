@@ -56,7 +56,7 @@ static void fail_operation(struct call *call, int32_t err, const struct branch *
 	call_fail(call, error);
 }
 
-/* Reads which branch ran. False, and answered, if a condition could not be evaluated. */
+/* Reads which branch ran. Fails the call and returns false if a condition could not be evaluated. */
 static bool take_branch(struct call *call, struct reply *reply, struct branch *ret)
 {
 	const struct api_txn *txn = txn_of(call);
@@ -182,7 +182,7 @@ static void on_checked(struct call *call)
 	call->path = NULL;
 	t->path = next_path(t->path);
 	t->checked++;
-	/* From the event loop, since paths that need no request would otherwise pile up on the stack. */
+	/* Continue from the event loop, since paths that need no request would otherwise pile up on the stack. */
 	call_set_timer(call, 0, check_next);
 }
 

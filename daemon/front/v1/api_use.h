@@ -24,7 +24,7 @@ struct api_use {
 	call_step_fn *then;
 };
 
-/* Sets call.keyspaces, and call.use for call.path and so many levels below it. The node need not exist. */
+/* Sets call.keyspaces, and call.use for call.path and `depth` levels below it. The node need not exist. */
 void call_read_use(struct call *call, int64_t depth, call_step_fn *then);
 /* With ?protect, fails the call if call.path, or with `recursive` a node below it, may be part of a lock. All paths of
  * a call share one page of nodes. */

@@ -27,7 +27,7 @@ static void on_watching(struct call *call, struct reply *reply)
 		port_wait_sleep(&call->waiting, resume);
 }
 
-/* Reading first refuses a caller at once whom the watch would silently tell nothing. */
+/* The node is read first so that a caller without access gets an error at once, and not a watch that stays silent. */
 static void on_probed(struct call *call, struct reply *reply)
 {
 	int64_t since = call->wait.index;

@@ -18,7 +18,7 @@ struct walk {
 	struct walk_options options;
 	struct level *level;
 	struct rt_buf path;    /* begins with that of every level */
-	struct rt_buf visited; /* the last path that was */
+	struct rt_buf visited; /* the last path that was visited */
 	size_t left;
 	int64_t zxid;
 };

@@ -130,7 +130,7 @@ static size_t parent_len(const char *path, size_t len)
 
 static void make_parent(struct call *call);
 
-/* Upwards first: creating a node that exists takes a permission that the caller may lack. */
+/* Tries the deepest parent first, because creating a node that exists takes a permission that the caller may lack. */
 static void on_parent(struct call *call, struct reply *reply)
 {
 	if (reply->err == ZK_NO_NODE && call->parents.steps + 1 == API_PARENTS_MAX) {
@@ -221,7 +221,7 @@ static void create_node(struct call *call)
 		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created);
 }
 
-/* The ensemble is below DISK_TXN_LEVEL: as the server says it, and as apply does. */
+/* Whether the error, from the shard or from apply, means that the ensemble is below DISK_TXN_LEVEL. */
 static bool is_unsupported(int32_t err)
 {
 	return err == ZK_UNIMPLEMENTED || err == ZK_MARSHALLING_ERROR;
@@ -321,7 +321,7 @@ static bool take_node(struct write_call *write, bool acl_only)
 	       call_refuse(call, "%s", err.text);
 }
 
-/* What only a new node can be given makes the request a create, so that it is never ignored. */
+/* An option that applies only to a new node makes the request a create, so that the option is never ignored. */
 static bool take_create_only(struct write_call *write, bool acl_only, bool *ret)
 {
 	const struct api_node *node = &write->node;
@@ -439,8 +439,8 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 
 static void on_deleted(struct call *call, struct reply *reply);
 
-/* The server's own recursive delete, which other writers cannot get in the way of. Where there is
- * none, or the subtree is too large for it, the walk has the last word. */
+/* Takes the reply to the server's own recursive delete, with which other writers cannot interfere. If the server lacks
+ * that operation, or the subtree is too large for it, this falls back on a walk. */
 static void on_removed(struct call *call, struct reply *reply)
 {
 	if (is_unsupported(reply->err) || reply->err == ZK_NOT_EMPTY) {

@@ -17,7 +17,7 @@ void auth_explain(struct rt_err *ret_why, const char *what, struct rt_slice untr
 	rt_buf_done(&quoted);
 }
 
-/* In constant time, so that the time of a reply does not help to guess the hash. */
+/* Compares in constant time, so that the time of a reply does not help to guess the hash. */
 static bool is_super(const struct rt_buf *id, const char *super_digest)
 {
 	return id->len == strlen(super_digest) && CRYPTO_memcmp(id->p, super_digest, id->len) == 0;

@@ -5,7 +5,7 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
-/* More than the accounts have room for. */
+/* This is more passwords than the accounts have room for. */
 #define CACHED_MAX (ACCOUNTS_BYTES_MAX / (ACCOUNT_HASH_CHARS + ACCOUNT_SALT_CHARS))
 
 /* Once the right password is known, one iteration tells it from any other. So neither HTTP's login with each request
@@ -61,7 +61,7 @@ static struct rt_slice secret_of(struct rt_slice credential)
 		       : rt_slice_str("");
 }
 
-/* Takes a password off the list, or all of them if it is the right one. known: its entry in the cache, or NULL. */
+/* Tries one stored password and drops it from the list, or all if it matches. known: its cache entry, or NULL. */
 static void try_password(struct account_login *login, uint32_t at, struct rt_slice password,
 	const struct cached_password *known)
 {

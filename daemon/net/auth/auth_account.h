@@ -29,10 +29,10 @@ void password_cache_free(struct password_cache *cache); /* NULL is fine */
  * the credential. */
 void account_login_begin(const struct accounts *accounts, struct rt_slice credential,
 	struct rt_slice digest_id, bool is_beside_account, struct account_login *ret);
-/* The second: tries the passwords that the cache has. False if it has none of them. */
+/* The second step tries the passwords that the cache has. False if it has none of them. */
 bool account_login_try_cache(struct account_login *login, struct rt_slice credential,
 	const struct password_cache *cache);
-/* The third: tries the rest. */
+/* The third step tries the remaining passwords, with the slow hash. */
 void account_login_hash(struct account_login *login, struct rt_slice credential);
 /* After the third step: remembers the password if it was right. */
 void password_cache_add(struct password_cache *cache, const struct account_login *login);

@@ -6,7 +6,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* With one place for each hash, two clients could push each other out for ever. */
+/* The table is set-associative. With one slot for each hash, two clients could evict each other for ever. */
 enum { SETS = 2048, WAYS = 8 };
 
 struct remembered {
@@ -52,7 +52,7 @@ bool guess_is_same(const struct guess *a, const struct guess *b)
 
 static size_t set_of(const struct guess *guess) { return rt_load32(guess->bytes) % SETS; }
 
-/* Its place, or that of the oldest. */
+/* The guess's slot in the set, or else that of the oldest entry. */
 static size_t way_of(const struct remembered *set, const struct guess *guess)
 {
 	size_t way = 0;

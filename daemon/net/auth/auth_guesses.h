@@ -23,13 +23,13 @@ struct guesses;
 struct guesses *guesses_new(void);
 void guesses_free(struct guesses *all);
 
-/* `stored` is what the credential is checked against. When that changes, the guess is another. */
+/* `stored` is what the credential is checked against. When that changes, it counts as a new guess. */
 struct guess guess_of(struct guesses *all, struct rt_slice credential, struct rt_slice stored);
 bool guess_is_same(const struct guess *a, const struct guess *b);
 
 /* GUESS_NEW also for one that has been forgotten. */
 enum guess_state guesses_find(const struct guesses *all, const struct guess *guess);
-/* Returns the state that it had. */
+/* Sets the guess's state, and returns the previous one. */
 enum guess_state guesses_put(
 	struct guesses *all, const struct guess *guess, enum guess_state state);
 

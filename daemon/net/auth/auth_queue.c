@@ -70,7 +70,7 @@ static bool settle_without_hash(struct auth_queue *q, struct queued_login *login
 		conclude_account(q, login);
 		return true;
 	}
-	/* Q1: getting no quick answer tells a guesser enough, and it could hang up before the hash. */
+	/* Count it now (Q1): the lack of a quick answer tells a guesser enough, and it could hang up early. */
 	if (compared || login->names_super_user)
 		count_guess(q, login, GUESS_COUNTED);
 	rt_list_each (&q->hashing, link, next) {
@@ -127,7 +127,7 @@ int64_t auth_queue_work(struct auth_queue *q, int64_t now_ms)
 {
 	struct throttle_attempt *attempt;
 	q->now_ms = now_ms;
-	/* Slow ones first: otherwise a guesser would begin the next pause before their turn, every time. */
+	/* Slow attempts go first, or a guesser would begin the next pause before their turn, every time. */
 	while (q->free_cpus > 0 &&
 		(attempt = throttle_next_slow(&q->throttle, q->now_ms)) != NULL) {
 		struct queued_login *login = rt_list_entry(attempt, struct queued_login, attempt);

@@ -21,7 +21,7 @@ struct queued_login {
 	enum auth_outcome outcome;
 	struct throttle_attempt attempt;
 
-	/* The queue's. */
+	/* The rest is private to the queue. */
 	struct guess guess;
 	struct rt_list link;    /* in the queue's lists, or among the repeats of another */
 	struct rt_list repeats; /* that wait for its hash */

@@ -340,7 +340,7 @@ static enum auth_outcome identify(const struct auth_sasl *sasl,
 	return AUTH_ACCEPTED;
 }
 
-/* Without the sentence that GSSAPI puts before most causes. */
+/* The cause of a Kerberos failure, without the sentence that GSSAPI puts before most. */
 static struct rt_slice kerberos_cause(
 	const struct auth_sasl *sasl, const struct auth_exchange *exchange)
 {
@@ -369,7 +369,7 @@ static enum auth_outcome refuse(const struct auth_sasl *sasl, const struct auth_
 	return AUTH_REFUSED;
 }
 
-/* The token, as the C string that parts of Cyrus SASL take it for. */
+/* Passes the token on with a NUL after it, because parts of Cyrus SASL take it for a C string. */
 static int feed_token(const struct auth_exchange *exchange, bool first, struct rt_slice token,
 	struct rt_buf *reply)
 {

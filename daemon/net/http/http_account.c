@@ -47,7 +47,7 @@ static bool must_evict(const struct http_branch *b, uint64_t all, uint64_t own, 
 	return all > limit && own > limit / b->account->branches && !rt_list_empty(&b->charges);
 }
 
-/* Below the least of those limits it needs no checks, which would keep waking an idle server. */
+/* Below the lowest limit a branch needs no checks, which would keep waking an idle server. */
 static bool may_have_to_evict(const struct http_branch *b)
 {
 	return max_u64(b->state_bytes, b->work_bytes) * b->account->branches >
@@ -77,7 +77,7 @@ static void evict_charge(struct http_branch *b, struct http_charge *charge, cons
 	b->evict(charge, why);
 }
 
-/* NULL if none has any work. */
+/* The charge to evict; NULL if none has any work. */
 static struct http_charge *choose_victim(const struct http_branch *b)
 {
 	struct http_charge *victim = NULL;

@@ -14,13 +14,13 @@
 /* Its owner sets the first four members, and zeroes the rest. */
 struct http_account {
 	uint64_t share_bytes;
-	uint64_t max_work_bytes; /* at most that */
+	uint64_t max_work_bytes; /* at most share_bytes */
 	/* Returns how much may be borrowed now. It is called on any thread, and may be NULL. */
 	uint64_t (*spare)(void *arg);
 	void *arg;
 
 	_Atomic uint64_t state_bytes, work_bytes, branches;
-	_Atomic uint64_t reserved_bytes; /* of that work */
+	_Atomic uint64_t reserved_bytes; /* the part of work_bytes from http_branch_reserve */
 };
 
 /* Part of a connection. */
@@ -50,11 +50,11 @@ bool http_branch_reserve(
 void http_charge_open(struct http_charge *charge, struct http_branch *branch);
 /* Gives everything back. This and the next three do nothing to a zeroed, closed or evicted charge. */
 void http_charge_close(struct http_charge *charge);
-/* Sets its state. */
+/* Sets the memory that the connection's state takes. */
 void http_charge_state(struct http_charge *charge, uint64_t bytes);
-/* Sets its work. If that overdraws the account, connections are evicted: stalled ones first, then the heaviest. */
+/* Sets the memory for its work. An overdrawn account evicts connections: stalled ones first, then the largest. */
 void http_charge_work(struct http_charge *charge, uint64_t bytes);
-/* Its client has sent or taken some bytes. */
+/* Notes that the client has sent or read some bytes. */
 void http_charge_touch(struct http_charge *charge);
 
 #endif

@@ -72,7 +72,7 @@ void http_conn_shed(struct http_conn *conn, const char *why)
 	say_limited(&server->refused, run_now_ms(), RUN_CONF_WARN, "%s: HTTP connection closed: %s",
 		conn->caller.name, why);
 	http_conn_close_later(conn);
-	/* Now, since many more replies may be made before it is closed. */
+	/* Free the output now, since many more replies may be made before the connection is closed. */
 	MUST(evbuffer_drain(conn->out, http_conn_backlog(conn)) == 0);
 }
 
@@ -179,7 +179,7 @@ static void flush_or_close(struct http_conn *conn)
 		http_conn_destroy(conn);
 }
 
-/* Those that become due meanwhile wait for the events that are active already. */
+/* Connections that become due meanwhile wait for the events that are active already. */
 void http_conn_on_due(evutil_socket_t fd, short what, void *arg)
 {
 	struct http_server *server = arg;

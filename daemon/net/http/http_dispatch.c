@@ -106,7 +106,7 @@ static bool check_target(struct http_request *req)
 
 static bool ask_for_body(struct http_request *req)
 {
-	if (http_conn_is_extra(req->conn)) /* no probe has one */
+	if (http_conn_is_extra(req->conn)) /* no probe has a body */
 		return refuse(cut_short(req), &http_too_many_connections);
 	const char *expect = req->message.is_1_0 ? NULL : http_header(req, "Expect");
 	if (expect != NULL && strcasecmp(expect, "100-continue") != 0)
@@ -150,7 +150,7 @@ static const char *host_of(const struct http_request *req)
 	return req->target.host != NULL ? req->target.host : http_header(req, "Host");
 }
 
-/* PowerShell's begins like a browser's, and ends in PowerShell/7.4 or WindowsPowerShell/5.1. */
+/* PowerShell's User-Agent begins like a browser's, and ends in PowerShell/7.4 or WindowsPowerShell/5.1. */
 static bool is_browser_agent(const char *agent)
 {
 	return agent != NULL && strncasecmp(agent, "Mozilla/", 8) == 0 &&
@@ -230,7 +230,7 @@ static void list_methods(struct http_request *req, const char *header, unsigned 
 	rt_buf_done(&list);
 }
 
-/* Only a listed origin gets this far with one, and only it gets Access-Control-Allow-Origin. */
+/* Only a listed origin gets this far with a preflight, and only it gets Access-Control-Allow-Origin. */
 static bool answer_preflight(struct http_request *req, const struct http_route *route)
 {
 	const char *headers = http_header(req, "Access-Control-Request-Headers");
@@ -276,8 +276,8 @@ static bool check_route(struct http_request *req, const struct http_route *route
 		"use one of the methods in the Allow header");
 }
 
-/* Health checks are answered at once. Other monitoring waits for its figures, and must not pile up
- * behind connections that have made way. */
+/* Health checks are answered at once. Other monitoring waits for its figures, and must not pile up behind connections
+ * that have been evicted. */
 static bool check_admitted(struct http_request *req, const struct http_route *route)
 {
 	if (!http_conn_is_extra(req->conn) ||

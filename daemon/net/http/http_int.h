@@ -29,7 +29,7 @@
 #include "daemon/os/os_say.h"
 #include "schema/runtime/rt_list.h"
 
-/* Read at once, and added to an evbuffer at once: that rounds a block up to a power of two, and frees it
+/* How much is read, or added to an evbuffer, at a time. An evbuffer rounds a block up to a power of two, and frees it
  * only as a whole. */
 #define HTTP_PIECE_BYTES 32000u
 
@@ -45,7 +45,7 @@
 struct http_shared {
 	struct http_server *acceptor, *workers[LIMIT_IO_THREADS];
 	unsigned worker_count;
-	pthread_mutex_t mutex;    /* of the ports' gates and the servers' arrivals */
+	pthread_mutex_t mutex;    /* guards the ports' gates and the servers' arrivals */
 	_Atomic uint64_t sockets; /* of all connections */
 	/* The counters for http_stats. */
 	_Atomic uint64_t connections, replies[5], connections_refused, timeouts, shed,
@@ -73,13 +73,13 @@ struct http_server {
 	time_t date_s;
 	struct say_limiter refused, trouble;
 
-	/* The acceptor's. */
+	/* Only the acceptor uses these. */
 	struct rt_list ports;
 	struct tls_handshaker *handshaker; /* NULL without TLS */
 	unsigned next_worker;
 };
 
-/* The acceptor's. Workers read its settings, and leave its gate. */
+/* A port belongs to the acceptor. Workers only read its settings, and release their connections from its gate. */
 struct http_port {
 	struct rt_list link;
 	struct http_server *server;
@@ -174,7 +174,7 @@ void http_move(struct http_conn *conn);
 void http_port_close(struct http_port *port);
 /* Gives up the connection's place, if it has one. */
 void http_port_leave(struct http_conn *conn);
-/* Whether it is above the port's limits. */
+/* Whether the connection is above the port's limits. */
 static inline bool http_conn_is_extra(const struct http_conn *conn) { return !conn->admitted; }
 extern const struct http_error http_too_many_connections;
 
@@ -187,12 +187,12 @@ static inline const struct http_service *http_conn_service(const struct http_con
 {
 	return conn->server->services[conn->port->service];
 }
-/* Puts it into a server's list, loop and branch of the account, and takes it out of them. */
+/* Put the connection into a server's list, loop and branch of the account, and take it out of them. */
 void http_conn_attach(struct http_conn *conn, struct http_server *server);
 void http_conn_detach(struct http_conn *conn);
-/* Closes it after that time, or sooner if it only delays a stop. */
+/* Closes the connection after that time, or sooner if it only delays a stop. */
 void http_conn_set_deadline(struct http_conn *conn, int64_t ms);
-/* Charges what it holds now, for which it or others may be shed. */
+/* Charges the account for what the connection holds now, which may cause it or others to be closed. */
 void http_conn_account(struct http_conn *conn);
 /* Whether closing the socket, or the end of the process, resets the connection instead of ending it in order. */
 void http_conn_set_reset(struct http_conn *conn, bool resets);
@@ -241,7 +241,7 @@ void http_takeover_end(struct http_conn *conn);
 
 void http_identities_init(struct http_identities *identities);
 void http_identities_done(struct http_identities *identities);
-/* Gives the caller those of the connection's certificate, if it has one. False if they are unusable. */
+/* Gives the caller the identities of the connection's certificate, if it has one. False if they are unusable. */
 bool http_identities_read(struct http_identities *identities, const struct http_conn *conn,
 	struct http_caller *caller);
 

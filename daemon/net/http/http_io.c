@@ -35,7 +35,7 @@ static bool wants_input(const struct http_conn *conn)
 void http_io_resume(struct http_conn *conn)
 {
 	MUST(event_add(&conn->readable, NULL) == 0);
-	/* by a timer, so that the other connections have a turn between pipelined requests */
+	/* Resume by a timer, so that the other connections have a turn between pipelined requests */
 	if ((conn->state > CONN_NEW && conn->state != CONN_SERVING && waiting_bytes(conn) > 0) ||
 		tls_stream_buffered(conn->tls))
 		MUST(evtimer_add(&conn->more, &(struct timeval){ 0 }) == 0);
@@ -169,7 +169,7 @@ static void await_room(struct http_conn *conn)
 	struct timeval stall = http_timeval(conn->server->options.timeout_ms);
 	(void)has_progressed(conn);
 	conn->burst_bytes = 0;
-	/* Timers count from libevent's cached time, and making the reply may have taken long since. */
+	/* Timers count from libevent's cached time, and making the reply may have taken long. */
 	(void)event_base_update_cache_time(conn->server->base);
 	MUST(event_add(&conn->writable, &stall) == 0);
 }

@@ -21,13 +21,12 @@ enum http_phase {
 struct http_message {
 	enum http_phase phase;
 	const char *error; /* static */
-	/* From the end of the head on. Until then the texts are empty. */
+	/* These are set once the head is complete. Until then the texts are empty. */
 	const char *method, *target;
 	bool is_1_0, keeps_alive;
 	struct rt_buf body; /* without its framing; trailers are dropped */
 
-	/* Private. */
-	/* The method, the target, and each header's name and value, each followed by a NUL. */
+	/* The rest is private. `head` has the method, the target, and each name and value, each with a NUL. */
 	struct rt_buf head;
 	struct rt_buf line; /* whose end has not come yet */
 	size_t fields_at, max_head_bytes, head_bytes;

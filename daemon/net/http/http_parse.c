@@ -10,7 +10,7 @@
 
 #define SEPARATORS ", \t"
 
-/* In place. */
+/* Decodes percent escapes in place. */
 static const char *decode(char *text, bool plus_is_blank)
 {
 	char *to = text;

@@ -14,7 +14,7 @@ struct http_target {
 		const char *name, *value;
 	} query[HTTP_QUERY_MAX];
 	size_t query_count;
-	bool repeats; /* a parameter's name */
+	bool repeats; /* some parameter occurs more than once */
 };
 
 /* Decodes "/path?query", or the same after "http://host". Returns NULL, or what is wrong with it

@@ -14,7 +14,7 @@
 #include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_mem.h"
 
-/* Fewer than may be extra, so that each of those is read before it can make way. */
+/* This is below the limit on extra connections, so that each is read before a newer one can evict it. */
 #define ACCEPTS_A_ROUND (LIMIT_HTTP_EXTRA_CONNECTIONS / 2)
 #define CONNECTIONS_MIN 32u /* of a port, whatever the others have taken */
 #define ACCEPT_PAUSE_MS 100

@@ -11,7 +11,7 @@ struct http_conn;
 
 /* Takes over the connections that begin with HTTP/2's preface. All is called from the event loop. */
 struct http_protocol {
-	/* Returns the session that the others get. The caller is valid for the call. */
+	/* Returns the session that the other functions get. The caller is valid for the call. */
 	void *(*open)(void *arg, struct http_conn *conn, const struct http_caller *caller);
 	/* Returns how many bytes it has taken. The rest is offered again in a later iteration. */
 	size_t (*input)(void *session, struct rt_slice bytes);
@@ -23,7 +23,7 @@ struct http_protocol {
 	bool (*is_open)(void *arg);
 };
 
-/* It must outlive the server's ports. */
+/* A service must outlive the server's ports. */
 struct http_service {
 	const char *no_route_remedy;
 	bool has_tokens;                   /* an Authorization other than Basic is the handler's */
@@ -36,7 +36,7 @@ struct http_service {
 void http_conn_write(struct http_conn *conn, struct rt_slice bytes);
 /* Bytes that the kernel has not taken yet. */
 size_t http_conn_backlog(const struct http_conn *conn);
-/* Says how much the session holds beside those. The connection may be closed for it: see http_account.h. */
+/* Says how much the session holds besides that backlog. The connection may be closed for it: see http_account.h. */
 void http_conn_set_kept_bytes(struct http_conn *conn, size_t bytes);
 /* Whether the connection is being closed, so that it is pointless to write more. */
 bool http_conn_is_closing(const struct http_conn *conn);

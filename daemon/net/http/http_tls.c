@@ -74,7 +74,7 @@ void http_tls_stop(struct http_server *server)
 	server->handshaker = NULL;
 }
 
-/* A proxy that offers both protocols needs HTTP/2 for gRPC. A probe that does must be answered in any state. */
+/* A proxy that offers both protocols needs HTTP/2 for gRPC. But a probe that offers both must always get an answer. */
 static enum tls_http2 http2_of(const struct http_conn *conn)
 {
 	const struct http_service *service = http_conn_service(conn);

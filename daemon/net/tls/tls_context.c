@@ -22,11 +22,11 @@ struct tls_context {
 	const char *own_host;
 	_Atomic uint64_t streams, streams_max;
 
-	pthread_mutex_t mutex; /* of the next two */
+	pthread_mutex_t mutex; /* guards the next two */
 	struct tls_credentials current;
 	struct tls_stats stats;
 
-	/* The refreshing thread's. */
+	/* Only the thread that calls tls_context_refresh uses these. */
 	uint64_t tried_stamp, seen_stamp; /* of the files at the last load, and at the last call */
 	int64_t retry_ms;                 /* INT64_MAX unless the last load failed */
 	struct next_warnings {

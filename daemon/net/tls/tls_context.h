@@ -38,7 +38,7 @@ bool tls_context_verifies_names(const struct tls_context *context);
 
 /* The streams that exist, with or without a finished handshake; 0 for a NULL context. */
 uint64_t tls_context_streams(const struct tls_context *context);
-/* No handshake begins while there are so many. At first there is no limit. */
+/* No handshake begins while there are `most` streams. At first there is no limit. */
 void tls_context_limit_streams(struct tls_context *context, uint64_t most);
 
 /* Count a completed handshake, and a refused connection. */

@@ -23,7 +23,7 @@
 #define EVENTS_A_ROUND 16 /* each can make a handshake large */
 #define QUEUES 1024u
 #define STARTS_A_ROUND 4
-#define STARTED_MAX 1024 /* about 50 KiB each; beyond it the oldest makes way */
+#define STARTED_MAX 1024 /* about 50 KiB each; beyond it the oldest is dropped */
 #define LARGE_MAX 8      /* those of them that may take 220 KiB; likewise */
 #define SWEEP_MS 250
 #define BACKGROUND_NICENESS 5
@@ -38,7 +38,7 @@ struct tls_handshaker {
 	atomic_bool stopping;
 	atomic_bool has_finished;
 
-	pthread_mutex_t mutex;         /* of `submitted` and `finished` */
+	pthread_mutex_t mutex;         /* guards `submitted` and `finished` */
 	struct rt_list submitted;      /* not seen by the thread yet */
 	struct rt_list silent;         /* waiting for their first byte */
 	struct rt_list queued[QUEUES]; /* waiting for the CPU */
@@ -223,7 +223,7 @@ static void make_way_for(struct tls_handshaker *h, const struct tls_handshake *n
 		"it was the oldest of too many unfinished handshakes");
 }
 
-/* Not while a round of events is handled, which may still name the jobs that this ends. */
+/* Must not be called during a round of events, which may still name the jobs that this ends. */
 static void trim_large(struct tls_handshaker *h)
 {
 	rt_list_each (&h->started, link, next) {

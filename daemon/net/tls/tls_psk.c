@@ -21,7 +21,7 @@ struct keyring {
 	size_t count;
 };
 
-/* OpenSSL treats a pre-shared key as a session, and with verification on it needs one of these. */
+/* OpenSSL treats a pre-shared key as a session, and with verification on it needs a session id context. */
 static const uint8_t id_context[] = "pando";
 
 static CRYPTO_ONCE index_once = CRYPTO_ONCE_STATIC_INIT;

@@ -158,8 +158,8 @@ static bool has_same_holder(const X509 *certificate, STACK_OF(X509) * all)
 	return false;
 }
 
-/* Moves those that a CRL lists from `good` to the revoked anchors, and then those that only they
- * vouch for. */
+/* Moves the certificates that a CRL lists from `good` to the revoked anchors, and then those that only they vouch
+ * for. */
 static bool find_revoked_anchors(struct revocations *r, STACK_OF(X509) * good)
 {
 	for (bool again = sk_X509_CRL_num(r->crls) > 0; again;) {

@@ -83,7 +83,7 @@ static void refuse_name(
 	tls_context_count_failure(c->pr->config.tls.context, TLS_FAIL_NAME);
 }
 
-/* Such a certificate could pass for that member anyway, so it may also speak for an unknown one. */
+/* A certificate that names any member could pass for that one anyway, so it may also speak for an unknown server. */
 static bool names_any_member(const struct conn *c)
 {
 	rt_list_each (&c->pr->peers, link, next) {
@@ -142,7 +142,7 @@ static void handshake_refused(struct conn *c, const struct tls_refusal *refusal)
 	}
 	struct peer *e = c->peer;
 	e->rejects |= refusal->failure != TLS_FAIL_ABORTED;
-	/* A server that restarts causes this too, so it is told only if the server stays unreachable. */
+	/* A server that restarts causes this too, so it is logged only if the server stays unreachable. */
 	if (refusal->failure != TLS_FAIL_ABORTED)
 		pr_tell(p, e->id, "TLS handshake with server %u at %s failed: %s", (unsigned)e->id,
 			c->address, refusal->text);

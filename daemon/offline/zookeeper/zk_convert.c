@@ -117,7 +117,7 @@ uint32_t zk_acl(struct state *s, struct rt_vec entries)
 {
 	if (entries.count > 0)
 		return state_import_acl(s, entries);
-	/* ZooKeeper lets everybody pass a null or empty list. */
+	/* ZooKeeper lets everybody pass a null or empty ACL. */
 	uint8_t bytes[32];
 	struct rt_writer w = rt_writer_of(bytes, sizeof bytes);
 	zookeeper_acl_encode(

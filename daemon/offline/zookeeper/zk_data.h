@@ -44,9 +44,8 @@ struct zk_history {
 int zk_load(const struct zk_source *source, struct state **ret_state, struct zk_history *ret,
 	struct rt_buf *notes, struct rt_err *ret_err);
 
-/* Whether the directory can be listed and has a snapshot, or a log, by its name. */
+/* Whether the directory can be listed, and has a file that is named like a snapshot, or like a log. */
 bool zk_has_snapshots(const struct store_fs *fs, const char *dir);
-/* See above. */
 bool zk_has_logs(const struct store_fs *fs, const char *dir);
 
 /* Takes the bytes of a file in order. 0, or an error that ends the writing. */

@@ -16,7 +16,7 @@
 static inline int64_t zk_epoch(int64_t zxid) { return zxid >> 32; }
 static inline uint32_t zk_counter(int64_t zxid) { return (uint32_t)zxid; }
 
-/* A number for each of some ids. */
+/* A hash map from ids to numbers. */
 struct zk_map {
 	struct rt_set set;
 	uint64_t seed;
@@ -46,7 +46,7 @@ struct zk_loader {
 
 	int64_t fuzzy_zxid; /* the snapshot shows effects of transactions up to this one at least */
 	uint64_t fuzzy_offset; /* where it shows that */
-	bool compressed;       /* the snapshot is */
+	bool compressed;       /* whether the snapshot is compressed */
 	bool new_epoch;        /* the replay has crossed into another epoch */
 	struct zk_digest snapshot_digest;
 	struct zk_digest digest; /* of the tree as it is now, and not verified yet */
@@ -71,7 +71,6 @@ bool zk_path_usable(struct rt_slice path);
 struct zk_quoted {
 	char text[520];
 };
-/* See above. */
 struct zk_quoted zk_quote(struct rt_slice path);
 /* What ZooKeeper stores of a node's Stat. */
 struct zookeeper_stat zk_stat_of(const struct state_node *node);
@@ -90,7 +89,7 @@ enum zk_charset { ZK_UTF8, ZK_ASCII, ZK_LATIN1, ZK_CHARSETS };
 uint64_t zk_tree_digest(
 	const struct state *s, const struct zk_map *old_owners, enum zk_charset charset);
 
-/* zk_snapshot.c: reads one into a new state. PANDO_EAGAIN: its writer did not finish it. */
+/* zk_snapshot.c: reads a snapshot into a new state. PANDO_EAGAIN: its writer did not finish it. */
 int zk_read_snapshot(struct zk_loader *l, struct zk_stream *z);
 
 /* zk_log.c: calls `visit` for each intact transaction, with the stream at the start of its record. */

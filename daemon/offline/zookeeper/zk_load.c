@@ -237,7 +237,7 @@ static int check_complete(const struct load *load)
 		return rt_err_set(l->err, PANDO_ENOENT,
 			"%s holds no snapshot or transaction of ZooKeeper; name the dataDir of its zoo.cfg",
 			l->source->snapshot_dir);
-	/* normal for a member that was just sent a snapshot, but it is also what old logs look like */
+	/* This is normal for a member that has just received a snapshot, but outdated logs look the same. */
 	if (load->logged_zxid != 0 && load->logged_zxid < l->history->snapshot_zxid)
 		rt_buf_fmt(l->notes,
 			"the logs end at 0x%llx, before the snapshot; make sure that ZooKeeper has no "
@@ -282,7 +282,7 @@ static int check_acl(void *arg, struct rt_slice path, const struct znode *n)
 	return 0;
 }
 
-/* ZooKeeper does the same when it starts. */
+/* Ends a session that the files do not know, as ZooKeeper does when it starts. */
 static void end_if_unknown(void *arg, int64_t id, uint32_t generation, int32_t timeout_ms)
 {
 	struct zk_loader *l = arg;

@@ -72,7 +72,7 @@ static int skip_zeros(struct zk_stream *z)
 static int read_tail(
 	struct zk_stream *z, struct rt_slice bytes, uint64_t checksum, struct rt_buf *notes)
 {
-	/* described now, while the position is the record's; it counts only if that is the result */
+	/* Describe the error now, while the stream is at the record. It is used only if it is returned. */
 	int damage = zk_stream_damage(z, "the record is damaged, and is not a torn last one");
 	if (checksum > UINT32_MAX || has_other_length(bytes, checksum) || hides_record(bytes))
 		return damage;

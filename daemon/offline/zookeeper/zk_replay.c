@@ -390,7 +390,7 @@ int zk_replay(struct zk_loader *l, const struct zk_stream *z, const struct zooke
 			(unsigned long long)h->zxid, h->type);
 	bool has_digest = digest.version == ZOOKEEPER_DIGEST_VERSION && h->zxid >= l->fuzzy_zxid;
 	verify_before_root_write(l, h->zxid, &op);
-	/* the last moment at which the tree has the newest digest */
+	/* This is the last moment at which the tree matches the newest digest. */
 	int rc = !has_digest && changes_digest(&op) ? zk_verify_digest(l) : 0;
 	struct replay p = { l, z, h,
 		.strict = !l->history->has_snapshot || (l->new_epoch && h->zxid > l->fuzzy_zxid) };

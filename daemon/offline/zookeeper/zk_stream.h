@@ -16,7 +16,7 @@ struct zk_stream;
  * stream are described in *err too, which must outlive it. */
 int zk_stream_open(const struct store_fs *fs, const char *dir, const char *name, bool decompress,
 	struct zk_stream **ret, struct rt_err *err);
-/* Has the stream ask, before it reads more, whether there is memory for a buffer of so many bytes. If not, the peek
+/* Has the stream ask, before it reads more, whether there is memory for a buffer of a given size. If not, the peek
  * fails with PANDO_ELIMIT. */
 void zk_stream_limit(
 	struct zk_stream *z, bool (*fits)(const void *arg, size_t bytes), const void *arg);
@@ -30,7 +30,7 @@ int zk_stream_peek(struct zk_stream *z, size_t bytes, struct rt_reader *ret);
 void zk_stream_skip(struct zk_stream *z, size_t bytes);
 /* The position, in uncompressed bytes. */
 uint64_t zk_stream_offset(const struct zk_stream *z);
-/* If so, messages put ZK_DECOMPRESSED after an offset. */
+/* Whether the file is compressed, in which case messages put ZK_DECOMPRESSED after an offset. */
 bool zk_stream_is_compressed(const struct zk_stream *z);
 #define ZK_DECOMPRESSED " after decompression"
 /* Adler-32 of everything before the position. */

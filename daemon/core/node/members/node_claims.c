@@ -20,7 +20,7 @@ void claims_note(struct node *n, uint32_t server_id, bool with_quorum)
 	c->until_ms = n->now_ms + REPORT_MS;
 	bool decides_alone = n->votes && n->voters == 0;
 	bool mutual = members_place(n, server_id) < n->member_count;
-	/* who is joining may be passing through a list of long ago */
+	/* A joining server may be replaying an old member list, in which it is the only voter. */
 	if (with_quorum && decides_alone && !mutual && !n->now.mending)
 		c->stopped = true; /* K1 */
 }

@@ -133,7 +133,7 @@ static void put_more(const struct admit *a, const struct node_status *st, struct
 		more.quorum = st->role != NODE_LOOKING;
 		more.address = own_address(a);
 	}
-	/* K4. Or a joiner that has confirmed one tree could move here (B8), and confirm a second. */
+	/* An unconfirmed tree lists no members (K4), or a joiner could move here (B8) and confirm a second tree. */
 	if (st != NULL && !a->config.unconfirmed) {
 		more.members.count = (int32_t)st->member_count;
 		put_members(a, st, &members);
@@ -154,8 +154,8 @@ static void put_more(const struct admit *a, const struct node_status *st, struct
 	rt_buf_done(&founders);
 }
 
-/* A wiped server may have its log back, and be restarted, before the members note its new directory.
- * Until they have for certain it has to say that it is a replacement, or they would refuse it. */
+/* A wiped server may have its log back, and be restarted, before the members note its new directory. Until they surely
+ * have, it must say that it is a replacement, or they would refuse it. */
 static bool is_unlisted(const struct admit *a, const struct node_status *st)
 {
 	uint8_t listed[MEET_ID_BYTES];

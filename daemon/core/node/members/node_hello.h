@@ -15,14 +15,13 @@ struct hello {
 	bool votes;              /* it is one of them */
 	bool may_found;
 	bool lists_me;  /* its ensemble has the recipient as a member */
-	bool claims_me; /* as an established one, and it has a quorum */
+	bool claims_me; /* as an established member, and that ensemble has a quorum */
 	bool counts_me; /* it was founded with the recipient's process */
 	/* Its configuration has server lines, and none with a host of the recipient's lines. */
 	bool other_hosts;
 };
 
-/* What `a` makes of a hello; false when it is none. called: it came on a connection that the sender
- * made. */
+/* Decodes a hello that `a` has received; false if it is malformed. called: the sender made the connection. */
 bool hello_read(const struct admit *a, struct rt_slice bytes, bool called, struct hello *ret);
 
 /* Appends a's own hello. st: its node's status, NULL while it has no node. */

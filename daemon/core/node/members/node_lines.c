@@ -310,7 +310,7 @@ static void wait_for(struct planner *p, enum node_lines_wait wait, uint32_t id)
 	p->plan->status = (struct node_lines_status){ wait, id };
 }
 
-/* The addresses that all reachable members give for that server, if they name it at all. */
+/* The addresses that all reachable members' files give for that server, if they name it at all. */
 static bool agree_on_address(const struct planner *p, uint32_t id, struct member *ret)
 {
 	bool named = false;
@@ -356,7 +356,7 @@ static void plan_addresses(struct planner *p)
 		p->plan->propose = false;
 }
 
-/* L1. If they differ, names a member whose file has not been edited, or else the first other one. */
+/* Whether the files agree (L1). If not, the status names a member with an unedited file, or else the first other. */
 static bool agree_on_roster(struct planner *p, struct roster *ret)
 {
 	uint32_t other = MEMBER_ID_NONE, unedited = MEMBER_ID_NONE;

@@ -19,8 +19,8 @@
  * Members of release 0.2.0 or older neither restrain their floods nor report their quiet clients. */
 #include "daemon/core/server/srv_int.h"
 
-/* How long a connection counts as flooding, and as a quiet client that may write again. One that
- * has only shaken hands may be about to flood, and one that has closed may not come back. */
+/* How long a connection counts as flooding, and as a quiet client that may write again. One that has only completed its
+ * handshake may be about to flood, and one that has closed may not come back. */
 #define FLOODING_MS 1000
 #define QUIET_MS 30000
 #define QUIET_BRIEFLY_MS 2000
@@ -143,7 +143,7 @@ static uint64_t writes_without_renewals(const struct srv *s)
 	return s->in_flight - s->fair.renewals;
 }
 
-/* The limits that hold for every other write. */
+/* Whether there is room under the limits that hold for every write except a renewal. */
 static bool has_room(const struct srv *s)
 {
 	return !s->given.stop_writes &&
@@ -151,7 +151,7 @@ static bool has_room(const struct srv *s)
 	       s->proposals.len < LIMIT_TURN_PROPOSAL_BYTES;
 }
 
-/* Floods keep the memory limit reached and the throttle on, so a few writes may pass both. */
+/* A flood keeps memory at its limit and the throttle on, so a few writes within allowances may bypass both. */
 static bool allowance_has_room(const struct srv *s)
 {
 	return has_room(s) &&

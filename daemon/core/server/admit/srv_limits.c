@@ -143,7 +143,7 @@ static void refuse_session_at_once(struct srv *s, struct srv_conn *c)
 bool limits_admit_session(struct srv *s, struct srv_conn *c)
 {
 	c->limits.over = !count_session(s, c, is_refusable(c));
-	if (c->limits.over && c->for_caller) /* which has logged in already */
+	if (c->limits.over && c->for_caller) /* a port's caller has logged in already */
 		refuse_session_at_once(s, c);
 	return c->phase != CONN_FINISHED;
 }
@@ -204,7 +204,7 @@ static void end_delay(struct srv *s, struct srv_conn *c)
 	ASSERT(c->limits.delayed_by != NULL);                   /* T3 */
 	tenants_end_delay(table_of(s), c->limits.delayed_by);
 	c->input_us = s->latency.now_us; /* the delay is not the server's latency */
-	/* Some clients send nothing while replies keep coming, and it is not they who are slow. */
+	/* Some clients send nothing while replies keep coming. Our delay must not expire their sessions. */
 	srv_heard(s, c);
 }
 

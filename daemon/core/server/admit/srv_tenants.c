@@ -8,11 +8,11 @@
 /* Requests that cannot wait any longer pass unpaid. A tenant does not pay for those for ever. */
 #define DEBT_MS 10000
 
-/* In thousandths, so that a millisecond adds as many as the limit allows in a second. */
+/* A token bucket. It counts thousandths, so that a millisecond adds as many as the limit allows in a second. */
 struct bucket {
 	int64_t tokens;
 	int64_t filled_ms;
-	bool in_use; /* otherwise it is full */
+	bool in_use; /* an unused bucket is full */
 };
 
 struct tenant {

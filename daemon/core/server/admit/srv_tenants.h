@@ -39,7 +39,7 @@ struct tenant_list {
 };
 
 struct tenants *tenants_new(struct tenants_lock lock);
-/* After the shards. NULL is fine. */
+/* Call it after the shards have been freed. NULL is fine. */
 void tenants_free(struct tenants *t);
 
 /* Returns a tenant for each of policy_limits(p), in that order, for tenants_release. The limits of
@@ -51,15 +51,15 @@ void tenants_release(struct tenants *t, struct tenant_list list);
 /* Adds sessions or watches, or with a negative number takes them away. */
 void tenants_add(
 	struct tenants *t, struct tenant_list list, enum policy_limit what, int64_t number);
-/* Adds one, unless that exceeds a limit that is enforced. */
+/* Adds one session or watch, unless that exceeds a limit that is enforced. */
 bool tenants_try_add(struct tenants *t, struct tenant_list list, enum policy_limit what);
 
 struct tenant_delay {
 	int64_t wait_ms;
 	struct tenant *by; /* that makes it wait longest; NULL if it need not wait */
 };
-/* Charges a request, which writes so many bytes, and returns how long it has to wait: at most
- * most_ms. `by` counts the connection as delayed until tenants_end_delay. */
+/* Charges a request that writes write_bytes, and returns how long it has to wait: at most most_ms. `by` counts the
+ * connection as delayed until tenants_end_delay. */
 struct tenant_delay tenants_charge(struct tenants *t, struct tenant_list list, uint64_t write_bytes,
 	int64_t most_ms, int64_t now_ms);
 void tenants_end_delay(struct tenants *t, struct tenant *by);

@@ -16,7 +16,7 @@
 /* Added in every round, which evens out the windows of different shards. */
 #define INCREMENT (32u << 10)
 
-/* A large write is slow even in an empty queue. So much of it goes through in a millisecond. */
+/* A large write is slow even in an empty queue. This much cost is assumed to take a millisecond. */
 #define COST_PER_MS (256u << 10)
 
 void window_init(struct window *w)

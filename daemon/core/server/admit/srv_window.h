@@ -1,5 +1,5 @@
-/* The write window of a shard: how much its floods may have in flight while there are quiet
- * clients. Pure arithmetic.
+/* The write window of a shard: how much its flooding clients may have in flight while there are quiet clients. Pure
+ * arithmetic.
  *
  * The log is one queue for the whole ensemble, so a write waits for all that was admitted before
  * it, at any member. As in delay-based congestion control, each shard keeps in flight only what it
@@ -32,7 +32,7 @@ struct window {
 	uint32_t probe_writes; /* that still have to go one at a time */
 };
 
-/* What a write of so many bytes takes of the log, of apply and of the feed, in bytes. */
+/* What a write of this size takes of the log, of apply and of the feed, in bytes. */
 static inline uint64_t write_cost(uint64_t bytes) { return bytes + LIMIT_WRITE_OVERHEAD_BYTES; }
 
 void window_init(struct window *w);
@@ -45,7 +45,7 @@ bool window_admits(const struct window *w, uint64_t cost);
 void window_enter(struct window *w, uint64_t cost, int64_t now_ms);
 void window_leave(struct window *w, uint64_t cost, int64_t now_ms);
 
-/* Any write of the shard, in the window or not, has taken so long. */
+/* Records the latency of any write of the shard, whether or not it was in the window. */
 void window_note_latency(struct window *w, uint64_t cost, int64_t latency_ms);
 /* An entry with this timestamp has been applied. */
 void window_note_log_time(struct window *w, int64_t time_ms);

@@ -3,7 +3,7 @@
 #include "common/text/command_record.h"
 #include "daemon/core/server/history/srv_history_int.h"
 
-/* Its czxid is INT64_MAX if there is no such node. */
+/* The Stat of the live node. Its czxid is INT64_MAX if there is no such node. */
 static struct base_stat stat_of(const struct state *view, struct rt_slice path)
 {
 	struct base_stat stat = { .czxid = INT64_MAX };
@@ -79,8 +79,8 @@ struct rt_vec viewer_acl(
 
 /* ---- the status ---- */
 
-/* A path that was dropped is a name of the past, with no record to say who could list it. The configuration names those
- * that are excluded. */
+/* The part of a gap's path that the caller may see. No record says who could list a path whose changes were dropped.
+ * Excluded paths are different, since the configuration names them. */
 static struct rt_slice visible_part(struct srv *s, struct srv_conn *c, const struct state *view,
 	const struct wire_history_subtree_gap *g)
 {
@@ -335,7 +335,7 @@ static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_h
 		n->marks |= is_admin ? 0 : WIRE_HISTORY_MARK_REDACTED;
 		n->marks |= history_mark_keyspace(v->view, l->request->flags, n->path, &n->version);
 	} else {
-		/* A cursor below it is forged, or a permission has been revoked since the last page. */
+		/* A cursor below this node is forged, or a permission has been revoked since the last page. */
 		bool is_skipped = l->cursor.skips_subtree && rt_slice_eq(l->cursor.path, n->path);
 		if (rt_slice_eq(n->path, l->request->path) || (!is_new && !is_skipped))
 			return ZK_NO_AUTH;

@@ -26,11 +26,11 @@ bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, st
 /* An ACL as the caller gets it, in v->masked[slot] if it has to be copied. */
 struct rt_vec viewer_acl(
 	struct viewer *v, unsigned slot, struct rt_vec acl, uint8_t flags, bool is_admin);
-/* The same as the next two, for a status: the paths of gaps end at the first node that the caller may not have been
- * able to list. */
+/* Filters a status, as the next two functions filter pages. The path of a gap is cut at the first node that the caller
+ * may have been unable to list. */
 int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct state *view,
 	const struct history_query *q, struct rt_buf *out);
-/* Appends to `out` the response with what the caller may see of the recorder's. Codes zk. */
+/* Append to `out` as much of the recorder's response as the caller may see. They return a ZK_ code. */
 int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, struct rt_buf *out);
 int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, struct rt_buf *out);
 

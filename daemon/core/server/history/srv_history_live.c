@@ -63,7 +63,7 @@ static bool go_to_cursor(struct walk *w)
 		rt_buf_put(&w->path, cursor.path.p + w->path.len, end - w->path.len);
 		down = visit(w, state_find(w->view, history_slice(&w->path)), false);
 	}
-	/* They have been listed, and must not keep the page from advancing. */
+	/* The cursor's ancestors have been listed already, and must not keep the page from advancing. */
 	if (cursor.path.len > 0) {
 		w->visited = 0;
 		w->added = 0;

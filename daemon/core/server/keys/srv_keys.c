@@ -25,7 +25,7 @@ static void serve_control(struct key_pass *pass, const struct key_request *q, ui
 	pass_reply(pass, q->header->xid, pass_header(pass, status), 0);
 }
 
-/* Its place in config.closed_roots, or SRV_CLOSED_ROOTS. */
+/* The index of the keyspace's root in config.closed_roots, or SRV_CLOSED_ROOTS if it is not there. */
 static size_t closed_root_of(const struct srv *s, const struct keys_space *space)
 {
 	const struct srv_closed_root *roots = s->config.closed_roots;
@@ -87,7 +87,7 @@ static bool waits_for_barrier(const struct key_request *q)
 		       op == WIRE_OP_PANDO_KEYS_WATCH);
 }
 
-/* Whatever this member answers itself. */
+/* Serves a request that does not enter the log. */
 static enum served serve_locally(struct srv *s, struct srv_conn *c, const struct key_request *q,
 	size_t frame_bytes, const struct state *view)
 {
@@ -156,12 +156,12 @@ static bool is_for_any_client(const struct key_request *q)
 			       keyspace_span_is_single(range.span)));
 }
 
-/* False, after the answer, for a request that this connection may not send or that names no keyspace. */
+/* Sends a refusal and returns false if this connection may not send the request, or it names no keyspace. */
 static bool admit(struct srv *s, struct srv_conn *c, struct key_request *q, enum served *ret_served)
 {
 	const struct wire_request_header *h = q->header;
 	struct rt_reader r = rt_reader_of(q->body.p, q->body.len);
-	/* A delegated request has found a carrier. */
+	/* A caller has a carrier at this point only if the request is delegated, which is not supported. */
 	bool is_offered = c->for_caller ? c->caller.carrier == NULL : is_for_any_client(q);
 	if (is_offered && keys_space_decode(&r, &q->space) == 0 && keyspace_is_valid(&q->space))
 		return true;
@@ -185,7 +185,7 @@ void srv_withdraw(struct srv_conn *c, int32_t xid)
 
 static bool is_withdrawn(struct srv_conn *c, int32_t xid)
 {
-	/* Forgotten at the first later request, long before the xids come round again. */
+	/* The withdrawal is forgotten at the first later request, long before the xids wrap around. */
 	if ((((uint32_t)c->caller.withdrawn_xid - (uint32_t)xid) & INT32_MAX) > INT32_MAX / 2)
 		c->caller.withdrawn_xid = 0;
 	return c->caller.withdrawn_xid != 0;
@@ -219,7 +219,7 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 		(h->op == WIRE_OP_PANDO_KEYS_RENEW && s->level >= DISK_RENEWAL_LEVEL))
 		return serve_locally(s, c, &q, frame_bytes, view);
 
-	/* First, because a shard that has a carrier also knows the ensemble's level. */
+	/* The carrier is found first, because a shard that has a carrier also knows the ensemble's level. */
 	if (c->for_caller) {
 		c->caller.delegation = (struct rt_slice){ 0 };
 		c->caller.carrier = carrier_borrow(s, c);

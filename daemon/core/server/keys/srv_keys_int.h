@@ -6,7 +6,7 @@
 #include "daemon/core/server/srv_int.h"
 #include "daemon/core/state/keys/keyspace.h"
 
-/* Copying or checking so many bytes counts as one step. */
+/* Copying or checking this many bytes counts as one step. */
 #define KEY_STEP_BYTES 256u
 
 /* The callers' connections that have one peer name. */
@@ -30,11 +30,11 @@ struct page_slot {
 struct conn_keys {
 	struct srv_conn *conn;
 	struct key_client *client;
-	/* At most one of these is the request at the head of its input. */
+	/* At most one of these is set: the read in progress for the request at the head of the input. */
 	struct key_read *read;
 	struct lease_read *lease_read;
 	struct rt_list loans; /* of its output */
-	uint64_t lent_bytes;  /* that copies of those would take */
+	uint64_t lent_bytes;  /* what copies of the loans would take */
 
 	struct page_slot pages[PAGE_SLOTS];
 
@@ -79,7 +79,7 @@ struct key_pass {
 	const struct keyspace *ks; /* NULL until the first write */
 	struct keyspace_info info;
 	int64_t slice_steps;
-	int64_t steps;     /* that are left of those; can fall below 0 */
+	int64_t steps;     /* left in this slice; can fall below 0 */
 	int64_t forgotten; /* after KEY_FORGOTTEN: the last revision whose changes cannot be had */
 };
 
@@ -107,10 +107,10 @@ enum key_outcome {
 	KEY_PAUSED,    /* out of steps, or waiting for a page: call again in a later pass */
 	KEY_FORGOTTEN, /* it needs a change that is gone, or whose readers are unknown */
 	KEY_ELSEWHERE, /* likewise, but another member may have it */
-	KEY_TOO_LONG,  /* the old values that it would have to keep */
+	KEY_TOO_LONG,  /* it would have to keep too many old values */
 	KEY_ON_DISK,   /* a nonblocking read needs a page */
 	KEY_DENIED,
-	KEY_TOO_COSTLY, /* the ACLs that it would have to check */
+	KEY_TOO_COSTLY, /* it would have to check too many ACLs */
 };
 
 /* srv_keys_client.c. The first two create what is missing. */
@@ -127,7 +127,7 @@ bool pass_node_permits(
 	struct key_pass *pass, struct access access, const struct znode *n, uint32_t right);
 /* Whether roles let the connection read the span. */
 bool pass_roles_allow(struct key_pass *pass, struct keys_span span);
-/* The same and the ACLs of what the span holds now: KEY_FOUND, KEY_DENIED or KEY_TOO_COSTLY. */
+/* Checks the roles, and the ACLs of what the span holds now. Returns KEY_FOUND, KEY_DENIED or KEY_TOO_COSTLY. */
 enum key_outcome pass_check_span(struct key_pass *pass, struct keys_span span);
 /* Whether the span is a listing of Consul's. That is not refused, but omits what its reader may not see. */
 bool pass_is_listing(const struct key_pass *pass, struct keys_span span);
@@ -138,8 +138,8 @@ bool pass_lists_key(
 	struct key_pass *pass, struct keys_span span, struct rt_slice key, bool *inout_reported);
 /* Tells the audit log that roles or an ACL have ended a watch of the span. */
 void pass_audit_watch(struct key_pass *pass, struct keys_span span);
-/* Whether it may read the key under an ACL, given as in change_node.readers. For a key that is open to all, that is
- * left to pass_roles_allow. */
+/* Whether the connection may read the key under an ACL, given as in change_node.readers. For a key that is open to all,
+ * that is left to pass_roles_allow. */
 bool pass_may_read(struct key_pass *pass, struct rt_slice key, struct rt_slice readers);
 
 /* srv_keys_reply.c */
@@ -158,7 +158,7 @@ void refuse_long_answer(struct srv *s, struct srv_conn *c, const struct wire_req
 uint64_t answer_bytes_max(const struct srv *s);
 /* Answers with MARSHALLING_ERROR. */
 void refuse_malformed(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
-/* A writer over so many new bytes of a buffer that has no maximum. */
+/* A writer over `bytes` new bytes of a buffer that has no maximum. */
 static inline struct rt_writer buf_writer(struct rt_buf *b, size_t bytes)
 {
 	return rt_writer_of(rt_buf_grow(b, bytes), bytes);
@@ -175,8 +175,8 @@ static inline struct rt_writer buf_writer(struct rt_buf *b, size_t bytes)
 int64_t pass_floor(const struct key_pass *pass);
 /* Whether the tree proves that no key of the span has changed after the revision. */
 bool pass_is_unchanged(struct key_pass *pass, struct keys_span span, int64_t revision);
-/* Whether a reader of the span may see the change (srv_visibility.h): KEY_FOUND, KEY_DENIED or KEY_FORGOTTEN.
- * is_live: it was watching when that happened. */
+/* Whether a reader of the span may see the change (srv_visibility.h): KEY_FOUND, KEY_DENIED or KEY_FORGOTTEN. is_live:
+ * the reader was watching when the change happened. */
 enum key_outcome pass_check_change(
 	struct key_pass *pass, struct keys_span span, const struct key_change *ch, bool is_live);
 /* Asks the archive for changes up to the key history's floor. KEY_PAUSED until the same call gives the answer:
@@ -185,12 +185,12 @@ enum key_outcome pass_take_page(struct key_pass *pass, const void *owner,
 	const struct key_page *question, struct key_page **ret);
 /* NULL is fine. */
 void pass_free_page(struct key_pass *pass, struct key_page *page);
-/* Its owner wants no answer any more. */
+/* Empties the slot, whose owner no longer wants an answer. */
 void page_slot_clear(struct page_slot *slot);
 
 /* srv_keys_scan.c: an iterator over a span as it was at a revision, which goes on across passes. */
 struct revision_scan {
-	struct keys_span span; /* the caller's, for as long */
+	struct keys_span span; /* borrowed for as long as the scan lasts */
 	bool descending;
 	bool wants_pairs;
 	/* The caller may set these three after revision_scan_begin. */
@@ -203,31 +203,31 @@ struct revision_scan {
 	struct key_place next_change;
 	/* A heap of the blocks that the scan has yet to return and that are no longer in the tree. */
 	struct rt_buf replaced;
-	uint64_t paged_bytes;   /* of those, what came from the archive, at most */
-	struct rt_blob *popped; /* the last one taken from it */
-	struct rt_buf last_key; /* that it had come to when it paused */
+	uint64_t paged_bytes;   /* a bound on how much of the heap came from the archive */
+	struct rt_blob *popped; /* the last block taken from the heap */
+	struct rt_buf last_key; /* where the scan paused */
 
-	/* Of this pass. */
+	/* The rest is valid only during one pass. */
 	bool is_open;
 	struct keyspace_scan live;
 	const struct rt_blob *live_block; /* the next, or NULL */
 	const struct rt_blob *last_block; /* or NULL */
 };
-/* All zeros is a scan that is done. Access to the span is the caller's to check first. */
+/* A zeroed scan counts as finished. The caller must have checked access to the span. */
 void revision_scan_begin(struct revision_scan *scan, struct keys_span span, int64_t revision,
 	bool descending, bool wants_pairs);
 void revision_scan_done(struct revision_scan *scan);
 /* KEY_FOUND gives the next pair. The pass may only end after another outcome, or with the scan. */
 enum key_outcome revision_scan_next(
 	struct revision_scan *scan, struct key_pass *pass, struct keys_pair *ret);
-/* After KEY_FOUND in an ascending scan: goes on at a later key, which is the caller's like the span. */
+/* After KEY_FOUND in an ascending scan: goes on at a later key, which is borrowed like the span. */
 void revision_scan_skip(struct revision_scan *scan, struct key_pass *pass, struct rt_slice key);
 
 /* srv_keys_read.c and srv_keys_leases.c. They return SERVED, WAIT_VIEW for another slice, or
  * WAIT_ANSWER when the connection is ready for work that needs no view. */
 enum served key_read_serve(
 	struct key_pass *pass, const struct wire_request_header *h, struct rt_slice body);
-/* That work. */
+/* Does the work that follows WAIT_ANSWER. */
 enum served key_read_go_on(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
 size_t key_read_bytes(const struct key_read *read); /* NULL is fine, in these two */
 void key_read_free(struct key_read *read);

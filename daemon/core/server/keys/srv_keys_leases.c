@@ -1,4 +1,4 @@
-/* KEYS_LEASES. A long list comes in slices. Leases have no past revisions, so it has what was there
+/* Serves KEYS_LEASES. A long list is built in slices. Leases have no past revisions, so the list has what was there
  * throughout, and may or may not have what came or went meanwhile. */
 #include "daemon/core/server/keys/srv_keys_int.h"
 

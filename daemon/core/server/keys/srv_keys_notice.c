@@ -1,7 +1,7 @@
-/* What a watch has to say: its next events, read from the key history or the archive, or why there are none. */
+/* Builds a watch's notices: its next events, read from the key history or the archive, or why there are none. */
 #include "daemon/core/server/keys/srv_keys_watch.h"
 
-/* A notice ends with a revision once it has so many bytes of events, and within one at the second size. */
+/* A notice ends between two revisions once its events reach the first size, and within a revision at the second. */
 #define NOTICE_BYTES (64u << 10)
 #define NOTICE_CUT_BYTES LIMIT_TURN_REPLY_BYTES
 
@@ -91,7 +91,7 @@ static void copy_event(struct rt_writer *out, struct key_ref ref)
 		keys_pair_encode(out, &item.previous);
 }
 
-/* revision: up to which the watch has been sent everything with this. */
+/* With this notice, the watch has been sent everything up to `revision`. */
 static void send_events(const struct draft *draft, struct key_pass *pass, const struct key_watch *w,
 	int64_t revision)
 {
@@ -191,7 +191,7 @@ static enum key_outcome offer(struct draft *draft, const struct key_watch *w, st
 	return outcome;
 }
 
-/* A page is one notice. A signal needs none: its reader reads again in any case. */
+/* Each page makes one notice. A SIGNAL watch needs no page, since its client reads again in any case. */
 static enum key_outcome fill_from_archive(
 	struct draft *draft, struct key_watch *w, struct key_pass *pass)
 {

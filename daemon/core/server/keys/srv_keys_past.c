@@ -3,7 +3,7 @@
 
 #include "daemon/core/server/srv_visibility.h"
 
-/* A client that is sent to another member may have no other, or they may all lack its revision. */
+/* How often a client is referred to another member. It may know no other, or all may lack its revision. */
 #define REFERRALS 10
 #define REFERRAL_EVERY_MS 500 /* closer ones count as one */
 #define REFERRAL_MEMORY_MS 60000
@@ -135,7 +135,7 @@ static struct referred *find_referred(struct srv *s, uint64_t hash)
 	return unused;
 }
 
-/* Returns how many there have been without a pause of memory_ms. */
+/* Counts a referral, and returns how many there have been without a pause of memory_ms. */
 static uint32_t count_referral(const struct key_pass *pass, int64_t revision, int64_t memory_ms)
 {
 	struct srv *s = pass->s;
@@ -152,8 +152,9 @@ static uint32_t count_referral(const struct key_pass *pass, int64_t revision, in
 	return r->count;
 }
 
-/* Counted by host and revision, since a client comes back on another connection. Also by host alone: a referral ends
- * a whole stream, whose watches would otherwise use up their referrals one after the other. */
+/* Referrals are counted by host and revision, since a client comes back on another connection. They are also counted by
+ * host alone: a referral ends a whole stream, whose watches would otherwise use up their referrals one after the
+ * other. */
 static bool refers(const struct key_pass *pass, int64_t revision)
 {
 	return pass->s->config.members_change && revision >= pass->info.compacted &&
@@ -212,8 +213,9 @@ enum key_outcome pass_take_page(struct key_pass *pass, const void *owner,
 
 void pass_free_page(struct key_pass *pass, struct key_page *page)
 {
+	/* The memo knows the page's ACLs by address. */
 	if (page != NULL)
-		acl_memo_clear(&pass->s->keys->verdicts); /* it knows the page's ACLs by address */
+		acl_memo_clear(&pass->s->keys->verdicts);
 	key_page_free(page);
 }
 

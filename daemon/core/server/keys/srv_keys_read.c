@@ -18,7 +18,7 @@ enum read_phase {
 	COLLECTING,
 	COLLECTED,
 	COMPLETE,
-	/* It has failed. */
+	/* In the remaining phases, the read has failed. */
 	HAS_STATUS,
 	HAS_OUTCOME,
 	TOO_LONG,
@@ -44,7 +44,7 @@ struct key_read {
 	struct rt_reader compares; /* that are left */
 	bool in_guards;
 	struct keys_compare compare;
-	bool compared; /* any key */
+	bool compared; /* whether any key has been compared yet */
 
 	struct keys_op op;
 	struct keys_range range;
@@ -148,7 +148,7 @@ static void choose_branch(struct key_read *read, bool succeeded)
 	read->phase = NEXT_OP;
 }
 
-/* Appends an op_result with an empty body. end_result takes what follows for that. */
+/* Appends an op_result with an empty body. end_result makes whatever is appended next its body. */
 static void begin_result(struct key_read *read, uint8_t failure)
 {
 	struct keys_op_result head = { read->op.kind, failure, rt_slice_str("") };
@@ -272,7 +272,7 @@ static void collect(struct key_read *read, struct key_pass *pass, const struct k
 	size_t before = read->collector.pairs.len;
 	if (pair == NULL || !range_collector_add(&read->collector, pair))
 		read->phase = COLLECTED;
-	/* It shrinks when the collector has sorted it, to keep only what its limit allows. */
+	/* The buffer shrinks when the collector sorts it and keeps only what its limit allows. */
 	size_t after = read->collector.pairs.len;
 	pass->steps -= (int64_t)((after >= before ? after - before : before) / KEY_STEP_BYTES);
 }
@@ -436,7 +436,7 @@ static void run_slice(struct key_read *read, struct key_pass *pass)
 	}
 }
 
-/* pass needs no view. */
+/* Sends the answer. The pass need not have a view. */
 static enum served answer(
 	struct key_read *read, const struct key_pass *pass, const struct wire_request_header *h)
 {

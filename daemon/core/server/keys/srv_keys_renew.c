@@ -18,7 +18,7 @@ static bool may_write(struct key_pass *pass, uint32_t rights, struct rt_slice pa
 	return permits;
 }
 
-/* A renewal passes every limit, so it looks at one key only: see L2 in keyspace_lease.c. */
+/* A renewal bypasses every limit, so it looks at one key only: see L2 in keyspace_lease.c. */
 static bool may_renew(struct key_pass *pass, int64_t id, bool is_final)
 {
 	if (!may_write(pass, POLICY_WRITE_WITHIN, pass->space->root,
@@ -85,7 +85,7 @@ static void ask_leader(
 	memcpy(query->items, items, count * sizeof *items);
 	message_add(pass->s, SRV_LEASES)->leases = query;
 	pass->c->keys->asks_leader = true;
-	rt_free(pass->c->keys->lease_answers); /* it asks about those again */
+	rt_free(pass->c->keys->lease_answers); /* the new query covers those requests again */
 	pass->c->keys->lease_answers = NULL;
 }
 
@@ -141,7 +141,7 @@ enum served lease_ask_leader(struct key_pass *pass, const struct wire_request_he
 	if (answer.remaining_ms == LEASE_UNDECIDED && pass_is_nonblocking(pass)) {
 		pass_reply(pass, h->xid, pass_header(pass, KEYS_STATUS_WOULD_BLOCK), 0);
 	} else if (answer.remaining_ms < 0) {
-		pass->c->sync.bytes = 0; /* an earlier one need not cover the lease's end */
+		pass->c->sync.bytes = 0; /* an earlier barrier may precede the lease's end */
 		(void)barrier_has_passed(pass);
 		return WAIT_BARRIER;
 	}

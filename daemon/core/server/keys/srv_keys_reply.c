@@ -12,7 +12,7 @@ struct rt_writer pass_reply(
 	struct srv_conn *c = pass->c;
 	bytes += keys_header_size(&header);
 	out_admit_result(c, bytes); /* one value may be above maxReplyBytes */
-	/* Thousands may get a few bytes each, and a buffer of the pool's for each would be megabytes. */
+	/* Thousands of watchers may get a few bytes each, and a pooled buffer for each would take megabytes. */
 	if (c->out.p == NULL && xid == WIRE_XID_KEYS_NOTICE)
 		(void)rt_buf_reserve(&c->out, 4 + WIRE_REPLY_HEADER_BYTES + bytes);
 	struct rt_writer w = reply_begin(pass->s, c, xid, pass->s->zxid, ZK_OK, bytes);
@@ -31,7 +31,7 @@ void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans)
 {
 	if (c->keys == NULL)
 		return;
-	if (conn_output_bytes(c) == 0) /* it has been cut */
+	if (conn_output_bytes(c) == 0) /* the connection has been aborted */
 		key_loans_free(&c->keys->loans);
 	rt_list_move(ret_loans, &c->keys->loans);
 	c->keys->lent_bytes = 0;

@@ -119,7 +119,7 @@ static enum key_outcome take_change(
 	return outcome == KEY_DENIED && scan->skips_denied ? KEY_FOUND : outcome;
 }
 
-/* Keeps only what a page of a list can need. In order, they are a heap too. */
+/* Keeps only the blocks that one page of a listing can need. They stay a heap, since a sorted array is one. */
 static void trim_heap(struct revision_scan *scan)
 {
 	struct rt_buf first;
@@ -162,7 +162,7 @@ static enum key_outcome take_page(struct revision_scan *scan, struct key_pass *p
 	return scan->paged_bytes > answer_bytes_max(pass->s) ? KEY_TOO_LONG : outcome;
 }
 
-/* KEY_END once it has seen them all. */
+/* Reads the changes that the scan has not seen yet. Returns KEY_END once it has seen them all. */
 static enum key_outcome catch_up(struct revision_scan *scan, struct key_pass *pass)
 {
 	const struct key_history *history = pass->s->config.key_history;
@@ -232,7 +232,7 @@ enum key_outcome revision_scan_next(
 		open_tree(scan, pass);
 	}
 	while (scan->live_block != NULL || heap_count(scan) > 0) {
-		/* At least one key in each pass, or steady writes could use up every slice. */
+		/* Return at least one key in each pass, or steady writes could use up every slice. */
 		if (pass->steps <= 0 && scan->last_block != NULL)
 			return pause_scan(scan);
 		if (heap_count(scan) > 0 &&

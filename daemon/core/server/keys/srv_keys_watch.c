@@ -308,7 +308,7 @@ struct hit {
 	struct srv *s;
 	struct key_place place;
 	bool deleted;
-	struct key_watch *full; /* a list of those that had no room for it */
+	struct key_watch *full; /* the list of watches that had no room for the hit */
 };
 
 static void note_hit(void *arg, struct span_node *node)
@@ -384,8 +384,7 @@ static struct key_pass pass_of(struct srv *s, struct srv_conn *c, const struct w
 		.steps = steps };
 }
 
-/* A client resumes its watches behind the revision of a progress notice, so one that is still to
- * start must not get any. */
+/* A client resumes its watches after a progress notice's revision, so none may be sent while one has yet to start. */
 static bool all_have_started(struct conn_keys *keys, struct key_pass *pass)
 {
 	if (keys->latest_start - 1 <= pass->info.revision)
@@ -418,8 +417,8 @@ static int64_t run_watch(struct srv *s, struct conn_keys *keys, const struct sta
 	return pass_steps_taken(&pass);
 }
 
-/* Only when all of them have caught up in one pass: the revision must be neither below an event
- * that has been sent nor above one that has not. */
+/* Sends progress only if all of the connection's watches have caught up in one pass: the revision must be neither below
+ * an event that has been sent nor above one that has not. */
 static int64_t send_progress(struct srv *s, struct conn_keys *keys, const struct state *view)
 {
 	struct key_pass pass = pass_of(s, keys->conn, keys->progress_root, view);

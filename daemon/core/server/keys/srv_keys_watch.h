@@ -38,7 +38,7 @@ struct key_watch {
 	struct watched_root *root;
 	int64_t id;
 	int64_t start_revision;
-	int64_t created_revision; /* the keyspace's then */
+	int64_t created_revision; /* the keyspace's revision when the watch was made */
 	struct key_place hits[KEY_WATCH_HITS];
 	struct key_place next;
 	uint8_t hits_taken, hit_count;
@@ -56,9 +56,9 @@ static inline bool key_watch_wants(const struct key_watch *w, bool deleted)
 }
 
 /* srv_keys_watch.c */
-/* It has no events to come. */
+/* Notes that the watch has no more events to send, so that the feed finds it again. */
 void key_watch_caught_up(struct key_watch *w);
-/* It has no hits, and reads the key history from that place on. */
+/* Drops the watch's hits, and makes it read the key history from `place` on. */
 void key_watch_rewind(struct key_watch *w, struct key_place place);
 
 /* srv_keys_notice.c */

@@ -6,7 +6,7 @@
 #include "schema/keys_gen.h"
 
 struct span_node {
-	/* The caller's to set. The ticket is unique in the tree and random: it keeps it balanced. */
+	/* The caller sets these. The ticket must be unique in the tree and random, which keeps the tree balanced. */
 	struct keys_span span;
 	uint64_t ticket;
 

@@ -11,7 +11,7 @@ enum { CREATED = 1, MODIFIED = 2, LEASED = 4, ATTRIBUTED = 8 };
 #define PINS_BYTES (2 * (uint32_t)sizeof(uint32_t) - 1) /* with the most padding */
 _Static_assert(KEYS_KEY_BYTES <= UINT16_MAX, "its length has two bytes");
 
-/* Of the numbers of those parts. */
+/* The size of the numbers that a trailer with these parts holds. */
 static uint32_t numbers_bytes(uint32_t parts)
 {
 	uint32_t singles = (uint32_t) !!(parts & CREATED) + !!(parts & MODIFIED);
@@ -127,7 +127,7 @@ void key_block_unpin(const struct rt_blob *block)
 	rt_blob_unref((struct rt_blob *)(uintptr_t)block);
 }
 
-/* Another thread may be between the two counts. That misjudges one block, until the next look. */
+/* Another thread may have changed one of the two counts but not yet the other. The next call corrects that error. */
 size_t key_block_pin_bytes(const struct rt_blob *block)
 {
 	if (block == NULL)

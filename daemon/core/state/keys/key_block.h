@@ -22,9 +22,9 @@ struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 	const struct written *written, const struct key_fields *fields);
 /* The key points into the block. */
 struct key_fields key_block_fields(const struct rt_blob *block);
-/* The same field alone. */
+/* Returns key_fields.is_directory without decoding the rest. */
 bool key_block_is_directory(const struct rt_blob *block);
-/* The key up to its last slash, and with it. */
+/* The key up to and including its last slash. */
 struct rt_slice key_directory(struct rt_slice key);
 /* Only while loading, when nobody else has the block yet: fills in the id that belongs to its owner. */
 void key_block_set_lease(struct rt_blob *block, int64_t lease);

@@ -91,7 +91,7 @@ static int order(
 	return (key_block_is_directory(item->block) ? INDEX_DIRECTORY : INDEX_KEY) - (int)at->side;
 }
 
-/* Of the slot in the middle, if there is one. Inline, or gcc takes it for a function that does nothing. */
+/* Prefetches the key of the middle slot, if any. It must be inlined, or gcc drops it as a function without effect. */
 __attribute__((always_inline)) static inline void expect_key(
 	const struct index_page *p, uint32_t low, uint32_t high)
 {
@@ -188,7 +188,7 @@ static void close_slot(struct index_page *p, uint32_t slot)
 	move_slots(p, slot, p, slot + 1, --p->count - slot);
 }
 
-/* Moves items between a branch and the next, so that the first has so many. An emptied second one goes. */
+/* Moves items between a branch and the next until the first has `count`. The second is freed if it becomes empty. */
 static void divide(struct key_index *x, struct index_page *parent, uint32_t slot, uint32_t count)
 {
 	struct index_page *left = parent->branches[slot].page;
@@ -233,7 +233,7 @@ static void repair(struct key_index *x, struct index_page *parent, uint32_t slot
 	}
 }
 
-/* X3 for a branch to which something was only added, without a look at all its items. */
+/* Restores X3 for a branch to which something was only added, without looking at all its items. */
 static void absorb(struct index_page *parent, uint32_t slot, const struct index_summary *added)
 {
 	struct index_summary sum = summary_at(parent, slot);

@@ -16,7 +16,7 @@ struct index_item {
 	int64_t change; /* the greatest of their zxids: a key's mzxid, a directory's pzxid */
 	uint32_t acl;   /* the number that they share, or INDEX_MIXED_ACLS */
 	uint32_t keys;
-	/* Where the block has its key, so that a search need not wait for the block's head. The index sets them. */
+	/* Where the key lies in the block, which saves a search a cache miss on its header. The index sets these. */
 	uint32_t key_at;
 	uint32_t key_bytes;
 };
@@ -52,7 +52,7 @@ void key_index_done(struct key_index *x);
 void key_index_put(struct key_index *x, struct index_item item);
 /* The same, but quicker if the item in that place has the block `before`. No other item may have it; it may be NULL. */
 void key_index_replace(struct key_index *x, const struct rt_blob *before, struct index_item item);
-/* The item in that block's place must be there. */
+/* Removes the item at the block's place, which must exist. */
 void key_index_remove(struct key_index *x, const struct rt_blob *block);
 
 /* Gets each part of a range in order. Returning INDEX_SPLIT, for a summary of several, has it offered in parts. */
@@ -61,11 +61,11 @@ typedef enum index_step index_visit_fn(void *arg, const struct index_summary *pa
 /* Visits the items from one place up to another; NULL stands for no bound. False if the visitor has stopped. */
 bool key_index_visit(const struct key_index *x, const struct index_place *from,
 	const struct index_place *to, index_visit_fn *visit, void *arg);
-/* Of the same range, in logarithmic time. */
+/* Summarises such a range, in logarithmic time. */
 struct index_summary key_index_summary(
 	const struct key_index *x, const struct index_place *from, const struct index_place *to);
 
-/* The leaf and slot of the key that has so many keys before it. It must exist. */
+/* The leaf and slot of the key that has `rank` keys before it. It must exist. */
 const struct index_page *key_index_select(
 	const struct key_index *x, uint32_t rank, uint32_t *ret_slot);
 /* NULL if the leaf has no such slot. */

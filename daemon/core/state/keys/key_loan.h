@@ -20,7 +20,7 @@ struct key_ref {
 	int64_t deleted_revision;       /* 0 for a put */
 };
 
-/* What is read from one, as in keys.def's event. It points into the blocks. */
+/* What is read from a loan, as in keys.def's event. It points into the blocks. */
 struct key_item {
 	bool deleted, has_previous;
 	struct keys_pair pair, previous;
@@ -35,7 +35,7 @@ struct key_loan {
 	enum key_loan_kind kind;
 	struct rt_buf refs;
 	size_t popped;
-	/* Blocks that only loans keep alive: by the last complete pass of key_loan_weigh, and by the current one. */
+	/* The size of the blocks that only loans keep alive, by key_loan_weigh's last and current pass. */
 	uint64_t kept_bytes, pass_bytes;
 	size_t pass_at;
 };
@@ -57,14 +57,14 @@ size_t key_item_bytes(const struct key_item *item);
 void key_loan_add(struct key_loan *loan, struct key_ref ref);
 /* The item at an index below `count`, valid until it is popped. */
 struct key_item key_loan_at(const struct key_loan *loan, size_t index);
-/* Drops so many items from the front. */
+/* Drops `count` items from the front. */
 void key_loan_pop(struct key_loan *loan, size_t count);
-/* Moves so many from the front to the end of another loan of the same kind. */
+/* Moves `count` items from the front to the end of another loan of the same kind. */
 void key_loan_move(struct key_loan *to, struct key_loan *from, size_t count);
 
 /* Goes on looking for blocks that only loans keep alive, at one step an item. True when a pass is complete. */
 bool key_loan_weigh(struct key_loan *loan, size_t *inout_steps);
-/* Its own memory, and its share of those blocks as of the last pass. The shares of all loans add up to them. */
+/* The loan's own memory, plus its share, as of the last pass, of the blocks that only loans keep alive. */
 size_t key_loan_memory(const struct key_loan *loan);
 
 /* The length of a key up to the end of the separator; 0 if it has none. */

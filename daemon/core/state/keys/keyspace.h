@@ -35,7 +35,7 @@ uint8_t keyspace_find(
 	const struct state *s, const struct keys_space *space, const struct keyspace **ret);
 /* NULL if there is none with that id. Ids are given out from 0, without gaps. */
 const struct keyspace *keyspace_at(const struct state *s, uint32_t id);
-/* For NULL, that of a keyspace before its first write: revision 1, and the rest zero. */
+/* If ks is NULL, describes a keyspace before its first write: revision 1, and the rest zero. */
 struct keyspace_info keyspace_info(const struct keyspace *ks);
 
 static inline struct key_root keyspace_key_root(struct rt_slice root, uint8_t dialect)
@@ -45,7 +45,7 @@ static inline struct key_root keyspace_key_root(struct rt_slice root, uint8_t di
 
 /* --- blocks */
 
-/* Its slices point into the block. */
+/* Decodes a key's block. The pair's slices point into the block. */
 struct keys_pair keyspace_pair(const struct rt_blob *block);
 /* A block with that pair, which belongs to no znode. */
 struct rt_blob *keyspace_block_new(const struct keys_pair *pair);
@@ -62,17 +62,17 @@ void keyspace_note_flags(const struct rt_blob *block, struct wire_history_versio
 
 /* As memcmp, with a key before those that begin with it. */
 int keyspace_key_order(struct rt_slice a, struct rt_slice b);
-/* Whether it can only hold span.key. */
+/* Whether span.key is the only key that the span can hold. */
 bool keyspace_span_is_single(struct keys_span span);
-/* Whether the key lies in it. */
+/* Whether the key lies in the span. */
 bool keyspace_span_has(struct keys_span span, struct rt_slice key);
 
 /* The block of a key, or NULL. */
 const struct rt_blob *keyspace_get(const struct keyspace *ks, struct rt_slice key);
-/* The number of its keys, in logarithmic time. */
+/* The number of keys in the span, in logarithmic time. */
 uint32_t keyspace_count(const struct keyspace *ks, struct keys_span span);
-/* No key of the span has been put or deleted after this revision. It can be too high, never falls, is at most the
- * keyspace's revision, and is the same on every member. Takes logarithmic time. */
+/* Returns a revision after which no key of the span has been put or deleted. It can be too high, never falls, is at
+ * most the keyspace's revision, and is the same on every member. Takes logarithmic time. */
 int64_t keyspace_last_change(const struct keyspace *ks, struct keys_span span);
 
 /* Appends the path on which roles must grant a right for the whole span: that of its only key, or of the deepest
@@ -85,14 +85,14 @@ struct access keyspace_access(const struct access_caller *who, uint32_t rights,
 
 /* Who wants to read. */
 struct keyspace_reader {
-	/* It must have a memo. */
+	/* Its ACL memo must be set. */
 	struct access access;
 	/* Counts the keys and directories that had to be examined one by one. */
 	uint64_t examined;
 };
-/* Whether the reader may read all keys of the span, and the directories that overlap it.
- * Returns codes zk: OK, NO_AUTH, or OVER_LIMIT once the memo is above WIRE_CHECKED_BYTES_MAX. Takes
- * logarithmic time where the keys share an ACL. */
+/* Whether the reader may read all keys of the span, and the directories that overlap it. Returns a ZK_ code: OK,
+ * NO_AUTH, or OVER_LIMIT once the memo is above WIRE_CHECKED_BYTES_MAX. Takes logarithmic time where the keys share an
+ * ACL. */
 int keyspace_may_read(const struct state *s, const struct keys_space *space,
 	const struct keyspace *ks, struct keys_span span, struct keyspace_reader *reader);
 /* Whether ACLs let the reader find a key in a listing of the span. It must be able to read the key, and each directory
@@ -129,7 +129,7 @@ struct rt_slice keyspace_scan_readers(const struct keyspace_scan *scan);
 const struct znode *keyspace_leases(const struct keyspace *ks);
 /* The znode of a lease, on which reading it needs READ; NULL if there is no such lease. ks may be NULL. */
 const struct znode *keyspace_lease_node(const struct keyspace *ks, int64_t id);
-/* What the leader knows a lease by. It must exist. */
+/* The reference by which the leader knows a lease. The lease must exist. */
 struct lease_ref keyspace_lease_ref(const struct keyspace *ks, int64_t id);
 /* The id of the lease that this ephemeral owner stands for; 0 if there is none. */
 int64_t keyspace_lease_of_owner(const struct keyspace *ks, int64_t owner);
@@ -147,7 +147,7 @@ struct keyspace_txn_facts {
 	bool reads_past; /* a range names a revision */
 	uint32_t puts, deletes, ranges, compares; /* guards count as comparisons */
 };
-/* Takes O(n log n) of its operations. A transaction with puts or deletes gets PAST_IN_WRITE for a past range. */
+/* Takes O(n log n) for n operations. A transaction with puts or deletes gets PAST_IN_WRITE for a past range. */
 struct keyspace_txn_facts keyspace_txn_check(const struct keys_txn_request *q);
 
 /* Whether the comparison holds for one key of its span. pair: NULL if the span has none. */
@@ -166,13 +166,13 @@ struct range_collector {
 bool range_is_descending(const struct keys_range *q);
 /* Whether the range has to look at every key of its span, however small its limit. */
 bool range_examines_all(const struct keys_range *q);
-/* It holds twice max_bytes and one pair at most, and needs as much again while it sorts. */
+/* The collector holds twice max_bytes and one pair at most, and needs as much again while it sorts. */
 void range_collector_init(
 	struct range_collector *c, const struct keys_range *q, uint64_t max_bytes);
 void range_collector_done(struct range_collector *c);
 /* Offers the next pair of the span. Returns false once further ones cannot change the result. */
 bool range_collector_add(struct range_collector *c, const struct keys_pair *pair);
-/* The same for a range in key order whose pairs go to a loan. The caller bounds that. */
+/* The same for a range in key order whose pairs go to a loan. The caller bounds the loan. */
 bool range_collector_lend(struct range_collector *c, const struct keys_pair *pair,
 	const struct rt_blob *block, struct key_loan *loan);
 /* The pairs of the range_result, which live as long as the collector. Look at `more` and `too_large` afterwards. */
@@ -189,7 +189,7 @@ struct queue_answer {
 /* Answers such a range at the current revision, in logarithmic time. False for any other. ks may be NULL. */
 bool keyspace_search_queue(
 	const struct keyspace *ks, const struct keys_range *q, struct queue_answer *ret);
-/* Instead of range_collector_add for every key of the span. */
+/* Takes the answer of keyspace_search_queue, in place of a range_collector_add for every key of the span. */
 void range_collector_take(struct range_collector *c, const struct queue_answer *answer);
 
 #endif

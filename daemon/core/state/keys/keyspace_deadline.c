@@ -5,7 +5,7 @@
  * D2  an expiry that was given out stands until a renewal in the log has made it void, or this member leads anew */
 #include "daemon/core/state/keys/keyspace_int.h"
 
-/* When an expiry is given out again: its entry may have been lost. */
+/* How soon an expiry is proposed again, since its entry may have been lost. */
 #define AGAIN_MS 5000
 
 void deadline_renew(struct state *s, struct lease *l, int64_t elapsed_ms)

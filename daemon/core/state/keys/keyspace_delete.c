@@ -3,7 +3,7 @@
 #include "daemon/core/state/keys/keyspace_int.h"
 #include "schema/runtime/rt_mem.h"
 
-/* Also where there is nothing to delete, which would otherwise tell so much. */
+/* Access is checked even if there is nothing to delete, since success would otherwise reveal that. */
 static int may_delete(struct keys_call *call, const struct keys_delete *q)
 {
 	struct keyspace_reader reader = { 0 };

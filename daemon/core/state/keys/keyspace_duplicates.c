@@ -70,7 +70,7 @@ static bool is_covered(const struct finder *f, uint32_t rank)
 	return sum > 0;
 }
 
-/* Has the writes taken[first..end) count, or with -1 stop counting. */
+/* Adds the writes taken[first..end) to the sums, or with an amount of -1 removes them. */
 static void count(struct finder *f, uint32_t first, uint32_t end, int32_t amount)
 {
 	for (uint32_t i = first; i < end; i++) {
@@ -119,7 +119,7 @@ static bool take_branch(struct finder *f, struct rt_vec ops)
 	       take_kind(f, ops, KEYS_OP_KIND_PUT);
 }
 
-/* Its two branches exclude each other, but what follows conflicts with both. */
+/* A nested transaction's two branches exclude each other, but what follows conflicts with both. */
 static bool take_txn(struct finder *f, const struct keys_txn *q)
 {
 	uint32_t first = f->taken_count;

@@ -1,5 +1,5 @@
 /* What the rest of daemon/core/state calls, so that a keyspace follows whatever happens to its znodes. Unless a
- * function says otherwise, its znode or parent is part of a keyspace (znode_part). Errors are codes zk. */
+ * function says otherwise, its znode or parent is part of a keyspace (znode_part). Errors are ZK_ codes. */
 #ifndef PANDO_STATE_KEYSPACE_HOOKS_H
 #define PANDO_STATE_KEYSPACE_HOOKS_H
 
@@ -11,17 +11,17 @@
 
 /* A new znode has its ACL and its czxid: gives it its part, and links it. */
 void keyspace_enter(struct state *s, uint32_t handle);
-/* The znode is back in the tree. */
+/* Enters a znode into its keyspace's indexes, as when a rollback has put it back in the tree. */
 void keyspace_link(struct state *s, uint32_t handle);
-/* It is about to leave the tree. */
+/* Call it just before the znode leaves the tree. */
 void keyspace_unlink(struct state *s, uint32_t handle);
-/* Its block, ACL or pzxid has changed. before: the block that it had, which may be the same, and is still alive. */
+/* Call it when the znode's block, ACL or pzxid has changed. `before`, its old block, is alive and may be the same. */
 void keyspace_update(struct state *s, uint32_t handle, const struct rt_blob *before);
-/* keyspace_span.c: its counter once a child has come or gone, for a znode whose Stat does not show that yet. */
+/* keyspace_span.c: the znode's counter after a child is created or deleted. Its Stat must not show that change yet. */
 int64_t keyspace_next_counter(const struct op_context *c, const struct znode *n, bool came);
 /* For change_node.keyspace. */
 uint8_t keyspace_number(const struct state *s, const struct znode *n);
-/* A key has changed from that block, or NULL: moves the revision if that is due, and describes it for the feed. */
+/* Describes a key's change for the feed, and advances the revision if that is due. `before` is NULL for a new key. */
 const struct change_key *keyspace_note_change(const struct op_context *c, enum change_kind kind,
 	const struct znode *n, struct rt_blob *before);
 /* Asserts that every keyspace agrees with the tree. */
@@ -44,7 +44,7 @@ write_fn op_keys_attributes;
 
 /* --- the operations of schema/keys.def */
 
-/* Of an entry that has none. */
+/* The terms of an entry that states none. */
 #define NO_TERMS ((struct keys_terms){ UINT32_MAX, true })
 
 write_fn op_keys_write, op_keys_compact, op_keys_open, op_keys_grant, op_keys_revoke, op_keys_renew;
@@ -70,7 +70,7 @@ struct rt_blob *keyspace_load_block(struct state *s, uint32_t parent, struct rt_
 	const struct disk_nodes *row, const struct written *written);
 /* Whether a child of that name is a key. */
 bool keyspace_names_key(const struct znode *parent, struct rt_slice name);
-/* Any znode has been loaded: gives it its part, if it has one. False if it is impossible. */
+/* Call it for every loaded znode. Gives the znode its part in a keyspace, if any. False if it cannot be valid. */
 bool keyspace_load_node(struct state *s, uint32_t handle, struct rt_slice path);
 /* The end of loading: builds the indexes. False if something is missing. */
 bool keyspaces_loaded(struct state *s);

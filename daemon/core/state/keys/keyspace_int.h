@@ -112,7 +112,7 @@ bool keyspace_is_marked(const struct state *s, const struct znode *n);
 /* Creates the keyspace for which keyspace_find has returned OK and NULL. Needs c->undo. */
 int keyspace_create(
 	const struct op_context *c, const struct keys_space *space, struct keyspace **ret);
-/* Forgets the newest one, after its creation has been rolled back. */
+/* Forgets the newest keyspace, after its creation has been rolled back. */
 void keyspace_drop_last(struct state *s);
 /* Adds a znode with that name and its parent's ACL, without any check. */
 uint32_t keyspace_add_child(const struct op_context *c, uint32_t parent, struct rt_slice name,
@@ -141,7 +141,7 @@ bool key_is_contender(const struct key_fields *f);
 
 /* --- keyspace_call.c: what all requests have in common.
  *
- * Functions that take a call return an outcome: ZK_OK, another of the codes zk, which are negative, or a status of
+ * Functions that take a call return an outcome: ZK_OK, another of the ZK_ codes, which are negative, or a status of
  * enum keys_status. Any but the first rolls the request back. */
 
 /* What a request has used of its limits. */
@@ -165,7 +165,7 @@ struct keys_call {
 	struct txn_budget budget;
 	struct keys_space space;
 	struct keyspace *keyspace; /* NULL if there is none yet */
-	bool has_created;          /* the keyspace */
+	bool has_created;          /* this call has created the keyspace */
 	struct rt_buf *answer;     /* empty at first; NULL without a keyspace */
 	struct keys_terms terms;
 	struct call_usage used;
@@ -173,7 +173,7 @@ struct keys_call {
 };
 
 typedef int keys_call_fn(struct keys_call *call, const void *request);
-/* Finds the keyspace, runs the function, and encodes w->answer. Returns codes zk. */
+/* Finds the keyspace, runs the function, and encodes w->answer. Returns a ZK_ code. */
 int call_run(const struct op_context *c, struct write *w, const struct keys_space *space,
 	keys_call_fn *run, const void *request);
 /* Creates the keyspace if there is none. */
@@ -182,7 +182,7 @@ int call_open(struct keys_call *call);
 int call_charge(struct keys_call *call, uint64_t keys, uint64_t bytes);
 /* Counts bytes that are copied, into the answer or into a new block. */
 int call_charge_answer(struct keys_call *call, uint64_t bytes);
-/* Once an entry has many lines in the audit log, the changes of one operation, from that one on, share a line. */
+/* Once an entry has many lines in the audit log, the changes of one operation, from `first` on, share a line. */
 void summarise_changes(const struct op_context *c, uint32_t first, struct node_tally *audited);
 /* Counts bytes of values that are compared or copied for a sort. */
 int call_charge_values(struct keys_call *call, uint64_t bytes);
@@ -227,9 +227,9 @@ struct rt_blob *key_put_block(const struct op_context *c, const struct keyspace 
 
 /* --- keyspace_put.c and keyspace_delete.c: each appends its result to the call's answer, unless it sets a failure. */
 
-/* is_alone: it is all of its request. */
+/* is_alone: the put is the request's only operation. */
 int run_put(struct keys_call *call, const struct keys_put *q, bool is_alone, uint8_t *ret_failure);
-/* It has no failures. */
+/* Unlike a put, a delete has no enum keys_failure to return. */
 int run_delete(struct keys_call *call, const struct keys_delete *q);
 
 /* --- keyspace_request.c */
@@ -248,7 +248,7 @@ bool branch_next(struct rt_reader *r, struct decoded_op *ret);
 
 /* --- keyspace_duplicates.c */
 
-/* For a well-formed transaction within the limits, that has so many puts and deletes. */
+/* Whether the transaction could write a key twice. It is well formed and within the limits, and has `writes` writes. */
 bool txn_has_duplicates(const struct keys_txn *q, uint32_t writes);
 
 /* --- keyspace_txn.c */
@@ -268,13 +268,13 @@ struct lease *lease_find(const struct keyspace *ks, int64_t id);
 struct lease *lease_find_owner(const struct keyspace *ks, int64_t owner);
 /* Starts to keep track of a lease's znode. NULL if its data is invalid, or its id or owner is taken. */
 struct lease *lease_add(struct state *s, struct keyspace *ks, uint32_t handle);
-/* Forgets all of a keyspace. */
+/* Forgets all leases of a keyspace. */
 void leases_done(struct state *s, struct keyspace *ks);
 /* What a key counts for against KEYS_LEASE_KEY_BYTES. */
 uint64_t lease_key_bytes(const struct lease *l, uint32_t directory, uint32_t name_bytes);
-/* Whether it can take one more such key. */
+/* Whether the lease can take one more such key. */
 bool lease_has_room(const struct lease *l, uint32_t directory, uint32_t name_bytes);
-/* Whether it can hold a key with a value of that size. l may be NULL, and `before`, the key's block, too. */
+/* Whether the lease can hold a key with a value of that size. Both l and `before`, the key's block, may be NULL. */
 bool lease_takes_value(const struct op_context *c, const struct lease *l,
 	const struct rt_blob *before, uint32_t bytes);
 /* Checks an operation (enum wire_op) that needs a right on the lease's znode, or on their directory. */
@@ -288,9 +288,9 @@ bool lock_is_delayed(const struct op_context *c, const struct keyspace *ks, stru
 
 /* --- keyspace_deadline.c */
 
-/* The lease has been granted or renewed, at that elapsed time. */
+/* Notes that the lease was granted or renewed at that elapsed time. */
 void deadline_renew(struct state *s, struct lease *l, int64_t elapsed_ms);
-/* It is about to be freed. */
+/* Drops the deadline of a lease that is about to be freed. */
 void deadline_forget(struct state *s, struct lease *l);
 
 #endif

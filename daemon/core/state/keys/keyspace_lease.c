@@ -9,7 +9,7 @@
 #define NAME_BYTES 16u
 /* What finding a key counts for, among the bytes of ACLs that a request checks. */
 #define KEY_CHECK_BYTES 256u
-/* With the znode's counters, and the slots in two sets and the heap. */
+/* A lease's memory includes the znode's counters, and its slots in two sets and the heap. */
 #define LEASE_MEMORY_BYTES (sizeof(struct lease) + sizeof(struct kids) + 96)
 
 static uint32_t hash_of(const struct keyspace *ks, int64_t number)
@@ -149,7 +149,7 @@ int lease_permit(const struct op_context *c, const struct keyspace *ks, int32_t 
 	return ZK_NO_AUTH;
 }
 
-/* The block that a new scan would return after so many others. */
+/* The block that a new scan would return after `skip` others. */
 static const struct rt_blob *block_at(const struct keyspace_scan *scan, uint32_t skip)
 {
 	uint32_t slot;
@@ -194,7 +194,7 @@ static bool is_uniform(const struct op_context *c, const struct lease *l, struct
 		       : access_decide(&access, WIRE_PERM_WRITE, acl_at(c->s, acl));
 }
 
-/* How many keys, from the one of that rank on, it stands for. The lease's last key is never among them. */
+/* The length of the run of keys with equal permissions that starts at this rank. It never includes the last key. */
 static uint32_t uniform_run(const struct op_context *c, const struct lease *l,
 	const struct keyspace_scan *scan, uint32_t rank)
 {
@@ -203,7 +203,7 @@ static uint32_t uniform_run(const struct op_context *c, const struct lease *l,
 	uint32_t left = l->keys - 1 - rank, run = 1;
 	if (rank == 0 && left > 1 && is_uniform(c, l, span))
 		return left;
-	/* Strides that double until one fails, and then halve. */
+	/* A galloping search: the stride doubles until it overshoots, and then halves. */
 	bool grows = true;
 	for (uint32_t stride = c->level >= DISK_LEASE_CHECK_LEVEL; stride > 0 && run < left;
 		stride = grows ? 2 * stride : stride / 2) {
@@ -218,7 +218,7 @@ static uint32_t uniform_run(const struct op_context *c, const struct lease *l,
 	return run;
 }
 
-/* L2. Takes logarithmic time for each run of keys with the same permissions. */
+/* Checks that the caller may write all of the lease's keys (L2), in logarithmic time per run of equal permissions. */
 static int permit_write_all(const struct op_context *c, const struct lease *l)
 {
 	if (l->keys == 0)
@@ -232,7 +232,7 @@ static int permit_write_all(const struct op_context *c, const struct lease *l)
 	return err;
 }
 
-/* A new key goes as an ephemeral node does. Any other would be deleted by whoever may only write it. */
+/* A new key ends with its lease like an ephemeral node. Attaching an existing one needs the right to delete it. */
 int lease_permit_attach(const struct op_context *c, const struct lease *l, struct rt_slice path,
 	const struct znode *key)
 {
@@ -270,7 +270,7 @@ int64_t keyspace_lease_of_owner(const struct keyspace *ks, int64_t owner)
 	return lease != NULL ? lease->id : 0;
 }
 
-/* As just after a renewal. */
+/* The lease's state as it would be just after a renewal. */
 static struct keys_lease_state state_of(const struct znode *lease)
 {
 	struct keys_stored_lease stored;
@@ -317,7 +317,7 @@ static void add_delay(const struct op_context *c, const struct lease *l, struct 
 	struct rt_buf delay_path;
 	rt_buf_init(&delay_path, SIZE_MAX);
 	key_delay_path(l->keyspace->stored.root, path, &delay_path);
-	/* An earlier one is over, or the key could not have been acquired, but it may not have been collected. */
+	/* Any earlier lock delay is over, since the key was acquired, but its znode may still exist. */
 	uint32_t earlier = tree_find(c->s, buf_slice(&delay_path));
 	if (earlier != 0)
 		op_remove_node(c, earlier, feed_copy(c->fb, buf_slice(&delay_path)));
@@ -341,7 +341,7 @@ static void release_key(const struct op_context *c, const struct keyspace *ks, u
 			c, ks, &put, znode_block(n), znode_name(n), znode_data(n), &written)));
 }
 
-/* Nobody can refuse it (L1), so it keeps nothing for a rollback. */
+/* The end of a lease cannot fail (L1), so nothing is kept for a rollback. */
 static void end_lease(const struct op_context *entry, struct lease *l)
 {
 	struct op_context context = *entry, *c = &context;
@@ -456,7 +456,7 @@ static int renew_lease(struct keys_call *call, const void *request)
 	if (l == NULL)
 		return KEYS_STATUS_LEASE_NOT_FOUND;
 	int err = lease_permit(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node);
-	/* A renewal passes every limit, so it looks at one key only. By L2 no stranger has added it. */
+	/* A renewal bypasses every limit, so it looks at one key only. By L2 no stranger has added it. */
 	struct keyspace_scan scan;
 	keyspace_scan_lease(l->keyspace, l->id, NULL, &scan);
 	if (err == ZK_OK && scan.left > 0)
@@ -471,8 +471,8 @@ int op_keys_renew(const struct op_context *c, struct write *w)
 	return call_run(c, w, &w->q.keys_lease.space, renew_lease, &w->q.keys_lease);
 }
 
-/* Positive, and scattered, so that it meets neither the ids that people choose nor those of ended leases. The zxid
- * alone would repeat on a wiped server, whose earlier clients still renew their ids. */
+/* The id is positive and scattered, so that it collides with neither the ids that people choose nor those of ended
+ * leases. The zxid alone would repeat on a wiped server, whose earlier clients still renew their ids. */
 static int64_t choose_id(const struct op_context *c, const struct keyspace *ks)
 {
 	uint64_t entry = rt_hash_u64((uint64_t)c->zxid, (uint64_t)c->time_ms);

@@ -6,7 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define ALL_PERMS 31
-/* Leaves zxids as much room again. */
+/* Half the range of an int64_t, which leaves the other half for zxids to be added. */
 #define REVISION_MAX (INT64_C(1) << 62)
 
 /* Two encoded entries: all permissions for the scheme POLICY_SUPER, and READ for everybody. */
@@ -237,7 +237,7 @@ static bool is_left_to_roles(
 	       policy_mode(c->s->policy) != POLICY_OFF && access.matches_any_role;
 }
 
-/* With a reference; 0 if no ACL can name the owner. */
+/* The ACL for a new root, with a reference for the caller; 0 if no ACL can name the owner. */
 static uint32_t root_acl(
 	const struct op_context *c, const struct keys_space *space, uint32_t parent)
 {
@@ -300,7 +300,7 @@ static void store(const struct op_context *c, const struct keyspace *ks)
 	announce(c, ks, false);
 }
 
-/* Gives up everything before this entry's revision. */
+/* Compacts everything before this entry's revision. */
 static void restart(const struct op_context *c, struct keyspace *ks)
 {
 	ks->stored.compacted = ks->stored.base_revision = revision_at(ks, c->zxid);
@@ -351,7 +351,7 @@ static int open_keyspace(struct keys_call *call, const void *request)
 	const struct op_context *c = &call->context;
 	if (q->min_revision < 0 || q->min_revision > REVISION_MAX)
 		return ZK_BAD_ARGUMENTS;
-	/* The client names the root, and there are few places in the list: they are not any tenant's to take. */
+	/* The client names the root, and the list has few slots, so not every tenant may create a keyspace. */
 	int outcome = call->keyspace != NULL ? permit_on_root(call, WIRE_OP_SET_ACL)
 					     : call_permit(c, WIRE_OP_SET_ACL, rt_slice_str("/"),
 						       tree_at(c->s, ROOT));

@@ -1,4 +1,4 @@
-/* Keyspaces as a state file has them. Rows come from a disk: whatever they say is input.
+/* Keyspaces as a state file has them. Rows come from a disk: they are checked like any input.
  *
  * They come in the order of their creation. So a keyspace's znode in the list comes before its root, but a key can come
  * before its lease, and is linked at the end. */
@@ -56,7 +56,7 @@ static bool load_lease(struct state *s, struct keyspace *ks, uint32_t handle)
 	struct lease *l = lease_add(s, ks, handle);
 	if (l == NULL)
 		return false;
-	/* The time of a renewal is not stored, and the file's own is the latest that it can have. */
+	/* The time of a renewal is not stored, so assume the latest possible one, that of the state file. */
 	bool was_renewed = znode_created(n) != n->czxid;
 	deadline_renew(s, l,
 		was_renewed ? state_elapsed_ms(s, s->clock.time_ms)

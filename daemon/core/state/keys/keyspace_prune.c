@@ -84,7 +84,7 @@ void keyspaces_prune(const struct op_context *c)
 			pruned.bytes += path->len;
 		}
 	}
-	/* The audit log has the deletion that they belong to. */
+	/* The audit log already has the deletion that left these directories empty. */
 	for (uint32_t i = first_change; i < c->fb->change_count; i++)
 		c->fb->changes[i].node.is_summarised = true;
 	if (c->s->keyspaces != NULL)

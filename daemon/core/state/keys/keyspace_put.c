@@ -11,7 +11,7 @@ struct putting {
 	struct rt_slice path;
 	uint32_t handle;    /* of the key; 0 if it is new */
 	uint32_t directory; /* the nearest existing one */
-	bool has_parent;    /* that is the key's own */
+	bool has_parent;    /* `directory` is the key's own parent */
 	struct keys_pair old;
 	struct key_put put;
 	struct rt_slice value;
@@ -113,7 +113,7 @@ static int add_directory(struct putting *p, struct rt_slice path, uint32_t prefi
 	return ZK_OK;
 }
 
-/* The length of the key up to its first slash after so many bytes, and with it. */
+/* The length of the key up to and including the first slash after its first `bytes` bytes. */
 static uint32_t next_prefix(struct rt_slice key, uint32_t bytes)
 {
 	const uint8_t *slash = memchr(key.p + bytes, '/', key.len - bytes);
@@ -216,7 +216,7 @@ int run_put(struct keys_call *call, const struct keys_put *q, bool is_alone, uin
 		.put = { .key = q->key, .user_flags = q->user_flags },
 		.value = q->value.p != NULL ? q->value : rt_slice_str("") };
 	locate(&p);
-	/* Before anything that would tell of the key. */
+	/* Access is checked before anything that could reveal something about the key. */
 	int outcome = p.handle != 0
 			      ? call_permit(c, WIRE_OP_SET_DATA, p.path, tree_at(c->s, p.handle))
 			      : call_permit(c, WIRE_OP_CREATE, p.path, tree_at(c->s, p.directory));

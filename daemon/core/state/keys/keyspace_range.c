@@ -5,7 +5,7 @@
 #include "daemon/core/state/keys/keyspace_int.h"
 #include "schema/runtime/rt_mem.h"
 
-#define SORT_BATCH_PAIRS 64u /* a sort with a small limit still waits for so many */
+#define SORT_BATCH_PAIRS 64u /* collected before a sort, however small the limit */
 
 static int64_t number_of(const struct keys_pair *pair, uint8_t target)
 {

@@ -37,7 +37,7 @@ struct rt_slice keyspace_first_put_path(struct rt_reader *body, struct path_scra
 	size_t most = sizeof scratch->bytes;
 	if (!branch_next(&ops, &d) || d.op.kind != KEYS_OP_KIND_PUT || d.put.key.len > most)
 		return (struct rt_slice){ 0 };
-	/* It is at its maximum, and so never reallocated. */
+	/* The buffer starts at its maximum size, and so is never reallocated. */
 	struct rt_buf path = { .p = scratch->bytes, .cap = most, .max = most };
 	key_path(keyspace_key_root(q.space.root, q.space.dialect), d.put.key, &path);
 	return rt_slice_of(path.p, path.overflow ? 0 : path.len);

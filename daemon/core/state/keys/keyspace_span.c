@@ -167,7 +167,7 @@ const struct rt_blob *keyspace_get(const struct keyspace *ks, struct rt_slice ke
 	return n != NULL ? znode_block(n) : NULL;
 }
 
-/* What every key of the span begins with. One that ends before it begins counts as its first key. */
+/* The prefix that all keys of the span share. A span that ends before it begins counts as its first key. */
 static struct rt_slice common_prefix(struct keys_span span)
 {
 	struct rt_slice key = span.key, end = span.end;
@@ -245,7 +245,7 @@ static void find_outer(
 	rt_buf_done(&path);
 }
 
-/* No child of the directory has been deleted after this zxid, which never falls. */
+/* Returns a zxid after which no child of the directory has been deleted. It never decreases. */
 static int64_t last_deletion(const struct znode *directory)
 {
 	const struct kids *k = znode_kids(directory);
@@ -335,7 +335,7 @@ bool keyspace_may_list(const struct keyspace *ks, struct keys_span span, struct 
 struct read_check {
 	const struct state *state;
 	struct keyspace_reader *reader;
-	uint32_t last_acl; /* which permits */
+	uint32_t last_acl; /* the last ACL that was found to permit */
 	int err;
 };
 

@@ -119,7 +119,7 @@ static bool is_among_leftovers(const struct keyspace *ks, const struct znode *di
 	return key_index_summary(&ks->leftovers, &from, &to).directories > 0;
 }
 
-/* From one block to another, either of which may be NULL. */
+/* Updates the indexes and leases for a znode whose block changes. The old or the new block may be NULL. */
 static void follow(struct state *s, const struct znode *n, const struct rt_blob *before,
 	const struct rt_blob *after)
 {

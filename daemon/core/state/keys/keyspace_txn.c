@@ -106,7 +106,7 @@ static int compare_span(struct keys_call *call, const struct keys_compare *q, bo
 	return outcome;
 }
 
-/* Access is checked for all of them: a missing right must not stay unnoticed until the data change. */
+/* Access is checked for every comparison: a missing right must not stay unnoticed until the data change. */
 static int compare_all(struct keys_call *call, struct rt_vec compares, bool *ret_hold)
 {
 	struct rt_reader r = rt_reader_of_vec(compares);

@@ -155,7 +155,7 @@ int op_keys_attributes(const struct op_context *c, struct write *w)
 {
 	const struct znode *n = state_find(c->s, w->q.path);
 	bool keeps = w->q.keys_attributes.owner == (int64_t)WIRE_OWNER_KEPT;
-	/* Not the root: the only write that succeeds with its path is a sequential create, outside the keyspace. */
+	/* The root does not count: only a sequential create succeeds with its path, outside the keyspace. */
 	enum znode_part part = n != NULL ? znode_part(n) : PART_NONE;
 	bool fits = part == PART_KEY || (keeps && part != PART_ROOT && part_holds_keys(part));
 	return fits ? ZK_OK : cost_refuse(c, COST_KEY_ATTRIBUTES);

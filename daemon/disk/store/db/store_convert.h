@@ -23,7 +23,7 @@ __attribute__((warn_unused_result)) int store_convert_new(struct store_db *db,
 /* Deletes the new file, unless it was installed. NULL is fine. */
 void store_convert_free(struct store_convert *c);
 
-/* Copies about so many bytes of rows, and at least one row if any is left. */
+/* Copies about `bytes` bytes of rows, and at least one row if any is left. */
 __attribute__((warn_unused_result)) int store_convert_step(
 	struct store_convert *c, uint64_t bytes, struct rt_err *ret_err);
 /* Must follow every write to the old file; as store_db_write_within. */
@@ -33,12 +33,12 @@ __attribute__((warn_unused_result)) int store_convert_write(struct store_convert
 uint64_t store_convert_bytes(const struct store_convert *c);
 bool store_convert_is_complete(const struct store_convert *c);
 
-/* Once it is complete: empties the WALs of both files. */
+/* Once the copy is complete: empties the WALs of both files. */
 __attribute__((warn_unused_result)) int store_convert_finish(
 	struct store_convert *c, struct rt_err *ret_err);
-/* After that, and after the old db is closed: replaces it durably. Whatever this returns, the state
- * file can be opened again. After PANDO_ENOSPC it is the old one. After another error a crash may
- * leave either, so it must not be written to. */
+/* Durably replaces the old file. Call it after store_convert_finish, with the old db closed. Whatever this returns, the
+ * state file can be opened again. After PANDO_ENOSPC it is the old one. After another error a crash may leave either,
+ * so it must not be written to. */
 __attribute__((warn_unused_result)) int store_convert_install(
 	struct store_convert *c, struct rt_err *ret_err);
 

@@ -169,8 +169,8 @@ static int merge_rows(struct merge *m, sqlite3_str *query, sqlite3_stmt *apply, 
 	return rc == SQLITE_DONE ? SQLITE_OK : rc;
 }
 
-/* The newest first: a commit fills the gaps with pages from the end of the file, which is wasted on
- * rows that are about to go. */
+/* Deletes the newest rows first: a commit fills the gaps with pages from the end of the file, which is wasted on rows
+ * that are about to go. */
 static int merge_deletes(struct merge *m, int table)
 {
 	const char *name = store_db_tables[table].name;

@@ -22,7 +22,7 @@ int store_log_discard(const struct store_fs *fs, const char *path, struct rt_err
 	char segment[STORE_LOG_NAME_BYTES] = ""; /* such a log has one, and has recycled none */
 	int dir = fs->ops->dir_open(fs->ctx, path, false);
 	int rc = dir < 0 ? dir : fs->ops->dir_list(fs->ctx, dir, note_segment, segment);
-	/* the spare first: on its own it would pass for what is left of a lost log */
+	/* Remove the preallocated segment first. On its own it would look like the remains of a lost log. */
 	if (rc == 0)
 		rc = remove_durably(fs, dir, STORE_LOG_SPARE);
 	if (rc == 0 && segment[0] != '\0')

@@ -20,7 +20,7 @@
  * REFUSE is the shard's CLOSE of a connection that has written nothing. */
 enum message_kind { OPEN, FRAME, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE, REFUSE };
 
-/* In a batch, each is followed by its bytes. */
+/* In a batch, each message is followed by its bytes. */
 struct message {
 	uint64_t conn;
 	uint32_t kind;
@@ -41,20 +41,20 @@ struct channel {
 	void *wake_arg;
 	uint64_t max_undelivered; /* above it, the shard hands over no more */
 
-	pthread_mutex_t mutex; /* of the next six */
+	pthread_mutex_t mutex; /* guards the next six */
 	struct rt_buf to_shard, to_client;
 	struct rt_list loans; /* of to_client */
 	uint64_t undelivered; /* its bytes, and those that copies of the loans would take */
 	bool shard_waits;     /* for room in to_client */
 	bool client_left;
 
-	/* The client's. */
+	/* Only the client's thread uses these. */
 	uint64_t last_number;
 	struct rt_buf outbox, delivering;
 	struct rt_list frame_loans;
 	bool has_written;
 
-	/* The shard's. */
+	/* Only the shard's thread uses these. */
 	struct srv *shard;
 	struct rt_set links;
 	struct rt_list pending;

@@ -13,11 +13,11 @@
 
 struct channel;
 
-/* A channel to one of so many shards. wake is called on the client's thread when the shard's end has something
- * to receive. 0 or PANDO_EIO. */
+/* A channel to one of shard_count shards. wake is called on the client's thread when the shard's end has something to
+ * receive. 0 or PANDO_EIO. */
 int channel_new(struct srv *shard, uint32_t shard_count, void (*wake)(void *arg), void *wake_arg,
 	struct channel **ret, struct rt_err *ret_err);
-/* When both threads have ended. The shard keeps its connections. NULL is fine. */
+/* Call it once both threads have ended. The shard keeps its connections. NULL is fine. */
 void channel_free(struct channel *ch);
 
 /* ---- The client's end. Connections have numbers, which are never used twice. ---- */
