@@ -35,7 +35,7 @@ bool surplus_spares(const struct app *a, const char *path)
 void surplus_init(struct surplus *s, struct app *a)
 {
 	s->app = a;
-	rt_set_init(&s->to_delete.set);
+	rt_set_init(&s->doomed.set);
 	rt_set_init(&s->needed.set);
 }
 
@@ -44,7 +44,7 @@ void surplus_add(struct surplus *s, const struct walk_node *n)
 	if (surplus_spares(s->app, n->path) || tree_is_there(n->path))
 		return;
 	if (n->class == NODE_DATA || n->class == NODE_EPHEMERAL) {
-		path_set_add(&s->to_delete, n->path);
+		path_set_add(&s->doomed, n->path);
 		return;
 	}
 	char *above = rt_strdup(n->path);
@@ -55,7 +55,7 @@ void surplus_add(struct surplus *s, const struct walk_node *n)
 
 int surplus_delete(struct surplus *s, uint64_t *count)
 {
-	struct path_list list = path_set_take(&s->to_delete);
+	struct path_list list = path_set_take(&s->doomed);
 	struct rt_buf paths;
 	rt_buf_init(&paths, SIZE_MAX / 4);
 	for (size_t i = 0; i < list.count; i++) {
@@ -72,6 +72,6 @@ int surplus_delete(struct surplus *s, uint64_t *count)
 
 void surplus_done(struct surplus *s)
 {
-	path_set_clear(&s->to_delete);
+	path_set_clear(&s->doomed);
 	path_set_clear(&s->needed);
 }

@@ -14,7 +14,7 @@ bool surplus_spares(const struct app *a, const char *path);
 
 struct surplus {
 	struct app *app;
-	struct path_set to_delete;
+	struct path_set doomed;
 	struct path_set needed; /* as the ancestors of nodes that stay */
 };
 
