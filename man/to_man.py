@@ -96,7 +96,9 @@ def blocks(lines: list[str]) -> Iterator[str]:
             yield f'{".SH" if heading[1] == "##" else ".SS"} "{inline(heading[2])}"'
         elif lines[0].startswith("```"):
             end = lines.index("```", 1)
-            yield from (".PP", ".RS 4", ".nf", *(as_text(escape(line)) for line in lines[1:end]), ".fi", ".RE")
+            # A table leaves its tab stops behind.
+            code = (as_text(escape(line.expandtabs(4))) for line in lines[1:end])
+            yield from (".PP", ".RS 4", ".nf", *code, ".fi", ".RE")
             del lines[:end + 1]
         elif lines[0].startswith("|"):
             yield from (".PP", *table(take(lines, r"\|")))
