@@ -31,6 +31,8 @@ man_pages = custom_target('pages', input: man_sources, output: man_names, instal
   command: [python, files('to_man.py'), meson.project_version(), '@OUTDIR@', '@INPUT@'])
 meson.add_install_script(python, files('link_pages.py'), get_option('mandir'), library_pages)
 
+test('man pages from headers', python, args: [files('from_headers.py'), '--check'], suite: ['man', 'quick'])
+
 # Status 77 is a skip. The pages have a version and no date, so that builds are reproducible.
 test('man pages', find_program('sh'), suite: ['man', 'quick'], args: ['-c',
   'command -v mandoc >/dev/null || exit 77; ! mandoc -Tlint -Wwarning "$@" 2>&1 | grep -v "missing date"', 'sh',

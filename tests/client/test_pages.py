@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""The manual pages of libpando: each function is in the NAME of one page, each result is explained, and each example
-compiles and prints what the page says. An example is a block with a main; what it prints stands behind "It prints".
-Servers that it names are replaced by the test's own."""
+"""The manual pages of libpando: each public name is on one, and each example compiles and prints what the page says.
+An example is a block with a main; what it prints stands behind "It prints". Servers that it names are replaced by the
+test's own."""
 
 import os
 import re
@@ -33,8 +33,7 @@ def pages():
 def headers():
     text = ""
     for folder in INCLUDES:
-        # libevent.h is a binding, all of it inline
-        for name in sorted(set(os.listdir(os.path.join(folder, "pando"))) - {"libevent.h"}):
+        for name in sorted(os.listdir(os.path.join(folder, "pando"))):
             with open(os.path.join(folder, "pando", name), encoding="utf-8") as file:
                 text += re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
     return text
@@ -50,56 +49,11 @@ def examples(text):
 
 
 def names(t):
-    declared = {m for m in re.findall(r"\b(pando_\w+)\(", headers()) if not m.endswith("_fn")}
-    where = {}
-    for name, text in pages():
-        for function in re.findall(r"pando_\w+", text[text.index("## NAME") : text.index(" -")]):
-            where.setdefault(function, []).append(name)
-    for function in sorted(declared | set(where)):
-        t.eq(len(where.get(function, [])), 1 if function in declared else 0,
-             "%s: pages that have it in their NAME (%s)" % (function, where.get(function)))
-
-
-def parameters(text):
-    """The parameters of each function that the text declares."""
-    return {name: [" ".join(one.split()) for one in listed.split(",")]
-            for name, listed in re.findall(r"\bint (pando_\w+)\(([^)]*)\);", text)}
-
-
-def asynchronous_forms(t):
-    """One whose prototype is left out must follow the rule in libpando(3)."""
-    declared = parameters(headers())
-    for name, text in pages():
-        for function in set(re.findall(r"pando_\w+_async", text[:text.index(" -")])) - set(parameters(text)):
-            *same, callback, _ = declared[function]
-            t.eq(same, [one for one in declared[function.removesuffix("_async")] if "*ret_" not in one], function)
-            t.ok("`%s`" % callback.split()[0] in text, "%s names the callback of %s" % (name, function))
-
-
-def definitions(text):
-    """Each struct and callback type, without white space."""
-    found = re.findall(r"^typedef [^;{]*\([^;]*;|^struct pando_\w+ \{.*?^\};", text, re.M | re.S)
-    return {"".join(one.split()) for one in found}
-
-
-def declarations(t):
-    source, manual = headers(), "".join(text for _, text in pages())
-    t.ok(len(definitions(source)) > 40, "types found in the headers")
-    t.eq(definitions(manual) ^ definitions(source), set(), "types that only the pages or only the headers have")
-    for prototype in re.findall(r"^\w[\w *]*\bpando_\w+\([^;{`]*\);", manual, re.M):
-        if not prototype.startswith("pando_"):
-            t.ok("".join(prototype.split()) in "".join(source.split()), "no header declares " + prototype)
-
-
-def results(t):
-    page = " ".join(dict(pages())["pando_text.3.md"].split())
-    declared = re.findall(r"\bPANDO_(\w+) = (?:0|-\d+)\b", headers().split("enum pando_result")[1].split("}")[0])
-    t.ok(len(declared) > 30, "results found in the header")
-    with open(os.path.join(pandotest.ROOT, "schema", "errors.def"), encoding="utf-8") as file:
-        texts = dict(re.findall(r"^  -?\d+\s+([A-Z0-9_]+): (.*)$", file.read().split("codes pando:")[0], re.M))
-    for name in declared:
-        text = texts.get(name, "not in errors.def")
-        t.ok("- `PANDO_%s`\\ %s." % (name, text[0].upper() + text[1:]) in page, "PANDO_%s: %s" % (name, text))
+    """Catches a declaration that the parser of man/from_headers.py overlooks."""
+    name = re.compile(r"\b(?:pando|PANDO)_\w+\b(?<!_)(?<!_H)")
+    declared = set(name.findall(headers()))
+    t.ok(len(declared) > 400, "names found in the headers")
+    t.eq(declared - set(name.findall("".join(text for _, text in pages()))), set(), "names that are on no page")
 
 
 def example(t, server, where, program, prints):
@@ -135,10 +89,7 @@ def run_examples(t):
 def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
-    runner.run("every function has a page", names)
-    runner.run("asynchronous forms follow the rule", asynchronous_forms)
-    runner.run("types and prototypes are those of the headers", declarations)
-    runner.run("every result is explained", results)
+    runner.run("every public name is on a page", names)
     runner.run("the examples do what they say", run_examples)
     runner.finish()
 

@@ -1,6 +1,4 @@
-/* The answers of a history. Programs get these from <pando/history.h>.
- *
- * Later versions may add fields at the end of every struct here but pando_position, and values to every enum. */
+/* The answers of a history. Programs get these from <pando/history.h>. */
 #ifndef PANDO_HISTORY_TYPES_H
 #define PANDO_HISTORY_TYPES_H
 
@@ -10,9 +8,9 @@
 
 /* What a node is to its keyspace. Only a query with PANDO_WITH_KEYS says so. */
 enum pando_key_role {
-	PANDO_ROLE_NONE = 0,
-	PANDO_ROLE_KEY = 1,
-	PANDO_ROLE_DIRECTORY = 2, /* the root too */
+	PANDO_ROLE_NONE = 0,      /* not part of a keyspace */
+	PANDO_ROLE_KEY = 1,       /* a key */
+	PANDO_ROLE_DIRECTORY = 2, /* a directory, or the root */
 	PANDO_ROLE_RESERVED = 3   /* a lease or a lock delay, or the directory of those */
 };
 
@@ -25,8 +23,8 @@ struct pando_past_node {
 	const struct pando_acl *acl; /* ends with a NULL scheme; NULL if not asked for */
 	bool redacted;   /* the caller lacks ADMIN, so the ACL's digest hashes are "x" */
 	bool unreadable; /* the caller lacks READ: the rest is zero, and descendants are left out */
-	unsigned
-		unknown; /* bits of enum pando_unknown; only with PANDO_PARTIAL, or in a purged change */
+	/* Bits of enum pando_unknown; only with PANDO_PARTIAL, or in a purged change. */
+	unsigned unknown;
 	enum pando_key_role key_role;
 	bool lease_ended; /* of a key: the lease that its ephemeral_owner stands for has ended since */
 	uint64_t key_flags; /* of a key: Consul's Flags */
@@ -37,8 +35,8 @@ struct pando_past_node {
 /* What the history does not know of a node at a zxid. */
 enum pando_unknown {
 	PANDO_UNKNOWN_DATA = 1, /* its data, and what the Stat says about that */
-	PANDO_UNKNOWN_CHILDREN =
-		2, /* it may have had more than are listed, and the Stat may miscount them */
+	/* It may have had more than are listed, and the Stat may miscount them. */
+	PANDO_UNKNOWN_CHILDREN = 2,
 	PANDO_UNKNOWN_SUBTREE = 4 /* whether it existed, and all below it: the rest is zero */
 };
 
@@ -50,26 +48,28 @@ struct pando_fold {
 	bool has_other_authors;
 };
 
+/* What has changed. */
 enum pando_change_kind {
-	PANDO_CHANGE_CREATED = 1,
-	PANDO_CHANGE_DELETED = 2,
-	PANDO_CHANGE_DATA = 3,
-	PANDO_CHANGE_ACL = 4,
-	PANDO_CHANGE_SESSION_OPENED = 5,
+	PANDO_CHANGE_CREATED = 1,          /* a node was created */
+	PANDO_CHANGE_DELETED = 2,          /* a node was deleted */
+	PANDO_CHANGE_DATA = 3,             /* its data was set */
+	PANDO_CHANGE_ACL = 4,              /* its ACL was set */
+	PANDO_CHANGE_SESSION_OPENED = 5,   /* a session began */
 	PANDO_CHANGE_SESSION_ATTACHED = 6, /* its client reconnected */
-	PANDO_CHANGE_SESSION_ENDED = 7,
-	PANDO_CHANGE_SESSION_TERMINATED =
-		8 /* by the super user; it ends then, or after its timeout */
+	PANDO_CHANGE_SESSION_ENDED = 7,    /* it ended */
+	/* By the super user; it ends then, or after its timeout. */
+	PANDO_CHANGE_SESSION_TERMINATED = 8
 };
 
+/* Why it has changed. */
 enum pando_cause {
-	PANDO_CAUSE_REQUEST = 1,
+	PANDO_CAUSE_REQUEST = 1,         /* a client asked for it */
 	PANDO_CAUSE_SESSION_CLOSED = 2,  /* by its client */
 	PANDO_CAUSE_SESSION_EXPIRED = 3, /* its client was silent for the session timeout */
 	PANDO_CAUSE_GRACE_EXPIRED = 4, /* its connection was closed, and the grace period ran out */
-	PANDO_CAUSE_TTL = 5,
-	PANDO_CAUSE_CONTAINER = 6,  /* it had no children left */
-	PANDO_CAUSE_MEMBERSHIP = 7, /* the ensemble's members changed */
+	PANDO_CAUSE_TTL = 5,           /* the node's time to live ran out */
+	PANDO_CAUSE_CONTAINER = 6,     /* it had no children left */
+	PANDO_CAUSE_MEMBERSHIP = 7,    /* the ensemble's members changed */
 	/* The session was terminated. If it waited for its timeout, silence_ms is not -1. */
 	PANDO_CAUSE_SESSION_TERMINATED = 8,
 	PANDO_CAUSE_LEASE_REVOKED = 9,  /* a client ended a lease of etcd's or Consul's API */
@@ -89,22 +89,22 @@ struct pando_command {
 /* One change of a node or of a session. */
 struct pando_change {
 	int64_t zxid;
-	int index;       /* among the changes of that zxid */
+	int index;       /* its position among the changes of that zxid */
 	int64_t time_ms; /* since 1970, by the leader's clock */
 	enum pando_change_kind kind;
 	enum pando_cause cause;
 	const char *path;                     /* NULL for a session's change */
-	const struct pando_past_node *before; /* NULL if the node did not exist */
-	const struct pando_past_node *after;  /* likewise */
-	int64_t session_id;                   /* that made the request, or ended; 0 for none */
-	const char *address;                /* of the client; NULL if there is none, or redacted */
+	const struct pando_past_node *before; /* the node before; NULL if it did not exist */
+	const struct pando_past_node *after;  /* the node afterwards; likewise */
+	int64_t session_id;  /* the session that made the request, or ended; 0 for none */
+	const char *address; /* the client's; NULL if there is none, or redacted */
 	const struct pando_acl *identities; /* as from pando_who_am_i; never NULL */
 	bool redacted;                      /* the caller lacks ADMIN: no address or identities */
 	bool http;                          /* requested through the HTTP API */
 	bool multi;                         /* as part of a transaction */
 	bool recursive;                     /* by a recursive delete outside a transaction */
-	int member;     /* that took the handshake, or last heard from an expired session; or -1 */
-	int timeout_ms; /* of a session that opened, attached or ended */
+	int member; /* the one that took the handshake, or last heard from an expired session; or -1 */
+	int timeout_ms;                      /* of a session that opened, attached or ended */
 	int64_t silence_ms;                  /* before a session expired; or -1 */
 	const struct pando_fold *fold;       /* NULL for none; only with PANDO_PARTIAL */
 	const struct pando_command *command; /* NULL for none; only with PANDO_WITH_COMMANDS */
@@ -116,6 +116,7 @@ struct pando_position {
 	int index;
 };
 
+/* Why changes are missing; see "GAPS" in pando-history(1). */
 enum pando_gap_reason {
 	PANDO_GAP_OVERLOAD = 1,
 	PANDO_GAP_SNAPSHOT = 2,
@@ -134,8 +135,8 @@ struct pando_gap {
 	int64_t after_zxid, last_zxid;
 	int64_t after_time_ms, last_time_ms; /* 0 if unknown */
 	enum pando_gap_reason reason;
-	const char *
-		path; /* of a gap in subtree_gaps: its subtree, or "" for sessions' events; else NULL */
+	/* Of a gap in subtree_gaps: its subtree, or "" for sessions' events; else NULL. */
+	const char *path;
 	bool is_open; /* the subtree is still excluded, so last_zxid means nothing */
 };
 
@@ -144,10 +145,11 @@ enum pando_history_stop {
 	PANDO_STOP_MORE = 0,   /* ask again with `previous`, even if this page is empty */
 	PANDO_STOP_END = 1,    /* the answer is complete */
 	PANDO_STOP_OLDEST = 2, /* going backwards, nothing older is kept */
-	PANDO_STOP_GAP = 3     /* gaps[0] comes next */
+	PANDO_STOP_GAP = 3     /* the first of `gaps` comes next */
 };
 
-/* One answer. Fields that belong to other calls are zero. */
+/* One answer. Fields that belong to other calls are zero. Later versions may add fields at the end of this struct and
+ * of those that it points to, though not to struct pando_position, and values to every enum of the history. */
 struct pando_history {
 	enum pando_history_stop stop;
 	const struct pando_gap *const *gaps; /* oldest first */
@@ -172,7 +174,7 @@ struct pando_history {
 	int64_t oldest_zxid, oldest_time_ms; /* changes above it are kept, but for the gaps */
 	int64_t newest_zxid, newest_time_ms;
 	int64_t bytes, max_bytes, max_age_ms;
-	const struct pando_gap *const *subtree_gaps; /* that hide only part of the tree */
+	const struct pando_gap *const *subtree_gaps; /* gaps that hide only part of the tree */
 	size_t subtree_gap_count;
 };
 

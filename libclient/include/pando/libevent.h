@@ -1,15 +1,4 @@
-/* libpando in a libevent loop. Everything is here: link with libpando and libevent_core.
- *
- *     struct pando *c;
- *     struct pando_libevent *in_loop;
- *     pando_new("127.0.0.1", &c);
- *     pando_start(c);
- *     in_loop = pando_libevent_attach(c, base);
- *     event_base_dispatch(base);
- *
- * pando_libevent_close ends the client and what binds it to the loop; in a callback of the client pando_close
- * does the same.
- */
+/* libpando in a libevent loop; see pando_process(3). Everything is inline: link with libpando and libevent_core. */
 #ifndef PANDO_LIBEVENT_H
 #define PANDO_LIBEVENT_H
 
@@ -42,7 +31,8 @@ static inline void pando_libevent_ready_(evutil_socket_t fd, short what, void *a
 		a->inside = 0;
 }
 
-/* Lets the loop drive a client that pando_start has started. NULL without memory. */
+/* Lets the loop drive a client that pando_start has started. It returns NULL if memory runs out or libevent refuses the
+ * event; the client is then still yours to close. */
 static inline struct pando_libevent *pando_libevent_attach(struct pando *c, struct event_base *base)
 {
 	struct pando_libevent *a = (struct pando_libevent *)calloc(1, sizeof *a);
@@ -59,7 +49,8 @@ static inline struct pando_libevent *pando_libevent_attach(struct pando *c, stru
 	return a;
 }
 
-/* pando_close, and the end of the binding. Allowed in callbacks. */
+/* Closes the client and frees the binding, which must not be NULL. It is allowed in the client's callbacks, where
+ * pando_close does the same. Elsewhere, pando_close would leave the binding in the loop. */
 static inline void pando_libevent_close(struct pando_libevent *a)
 {
 	if (a->inside) {

@@ -1,8 +1,4 @@
-/* A part of the tree, kept in memory and up to date.
- *
- * It is read once; then every change is followed. After a broken connection pando tells what was
- * missed, and nothing is read again; with ZooKeeper, which does not, the whole is read again and
- * compared. */
+/* A subtree that is kept in memory and up to date. pando_cache(3) says what outages and ACLs do to it. */
 #ifndef PANDO_CACHE_H
 #define PANDO_CACHE_H
 
@@ -17,48 +13,52 @@ extern "C" {
 
 struct pando_cache;
 
+/* What has happened. */
 enum pando_cache_event_type {
-	PANDO_CACHE_ADDED = 1,
-	PANDO_CACHE_CHANGED = 2,
-	PANDO_CACHE_REMOVED = 3,
-	PANDO_CACHE_READY = 4, /* loaded: at first, and again after a failure */
-	PANDO_CACHE_FAILED = 5 /* out of date, see the result; after a refusal it keeps trying */
+	PANDO_CACHE_ADDED = 1,   /* a node was loaded or created */
+	PANDO_CACHE_CHANGED = 2, /* its data was set */
+	PANDO_CACHE_REMOVED = 3, /* it was deleted, or found to be unreadable */
+	PANDO_CACHE_READY = 4,   /* the load is complete: the first, or one after a failure */
+	/* The contents are out of date, and `result` says why. After a refusal the cache keeps trying. */
+	PANDO_CACHE_FAILED = 5
 };
 
+/* A node in the cache. */
 struct pando_cache_node {
 	const char *path;
-	const void *data; /* with a zero byte behind it; NULL when the node has null */
+	const void *data; /* followed by a NUL byte; NULL for null data */
 	size_t data_len;
 	const struct pando_stat *stat;
 };
 
+/* An event is valid until the callback returns. */
 struct pando_cache_event {
 	enum pando_cache_event_type type;
-	const struct pando_cache_node *node; /* as it is now, or was; NULL with READY and FAILED */
+	const struct pando_cache_node *node; /* its last known state; NULL with READY and FAILED */
 	int result;
 };
-/* Called in the order of the changes; between two connections several changes of one node may be
- * one. */
+/* Called in the order of the changes. Rapid changes to one node may be coalesced, but the last one is never missed. */
 typedef void pando_cache_fn(
 	struct pando_cache *cache, const struct pando_cache_event *event, void *arg);
 
-/* Follows path and everything below it; the node itself may come later. fn may be NULL. NULL: no
- * memory, or no path. */
+/* Loads `path` and its descendants, then follows every change. The node need not exist yet, and may be deleted and
+ * created again. `fn` may be NULL. It returns NULL on failure. */
 struct pando_cache *pando_cache_new(
 	struct pando *c, const char *path, pando_cache_fn *fn, void *arg);
-/* NULL is fine. */
+/* Frees the cache. NULL is fine. */
 void pando_cache_free(struct pando_cache *cache);
 
-/* Waits until everything has been read. PANDO_OK, PANDO_TIMED_OUT, or why it failed. */
+/* Returns PANDO_OK when the initial load is complete, PANDO_TIMED_OUT, or the error that prevents the load. ZooKeeper
+ * before 3.6 has no persistent watches, and the result is PANDO_UNIMPLEMENTED. */
 int pando_cache_wait(struct pando_cache *cache, int timeout_ms);
 
-/* Calls fn for each node that the client may not read, which the cache leaves out with all below it; and with the
- * cache's own path when it fails. What is so already is reported before this returns. */
+/* Sets a callback that is told of each node that the client may not read, and of the cache's own path when the cache
+ * fails; see "Errors" in libpando-recipes(3). */
 int pando_cache_on_failure(struct pando_cache *cache, pando_failure_fn *fn, void *arg);
 
-/* Calls fn for a node, if it is there; for the names of its children, in order; and for every node
- * in order of paths. They return how many there were. From any thread; the cache does not change
- * meanwhile, so fn must not wait, nor call the cache. */
+/* Call a function for one node, for its children, or for all nodes, in path order, and return the number of nodes. They
+ * may be called from any thread. The cache is locked during the call, so the function must not block or use the
+ * cache. */
 typedef void pando_cache_node_fn(const struct pando_cache_node *node, void *arg);
 size_t pando_cache_get(
 	struct pando_cache *cache, const char *path, pando_cache_node_fn *fn, void *arg);

@@ -1,15 +1,4 @@
-/* A lock that threads share and that is re-entrant per thread, like Apache Curator's InterProcessMutex.
- *
- *     struct pando_mutex *mutex = pando_mutex_new(client, "/locks/report", NULL);
- *     if (pando_mutex_lock(mutex, 5000) == PANDO_OK) {
- *             ... the work, which may lock and unlock it again ...
- *             pando_mutex_unlock(mutex);
- *     }
- *     pando_mutex_free(mutex);
- *
- * Every thread that locks it queues with a node of its own, as a pando_lock_new of the same path
- * does. So threads exclude one another and other processes, first come, first served. The client
- * must have been started with pando_start_thread. */
+/* A lock that threads share and that is re-entrant per thread; see pando_mutex(3). */
 #ifndef PANDO_MUTEX_H
 #define PANDO_MUTEX_H
 
@@ -24,31 +13,31 @@ extern "C" {
 
 struct pando_mutex;
 
-/* The arguments are those of pando_lock_new, but the options `reentrant` and `again` are ignored.
- * The callback gets the grant of the thread concerned, and must neither drop nor free it. NULL on
- * failure: see pando_last_error. */
+/* Takes the arguments of pando_lock_new, but ignores the options `reentrant` and `again`. The callback receives the
+ * grant of the thread concerned, and must not drop or free it. The client must have been started with
+ * pando_start_thread. It returns NULL on failure. */
 struct pando_mutex *pando_mutex_new(
 	struct pando *c, const char *path, const struct pando_grant_options *options);
 
-/* As pando_grant_use_kazoo_names. Call it before any thread uses the mutex. */
+/* Lets the mutex share its path with kazoo instead of Curator; see pando_grant_use_kazoo_names. Call it before any
+ * thread uses the mutex. */
 void pando_mutex_use_kazoo_names(struct pando_mutex *mutex);
 
-/* Releases the lock if any thread holds it, and frees the mutex. No other thread may be inside one
- * of its functions. NULL is fine. */
+/* Releases the lock, whichever thread holds it, and frees the handle. No other thread may be using it. A thread that
+ * exits does not release the lock. NULL is fine. */
 void pando_mutex_free(struct pando_mutex *mutex);
 
-/* Acquires the lock for the calling thread, with the results of pando_grant_take. In a thread that
- * holds it already this only counts, unless the lock has been lost: then the result is the reason
- * (PANDO_SESSION_EXPIRED, PANDO_NO_NODE, PANDO_CLOSED ...) until the thread has unlocked it fully.
- * Each PANDO_OK needs one pando_mutex_unlock. */
+/* Acquires the lock for the calling thread, with the results of pando_grant_take. If the thread holds it already, this
+ * counts one more level without asking the server. If it has been lost, the result is the reason, such as
+ * PANDO_SESSION_EXPIRED, PANDO_NO_NODE or PANDO_CLOSED, until the thread has unlocked it fully. */
 int pando_mutex_lock(struct pando_mutex *mutex, int timeout_ms);
 
 /* The same, but returns PANDO_TIMED_OUT instead of waiting for another thread or process. */
 int pando_mutex_try(struct pando_mutex *mutex);
 
-/* Undoes one lock of the calling thread; the last releases it. PANDO_OK, or the reason if the lock
- * was lost meanwhile, which counts as an unlock too. PANDO_WRONG_TIME: this thread has not locked
- * it, and nothing was changed. */
+/* Undoes one successful lock of the calling thread. The last one releases the lock. If the lock was lost meanwhile, it
+ * returns the reason, and still counts. In a thread that has not locked the mutex, it returns PANDO_WRONG_TIME and
+ * changes nothing. */
 int pando_mutex_unlock(struct pando_mutex *mutex);
 
 /* Whether the calling thread holds the lock now, in the sense of pando_grant_held. */

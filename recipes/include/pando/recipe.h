@@ -1,12 +1,5 @@
-/* What the recipes of libpando-recipes have in common.
- *
- * Objects (locks, queues, caches ...) are made for a started client. That may be closed at any time, also while
- * threads are in their functions: these return PANDO_CLOSED from then on. Each object has still to be freed.
- *
- * When a constructor returns NULL, pando_last_error and pando_last_error_text say why. Every function accepts that
- * NULL, and returns PANDO_INVALID, or else false, 0 or NULL.
- *
- * A timeout_ms is how long the whole may take: 0 and PANDO_FOREVER set no limit, and less is PANDO_INVALID. */
+/* What the recipes have in common. Read libpando-recipes(3) first: it has the rules that all of them share, for closing
+ * the client, failed constructors, refusals, threads and timeouts. */
 #ifndef PANDO_RECIPE_H
 #define PANDO_RECIPE_H
 
@@ -19,16 +12,17 @@ extern "C" {
 #pragma GCC visibility push(default)
 #endif
 
-/* What came of an asynchronous recipe. Where a function takes one, PANDO_OK from it means that this
- * is called exactly once, perhaps before the function returns; any other value that it is not
- * called. */
+/* The callback of most asynchronous recipes. If an asynchronous form returns PANDO_OK, its callback is called exactly
+ * once, **perhaps before the function returns**. Otherwise it is never called. */
 typedef void pando_result_fn(struct pando *c, int result, void *arg);
 
-/* Reports that an object cannot read `path`, and why; and with PANDO_OK that this is over. The object keeps trying. */
+/* Gets the node that cannot be read and the reason, and later PANDO_OK when that is over. The object keeps trying.
+ * Failures that began earlier are reported before the function that sets the callback returns. */
 typedef void pando_failure_fn(int result, const char *path, void *arg);
 
-/* The path of a child of `parent` that stands for any text, percent-encoded. For free(3); NULL as from a
- * constructor. */
+/* Turns any `name` into the path of a child of `parent`, as for a lock on each of many items. It percent-encodes the
+ * name as in a URL, including the names `.` and `..`; an empty one becomes `%`. Free the path with free(3). On failure
+ * it returns NULL, like a constructor. */
 char *pando_child_path(const char *parent, const char *name);
 
 #ifdef __GNUC__
