@@ -505,6 +505,27 @@ static void test_libevent(void)
 	event_base_free(base);
 }
 
+static void close_binding(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	CHECK_IS(reply->result, PANDO_CLOSED);
+	pando_libevent_close(arg);
+}
+
+static void test_libevent_closed_while_closing(void)
+{
+	struct pando *c;
+	struct event_base *base = event_base_new();
+	CHECK_IS(pando_new(servers, &c), PANDO_OK);
+	CHECK_IS(pando_start(c), PANDO_OK);
+	struct pando_libevent *binding = pando_libevent_attach(c, base);
+	if (binding == NULL)
+		abort();
+	CHECK_IS(pando_sync_async(c, "/", 0, close_binding, binding), PANDO_OK);
+	pando_libevent_close(binding);
+	event_base_free(base);
+}
+
 /* --- a child process */
 
 static void test_fork(void)
@@ -644,6 +665,7 @@ static void test_calls(void)
 	test_nobody_there();
 	test_own_loop();
 	test_libevent();
+	test_libevent_closed_while_closing();
 	test_fork();
 }
 

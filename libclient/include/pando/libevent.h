@@ -10,7 +10,7 @@
 struct pando_libevent {
 	struct pando *client;
 	struct event *event;
-	int inside; /* in pando_process */
+	int inside; /* in pando_process or pando_close, which run callbacks */
 };
 
 static inline void pando_libevent_free_(struct pando_libevent *a)
@@ -54,9 +54,10 @@ static inline struct pando_libevent *pando_libevent_attach(struct pando *c, stru
 static inline void pando_libevent_close(struct pando_libevent *a)
 {
 	if (a->inside) {
-		pando_close(a->client); /* the binding goes when pando_process returns */
+		pando_close(a->client); /* the binding goes when the outer call returns */
 		return;
 	}
+	a->inside = 1;
 	(void)event_del(a->event);
 	pando_close(a->client);
 	pando_libevent_free_(a);
