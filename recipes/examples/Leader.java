@@ -24,6 +24,7 @@ public class Leader {
             Thread.sleep(1000);
             // While disconnected, start no work: another process may lead by now.
             if (!client.getZookeeperClient().isConnected()) {
+                System.err.println("disconnected; waiting");
                 continue;
             }
             try {

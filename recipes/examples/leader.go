@@ -90,6 +90,7 @@ func lead(conn *zk.Conn, node, state string) error {
 		time.Sleep(time.Second)
 		// While disconnected, start no work: another process may lead by now.
 		if conn.State() != zk.StateHasSession {
+			log.Print("disconnected; waiting")
 			continue
 		}
 		// The server applies the write only if our node still exists. After a disconnect it may or may not

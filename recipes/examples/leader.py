@@ -22,6 +22,7 @@ def lead(client: KazooClient, node: str, state: str) -> None:
         time.sleep(1)
         # While disconnected, start no work: another process may lead by now.
         if not client.connected:
+            print("disconnected; waiting", file=sys.stderr)
             continue
         # The server applies the write only if our node still exists.
         write = client.transaction()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The example elections in Python, Java and Go, on a server with TLS and closed access, with a paused leader."""
+"""The example elections in Python, Java and Go, on a server with TLS and closed access: an outage, a paused leader."""
 
 import pathlib
 import signal
@@ -30,12 +30,19 @@ def gives_up(t, program):
          program.output.text())
 
 
+def outage(d, leader):
+    d[1].kill9()
+    leader.wait_until(lambda: "disconnected; waiting" in leader.output.text(), "the leader to stop working")
+    d[1].start()
+
+
 def paused_leader(t, d, words, path):
     words = [*words, d[1].hosts, "prod/ca.crt", "app", "app.password", path]
     with Service(words, cwd=d.home) as old:
         old.wait_until(lambda: tokens(old), "the first to lead")
         with Service(words, cwd=d.home) as new:
             d.until(f"test $(pando ls {path}/election | wc -l) = 2")
+            outage(d, old)
             writes = len(tokens(old))
             old.wait_until(lambda: len(tokens(old)) > writes + 1, "two more writes")
             t.eq(tokens(new), [], "the standby's writes")

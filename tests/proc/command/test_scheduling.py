@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`pando lock --once-within` and `pando elect --check`."""
+"""`pando lock --once-within` and the health checks of `--check`."""
 
 import json
 import pathlib
@@ -80,8 +80,8 @@ def bad_input(t, tool):
         tool.fails(2, says, "lock", *options.split(), "/bad", "--", "true")
 
 
-def checked(script, start="0", interval="100ms"):
-    return ["elect", "--check", script, "--check-interval", interval, "--check-start", start]
+def checked(script, start="0", interval="100ms", command=("elect",)):
+    return [*command, "--check", script, "--check-interval", interval, "--check-start", start]
 
 
 def a_check_that_hangs(t, tool):
@@ -109,6 +109,14 @@ def gives_way(t, tool):
     leader.end(signal.SIGTERM)
 
 
+def checks_of_other_commands(t, tool):
+    for command, *operands in ((["lock"], "/sick-lock"), (["semaphore"], "/sick-lease", "1"), (ONCE, "/sick-once")):
+        status, _, err = tool.run(*checked("false", command=command), *operands, *HANGS)
+        t.ok(status == 1 and b"(3 of 3); stopping" in err, f"{command}: {status}: {err}")
+    t.eq(tool.must("lock", "-w", "0", "/sick-lock", "--", "echo", "next"), "next\n", "the lock is free")
+    t.eq(fire(tool, "/sick-once"), SKIPPED, "a run that was stopped counts")
+
+
 def backs_off(t, tool):
     with Service([TOOL, *checked("false"), "--again", "/spin", *HANGS], env=environment(tool.server)) as leader:
         leader.wait_until(lambda: "again in 2 s" in leader.output.text(), "a second term to end")
@@ -119,7 +127,8 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server(SETTINGS) as server:
         for test in (once_for_each_firing, by_hand, any_exit_counts, only_a_waiter_repeats, bad_input,
-                     a_check_that_hangs, only_failures_in_a_row, time_to_start, gives_way, backs_off):
+                     a_check_that_hangs, only_failures_in_a_row, time_to_start, gives_way, backs_off,
+                     checks_of_other_commands):
             runner.run(test.__name__.replace("_", " "), test, Tool(runner, server))
     runner.finish()
 
