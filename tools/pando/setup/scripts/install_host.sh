@@ -10,6 +10,8 @@ host=${dir##*/}
 etc=/etc/pando
 # What this script last installed as pando.conf, to tell edits on the host from changes to this directory.
 installed=$etc/.installed.conf
+# The files that this run has replaced.
+previous=$etc/.previous
 POSTPONED=75
 PATIENCE_S=600
 
@@ -31,10 +33,19 @@ settings() {
 
 trusts() { pando cert check --ca "$1" "$2" >/dev/null 2>&1; }
 
+# is_retired NAME: whether that is the backup key, and this directory keeps it under another name.
+is_retired() {
+	[ "$1" = backup.key ] || return 1
+	for old in "$dir"/backup-*.key; do
+		! cmp -s "$old" "$etc/$1" || return 0
+	done
+	return 1
+}
+
 check_keys() {
 	for file in "$dir"/*.key; do
 		name=${file##*/}
-		[ "$name" = server.key ] || [ ! -e "$etc/$name" ] || cmp -s "$file" "$etc/$name" ||
+		[ "$name" = server.key ] || [ ! -e "$etc/$name" ] || cmp -s "$file" "$etc/$name" || is_retired "$name" ||
 			die "$etc/$name is another key, and is never overwritten; nothing was changed." \
 				"If you have made the setup directory again, see \"The setup directory is lost\"" \
 				"in docs/operate/incidents.md"
@@ -66,9 +77,10 @@ check_edits() {
 }
 
 is_running() { systemctl -q is-active pandod; }
+may_restart() { $safe || $force || ! is_running; }
 
 require_restart_is_safe() {
-	if is_running && ! $safe && ! $force; then
+	if ! may_restart; then
 		say "$1 needs a restart, and the other members are not known to have a quorum without this one." \
 			"Repeat this when \`pando status\` succeeds, or accept an outage with --force" >&2
 		exit $POSTPONED
@@ -79,8 +91,14 @@ require_restart_is_safe() {
 install_packages() {
 	[ $# -gt 0 ] || return 0
 	plan=$(apt-get -s install "$@") || die "$plan"
+	case $plan in *DOWNGRADED*)
+		grep -q '^entryLevel' $etc/pando.conf || $force ||
+			die "these packages are older than those installed, and entryLevel is not set." \
+				"See \"Keeping a way back\" in docs/operate/upgrading.md"
+		;;
+	esac
 	case $plan in *"Inst pando-server "*) require_restart_is_safe "the package" ;; esac
-	DEBIAN_FRONTEND=noninteractive apt-get -qq -o APT::Sandbox::User=root install "$@"
+	DEBIAN_FRONTEND=noninteractive apt-get -qq -o APT::Sandbox::User=root --allow-downgrades install "$@"
 }
 
 # put NAME MODE
@@ -90,6 +108,7 @@ put() {
 	else
 		install -m "$2" -g pando "$dir/$1" $etc/.new
 		sync $etc/.new
+		[ ! -e "$etc/$1" ] || ln "$etc/$1" $previous/
 		mv $etc/.new "$etc/$1"
 		say "installed $etc/$1"
 		copied=true
@@ -109,26 +128,32 @@ install_files() {
 # Sets report. Only the unit's own file is checked inside the unit's sandbox. pandod would ignore a mistyped key.
 check_settings() {
 	report=$(pandod -c $etc/pando.conf --check 2>&1 </dev/null) || return
-	$changed || return 0
+	$changed && may_restart || return 0
 	case $report in *"unknown key"*) $force || return ;; esac
 	printf '%s\n' "$report" | grep warn >&2 || true
 }
 
-# Settings that cannot take effect now are not installed, or the next crash would apply them unseen.
-install_settings() {
+# What is left in /etc/pando is what the next crash would start with. So settings that cannot take effect now are not
+# installed, and files that pandod rejects are taken back.
+install_configuration() {
 	[ "$(settings "$dir/pando.conf")" = "$(settings $etc/pando.conf)" ] || changed=true
+	# An edit on the host may never have been applied.
+	[ ! -e $installed ] || [ "$(settings "$dir/pando.conf")" = "$(settings $installed)" ] || changed=true
+	trap '' HUP INT PIPE
+	rm -rf $previous
+	mkdir -m 700 $previous
+	install_files
+	if ! $changed || may_restart; then
+		put pando.conf 640
+	fi
+	if ! check_settings; then
+		find $previous -mindepth 1 -exec mv -t $etc {} +
+		die "the previous settings are back. Correct ensemble.conf or its files, and run pando setup: $report"
+	fi
+	rm -r $previous
 	if $changed || $restart; then
 		require_restart_is_safe "applying the settings"
 	fi
-	trap '' HUP INT PIPE
-	rm -f $etc/.previous.conf
-	[ ! -e $etc/pando.conf ] || ln $etc/pando.conf $etc/.previous.conf
-	put pando.conf 640
-	if ! check_settings; then
-		cmp -s $etc/.previous.conf $etc/pando.conf || mv $etc/.previous.conf $etc/pando.conf || true
-		die "the previous settings are back. Correct ensemble.conf, and run pando setup: $report"
-	fi
-	rm -f $etc/.previous.conf
 	install -m 600 $etc/pando.conf $installed
 }
 
@@ -148,6 +173,9 @@ run_server() {
 		systemctl -q enable pandod
 		systemctl restart pandod || die "pandod does not start; see \`journalctl -u pandod\` there"
 		say "pandod has started"
+	elif has_failed; then
+		say "pandod has failed; see \`journalctl -u pandod\` there. --restart starts it" >&2
+		exit $POSTPONED
 	else
 		say "up to date, but pandod is stopped; --restart starts it"
 	fi
@@ -164,8 +192,7 @@ install_here() {
 	install_packages "$@"
 	command -v pandod >/dev/null || die "pandod is not installed; name its packages as arguments"
 	[ -d $etc ] || install -d $etc
-	install_files
-	install_settings
+	install_configuration
 	run_server
 }
 
@@ -185,7 +212,12 @@ can_be_spared() {
 	all=$(status "$PANDO_SERVERS")
 	serving=$(echo "$all" | grep -cE '"serves":true.*"mode":"(leader|follower)"')
 	voters=$(echo "$all" | sed -n 's/.*"voters":\([0-9]*\).*/\1/p' | sort -n | tail -n 1)
-	[ -n "$voters" ] && [ $((serving == voters || 2 * (serving - 1) > voters)) = 1 ]
+	if [ -n "$voters" ]; then
+		[ $((serving == voters || 2 * (serving - 1) > voters)) = 1 ]
+	else
+		# Without mntr, no member says how many vote.
+		pando status >/dev/null 2>&1
+	fi
 }
 
 # sudo needs the terminal for its password, so the files travel first. They wait in memory, where only this user can
