@@ -146,7 +146,8 @@ static int require_mechanism(const char *name, const char *package, struct rt_er
 		if (strcmp(*installed, name) == 0)
 			return 0;
 	return rt_err_set(ret_err, PANDO_EINVAL,
-		"Cyrus SASL's %s plugin is not installed; on Debian it is in %s", name, package);
+		"Cyrus SASL's %s plugin was not found at startup; install it (%s on Debian), and restart",
+		name, package);
 }
 
 static int check_kerberos(struct accounts *accounts, struct rt_err *ret_err)
