@@ -7,6 +7,8 @@ docs_env = environment({
 docs_python = find_program('/usr/bin/python3', 'python3')
 test('docs-references', docs_python, args: [files('test_references.py')], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['quick', 'fast', 'docs'], timeout: 300)
+test('docs-procedures', docs_python, args: [files('test_procedures.py')], env: docs_env, depends: pandod_exe,
+  suite: ['quick', 'fast', 'docs'], timeout: 300)
 test('docs-messages', docs_python, args: [files('test_messages.py')], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs', 'big'], timeout: 300)
 test('docs-securing', docs_python,

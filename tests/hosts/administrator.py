@@ -45,6 +45,13 @@ def home(host):
     return host.root / "home" / USER
 
 
+def drop_in(root, service, text):
+    """Writes the file that `systemctl edit` would."""
+    directory = root / f"etc/systemd/system/{service}.service.d"
+    directory.mkdir(exist_ok=True)
+    (directory / "override.conf").write_text(text)
+
+
 def give_packages(host, directory):
     host.must("rm -f *.deb", USER)
     for package in directory.glob("*.deb"):
@@ -61,12 +68,15 @@ def fresh_hosts(work, count=3):
         for name in [f"zoo{n}" for n in range(1, count + 1)] + ["admin"]:
             machines.overlay(root, work / name, work / f"{name}.overlay")
             shutil.copytree(packages, work / name / "packages")
+            # Stopping ssh stands for a host that is down, so it ends the connections too.
+            drop_in(work / name, "ssh", "[Service]\nKillMode=control-group\n")
             hosts.append(stack.enter_context(machines.Host(name, work / name)))
             hosts[-1].must(f"useradd -m -s /bin/bash {USER}; echo '{USER} ALL=NOPASSWD: ALL' >/etc/sudoers.d/{USER}")
         *members, admin = hosts
-        # The default key exchange would take most of the test's CPU time.
+        # A key exchange for each command would take most of the test's CPU time.
         key = admin.must("umask 077; mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub\n"
                          "echo StrictHostKeyChecking accept-new >.ssh/config\n"
+                         "printf 'Control%s\\n' 'Master auto' 'Path ~/.ssh/%h' 'Persist 5' >>.ssh/config\n"
                          "echo KexAlgorithms ecdh-sha2-nistp256 >>.ssh/config", USER)
         for host in members:
             host.must(f"umask 077; mkdir .ssh; echo {key} >.ssh/authorized_keys", USER)

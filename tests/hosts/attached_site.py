@@ -6,6 +6,8 @@
 """
 
 import contextlib
+import re
+import shlex
 
 import attached
 import machines
@@ -15,9 +17,28 @@ from machines import until
 
 VOTERS = [f"zoo{n}.example.net" for n in (1, 2, 3)]
 AT_ADMIN = ["nsenter", "--net=/run/netns/admin"]
+(APPLY,) = blocks("deploying", "Change a setting")
+
+
+def addresses(names, port):
+    return ",".join(f"{name}:{port}" for name in names)
+
+
+def edited(text, settings):
+    keys = {line.split("=")[0] for line in settings.splitlines() if line}
+    kept = [line for line in text.splitlines() if line.split("=")[0] not in keys]
+    return "\n".join(kept + [line for line in settings.splitlines() if "=" in line]) + "\n"
+
+
+def printed_commands(advice):
+    """The next steps in the output of `pando setup`. doctor's status would depend on the machine's speed."""
+    return "\n".join(re.findall(r"^  (?!pando doctor)(.*)", advice, re.M))
 
 
 class Site(contextlib.ExitStack):
+    # What the administrator's shell has run before each script.
+    profile = SECURED
+
     def __init__(self, t, admin, hosts):
         super().__init__()
         self.t, self.admin, self.apps, self.rounds = t, admin, None, 0
@@ -25,25 +46,47 @@ class Site(contextlib.ExitStack):
         machines.call("mount", "--bind", admin.root / "etc/hosts", "/etc/hosts")
 
     def run(self, script):
-        return self.admin.run(SECURED + script, USER)
+        return self.admin.run(self.profile + script, USER)
 
     def must(self, script):
-        return self.admin.must(SECURED + script, USER)
+        return self.admin.must(self.profile + script, USER)
 
-    def attach(self, names=VOTERS):
+    def save(self, path, text):
+        self.must(f"printf %s {shlex.quote(text)} >{path}")
+
+    def configure(self, settings):
+        """Puts these lines into ensemble.conf, in place of those with the same keys. A bare key is only removed."""
+        conf = home(self.admin) / "prod/ensemble.conf"
+        conf.write_text(edited(conf.read_text(), settings))
+
+    def metrics(self, name):
+        """Its value on each member."""
+        ask = 'echo mntr | openssl s_client -quiet -cert "$PANDO_CERT" -key "$PANDO_KEY" {}:2181'
+        return [re.search(rf"^{name}\t(\S+)", self.run(ask.format(host))[1], re.M)[1] for host in VOTERS]
+
+    def has_voters(self, *ids):
+        until(f"the voters are {ids}", lambda: ids == tuple(
+            map(int, re.findall(r"^server\.(\d+)=.*:participant", self.run("pando members")[1], re.M))))
+
+    def go_through(self, *procedures):
+        """Each is a test, and starts where the one before ended."""
+        for procedure in procedures:
+            self.t.run(procedure.__name__, procedure, self)
+
+    def attach(self, names=VOTERS, etcd=True):
         """Restarts the applications, with the present ca.crt."""
         self.close()
         self.must("cp prod/ca.crt .")
         self.rounds += 1
         self.apps = self.enter_context(attached.Applications(attached.Target(
-            *(",".join(f"{name}:{port}" for name in names) for port in (2181, 2379)), ca=home(self.admin) / "ca.crt",
+            addresses(names, 2181), addresses(names, 2379) if etcd else None, ca=home(self.admin) / "ca.crt",
             login="shop:" + self.must("cat shop.password"), root=f"/shop/{self.rounds}", prefix=AT_ADMIN)))
 
     def pids(self):
         return [host.show("MainPID") for host in self.members]
 
     def check(self, step, **expected):
-        in_sync(self.admin)
+        in_sync(self.admin, self.profile)
         self.apps.check(step, **expected)
 
     def doctor_is_content(self):
@@ -63,7 +106,7 @@ class Site(contextlib.ExitStack):
             self.apps.check("a run with a member down")
         finally:
             self.members[0].must("systemctl start pandod ssh")
-        in_sync(self.admin)
+        in_sync(self.admin, self.profile)
 
     def thrice(self, script, *says_when_down):
         """As in a terminal, the first run goes on after an error."""

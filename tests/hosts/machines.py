@@ -144,11 +144,11 @@ class Host:
             shell = ["runuser", "-l", user, "-c", shlex.join(shell)]
         return ["nsenter", "-t", str(self.pid), "-a", "-r", "-w", *shell]
 
-    def run(self, script, user=None):
+    def run(self, script, user=None, timeout=4 * PATIENCE):
         """(exit status, standard output and error as one text). The script ends at the first command that fails."""
         done = subprocess.run(self._enter(script, user), env={"PATH": PATH},
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              timeout=2 * PATIENCE, check=False)
+                              timeout=timeout, check=False)
         return done.returncode, done.stdout.decode(errors="replace")
 
     def run_at_terminal(self, script, user, password):
@@ -168,7 +168,7 @@ class Host:
 
     def must(self, script, user=None):
         status, text = self.run(script, user)
-        assert status == 0, f"{self.name}: {script}: status {status}\n{text}{self.run('journalctl -n 20')[1]}"
+        assert status == 0, f"{self.name}: {script}: status {status}\n{text}{self.run('journalctl -n 20 -u pandod')[1]}"
         return text.strip()
 
     def write(self, path, text):

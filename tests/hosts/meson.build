@@ -8,10 +8,9 @@ if get_option('prefix') == '/usr/local'
   test('hosts-unit', python, args: files('test_unit.py'), env: hosts_env, depends: [pandod_exe, pando_exe],
     suite: ['install', 'ci'], timeout: 600)
 endif
-# These share a cache.
-foreach name : ['guides', 'image']
+foreach name : ['backups', 'security', 'first_year', 'by_hand', 'guides', 'setup_advice', 'image']
   test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: tool_env, suite: 'hosts',
-    depends: [pandod_exe, pando_exe], is_parallel: false, timeout: 3600)
+    depends: [pandod_exe, pando_exe], timeout: 3600)
 endforeach
 test('hosts-chart', debian_python, args: files('test_chart.py'), env: tool_env, depends: [pandod_exe, pando_exe],
   suite: 'hosts', is_parallel: false, timeout: 7200)

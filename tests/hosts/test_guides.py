@@ -2,27 +2,19 @@
 """The guides' own blocks, run by an administrator with ssh and sudo on three Debian hosts, from the packages."""
 
 import pathlib
-import re
 import sys
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
 
-import debian  # noqa: E402
-import first_year  # noqa: E402
 import pages  # noqa: E402
-from administrator import (RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, complaints, fresh_hosts,  # noqa: E402
-                           give_packages, in_sync, start)
+from administrator import SECURED, USER, blocks, complaints, fresh_hosts, home, in_sync, start  # noqa: E402
+from attached_site import VOTERS, Site, printed_commands  # noqa: E402
 from command import expect  # noqa: E402
-from machines import until  # noqa: E402
+from machines import call, until  # noqa: E402
 
 CONF = "/etc/pando/pando.conf"
-SERVERS = "zoo1.example.net:2181,zoo2.example.net:2181,zoo3.example.net:2181"
-PLAIN = f"export PANDO_SERVERS={SERVERS}\n"
-DEPLOYING, UPGRADING, RECIPES = "docs/operate/deploying.md", "docs/operate/upgrading.md", "docs/use/recipes.md"
-
-# One session holds a lock throughout, while others write.
-LOAD = """pando lock /load -- sh -ec 'until test -e /stop; do pando create -ps /writes/n >>/written; sleep 0.1; done'"""
+SERVERS = ",".join(name + ":2181" for name in VOTERS)
 
 
 def setting_up(t, admin, members):
@@ -43,18 +35,18 @@ def setting_up(t, admin, members):
         host.must("pando status; sudo test ! -e /var/lib/pando/initialize", USER)
         until("a backup", lambda: host.run("ls /var/lib/pando/backups/*")[0] == 0)
         t.eq(host.must("journalctl -q -u pandod -p err"), "", "errors in the journal")
-    t.ok(admin.run(PLAIN + "pando --timeout 2s ls /", USER)[0] != 0, "a client without TLS is refused")
+    t.ok(admin.run(f"pando -s {SERVERS} --timeout 2s ls /", USER)[0] != 0, "a client without TLS is refused")
 
 
-def rebooting(t, admin, members, login):
-    admin.must(login + "pando create /rebooted yes", USER)
+def rebooting(t, admin, members):
+    admin.must(SECURED + "pando create /rebooted yes", USER)
     for host in members:
         host.reboot()
-    in_sync(admin, login)
-    t.eq(admin.must(login + "pando --linearizable get /rebooted", USER), "yes", "the tree")
+    in_sync(admin)
+    t.eq(admin.must(SECURED + "pando --linearizable get /rebooted", USER), "yes", "the tree")
 
 
-def purging(t, host, remaining):
+def purging(t, host):
     settings = host.must(f"cat {CONF}")
     host.must("apt-get remove -y pando-server")
     t.eq(host.show("MainPID"), "0", "the server has stopped")
@@ -62,40 +54,13 @@ def purging(t, host, remaining):
     t.eq(host.must(f"cat {CONF}"), settings, "a removal keeps the settings")
     expect(t, host.run("apt-get purge -y pando-server"), 0, "Keeping pando's data")
     t.eq(host.must("find /etc /usr -name 'pandod.service*' -o -name pandod -o -name pando.conf"), "", "leftovers")
-    t.eq(host.must("find /etc /var/lib -name state.db -o -name backup.key").split(), remaining, "what is kept")
-
-
-def deploying_the_release(t, admin, members):
-    for number, host in enumerate(members, 1):
-        give_packages(host, debian.released_packages(RELEASE_COMMIT))
-        host.must("sudo apt-get install -y ./*.deb", USER)
-        host.write("/lines", pages.block(DEPLOYING, "serverId=1").replace("serverId=1", f"serverId={number}"))
-        host.must(f"cat /lines >>{CONF}; touch /var/lib/pando/initialize; systemctl enable --now pandod")
-    in_sync(admin, PLAIN)
-    t.ok(RELEASE in admin.run(PLAIN + "pando doctor")[1], f"the members run {RELEASE}")
-
-
-def upgrading_under_load(t, admin, members):
-    settings = [host.must(f"cat {CONF}; stat -c '%U %G %a' {CONF}") for host in members]
-    admin.write("/load", PLAIN + LOAD)
-    admin.must("systemd-run -u load -r sh /load")
-    until("the load has begun", lambda: admin.run("test -s /written")[0] == 0)
-    admin.must(PLAIN + pages.block(UPGRADING, "apt-get install"), USER)
-    in_sync(admin, PLAIN)
-    t.eq(admin.show("SubState", "load"), "running", "the load: " + admin.must("journalctl -u load"))
-    admin.must("touch /stop")
-    until("the load has ended", lambda: admin.show("SubState", "load") != "running")
-    t.eq(admin.show("ExecMainStatus", "load"), "0", "no write has failed, and the lock was never lost")
-    t.eq(admin.must(PLAIN + "pando --linearizable ls /writes").split(), admin.must("cut -d/ -f3 /written").split(),
-         "every write is there, once")
-    version = admin.must("pando --version").split()[1]
-    for host, before in zip(members, settings):
-        t.eq(host.must(f"cat {CONF}; stat -c '%U %G %a' {CONF}; dpkg --audit"), before, "the settings")
-        t.ok(version in host.run("pando doctor")[1], f"{host.name} runs {version}")
+    t.eq(host.must("find /etc /var/lib -name state.db -o -name backup.key").split(),
+         ["/etc/pando/backup.key", "/var/lib/pando/state.db"], "what is kept")
 
 
 def recipe(text):
-    return pages.block(RECIPES, text).replace("a.example.com:2181,b.example.com:2181,c.example.com:2181", SERVERS)
+    return pages.block("docs/use/recipes.md", text).replace(
+        "a.example.com:2181,b.example.com:2181,c.example.com:2181", SERVERS)
 
 
 def install_script(host, path, text):
@@ -151,45 +116,33 @@ def the_service_with_standbys(t, admin, members):
         t.eq((host.show("Result", "scheduler"), host.show("NRestarts", "scheduler")), ("success", "0"), "a stop")
 
 
-def a_new_ensemble(t, work):
-    with fresh_hosts(work) as (admin, members):
-        setting_up(t, admin, members)
-        giving_the_login(admin, members)
-        the_cron_job(t, members)
-        the_service_with_standbys(t, admin, members)
-        rebooting(t, admin, members, SECURED)
-        purging(t, members[0], ["/etc/pando/backup.key", "/var/lib/pando/state.db"])
-
-
-def one_host_grows_to_three(t, work):
-    """By the commands that pando setup prints."""
-    def follow(hosts):
-        advice = admin.must(f"pando setup prod {hosts}", USER)
-        admin.must(SECURED + "\n".join(re.findall(r"^  (?!pando doctor)(.*)", advice, re.M)), USER)
-
-    with fresh_hosts(work) as (admin, _):
-        follow("zoo1")
-        admin.must(SECURED + "pando create /old yes; prod/install --restart", USER)
-        follow("zoo2 zoo3")
-        in_sync(admin)
-        until("all vote", lambda: admin.must(SECURED + "pando members", USER).count(":participant") == 3)
-        t.eq(admin.must(SECURED + "pando -s zoo3 get /old", USER), "yes", "the tree")
-        t.eq(complaints(admin), [], "doctor")
-
-
-def an_upgraded_ensemble(t, work):
-    with fresh_hosts(work) as (admin, members):
-        deploying_the_release(t, admin, members)
-        upgrading_under_load(t, admin, members)
-        rebooting(t, admin, members, PLAIN)
-        purging(t, members[0], ["/var/lib/pando/state.db"])
+def adding_a_member_from_source(t, admin, hosts):
+    """Without optimisation, which would take most of the time."""
+    (install,) = blocks("deploying", "Installing from source")
+    with Site(t, admin, hosts) as s:
+        call("sh", "-c", 'git ls-files -co --exclude-standard | tar -cT - | tar -xC "$0"', home(s.spare),
+             cwd=pages.ROOT)
+        s.spare.must(f"chown -R {USER} ~{USER}; echo 'APT::Get::Assume-Yes true;' >/etc/apt/apt.conf.d/yes")
+        expect(t, s.spare.run("export CFLAGS=-O0\n" + install, USER, timeout=None), 0)
+        s.must(*blocks("security", "Security"))
+        s.attach(etcd=False)
+        s.twice(printed_commands(s.must("pando setup prod zoo4.example.net")).replace(" *.deb", ""))
+        s.has_voters(1, 2, 3, 4)
+        s.spare.must(install + "sudo systemctl restart pandod", USER)
+        s.check("a second installation from source")
+        s.doctor_is_content()
 
 
 def main():
     t, work = start(__doc__)
-    for case in (a_new_ensemble, one_host_grows_to_three, an_upgraded_ensemble):
-        t.run(case.__name__, case, work / case.__name__)
-    first_year.run(t, work / "first_year")
+    with fresh_hosts(work, 4) as (admin, hosts):
+        members = hosts[:3]
+        t.run(f"setting_up, before {t.options.only or 'the rest'}", setting_up, admin, members)
+        giving_the_login(admin, members)
+        for case, *arguments in ((the_cron_job, members), (the_service_with_standbys, admin, members),
+                                 (rebooting, admin, members), (adding_a_member_from_source, admin, hosts),
+                                 (purging, members[0])):
+            t.run(case.__name__, case, *arguments)
     t.finish()
 
 

@@ -1,0 +1,230 @@
+#!/usr/bin/env python3
+"""The procedures of docs/operate for an ensemble without a setup directory, with applications attached.
+
+It begins without TLS on the last release, and ends up secured."""
+
+import pathlib
+import re
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+
+import attached  # noqa: E402
+import debian  # noqa: E402
+from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, fresh_hosts  # noqa: E402
+from administrator import give_packages, home, in_sync, start  # noqa: E402
+from attached_site import AT_ADMIN, VOTERS, Site, addresses, edited  # noqa: E402
+from command import expect  # noqa: E402
+from machines import until  # noqa: E402
+
+(PLAIN,) = blocks("deploying", "Without TLS", "ini")
+(UPGRADE,) = blocks("upgrading", "Without a setup directory")
+RESTART = re.sub(r'scp .*"', "ssh $host sudo systemctl restart pandod", UPGRADE)
+APIS = "etcdAddress=*:2379\nconsulAddress=*:8500\n"
+FOURTH = "server.4=zoo4.example.net:2888:3888;2181"
+ERASE = "systemctl stop pandod; pandod --set-aside /var/lib/pando"
+
+
+def edit(hosts, settings):
+    for host in hosts:
+        conf = host.root / "etc/pando/pando.conf"
+        conf.write_text(edited(conf.read_text(), settings))
+
+
+def list_members(host):
+    edit([host], APIS + PLAIN.replace("serverId=1", "serverId=" + host.name[-1]))
+
+
+class HandMade(Site):
+    profile = f"export PANDO_SERVERS={addresses(VOTERS, 2181)}\n"
+
+    def attach(self, names=VOTERS, **tls):
+        self.close()
+        self.rounds += 1
+        self.apps = self.enter_context(attached.Applications(attached.Target(
+            addresses(names, 2181), addresses(names, 2379), root=f"/app/{self.rounds}", prefix=AT_ADMIN, **tls)))
+
+    def roll_out(self, settings):
+        edit(self.members, settings)
+        self.must(RESTART)
+        self.check("a restart with " + settings)
+
+
+def growing_a_standalone_server(t, s):
+    first, second, third = s.members
+    edit([first], APIS + "clientPortAddress=0.0.0.0")
+    first.must("systemctl start pandod")
+    s.attach(VOTERS[:1])
+    edit([first], "clientPortAddress")
+    for host, voters in (first, [1]), (first, [1]), (second, [1, 2]), (third, [1, 2, 3]):
+        list_members(host)
+        host.must("systemctl restart pandod")
+        s.has_voters(*voters)
+        s.apps.check(f"the start of {host.name}")
+
+
+def deploying_the_release(t, s):
+    """The third host comes late, and the first is started twice."""
+    s.close()
+    for host in s.members:
+        give_packages(host, debian.released_packages(RELEASE_COMMIT))
+        host.must("sudo apt-get purge -y pando-server; sudo rm -r /var/lib/pando\n"
+                  "sudo apt-get install -y --allow-downgrades ./*.deb; rm *.deb", USER)
+    for host in *s.members, s.members[0]:
+        if host is s.members[2]:
+            s.must("pando create /early")
+        list_members(host)
+        host.must("sudo touch /var/lib/pando/initialize; sudo systemctl enable --now pandod", USER)
+    in_sync(s.admin, s.profile)
+    s.attach()
+    t.eq(s.must("pando status").count(RELEASE), 3, "the versions")
+
+
+def upgrading(t, s):
+    def settings():
+        return [host.must("cd /etc/pando; cat pando.conf; stat -c '%U %G %a' pando.conf; dpkg --audit")
+                for host in s.members]
+
+    before = settings()
+    with s.one_down():
+        # The administrator interrupts it as soon as it waits.
+        expect(t, s.run("sleep() { exit 130; }\n" + UPGRADE), 130, "waits until")
+    s.twice(UPGRADE)
+    t.eq(s.must("pando status").count(s.must("pando --version").split()[1]), 3, "the versions")
+    t.eq(settings(), before, "the settings")
+    t.eq([host.must("find /var/lib/pando -name initialize") for host in s.members], [""] * 3, "files that bootstrap")
+
+
+def replacing_a_member(t, s):
+    for _ in range(2):
+        s.members[2].must(ERASE + "; systemctl start pandod")
+        s.check("a replacement")
+        s.has_voters(1, 2, 3)
+
+
+def restart_the_other_two(s):
+    for host in s.members[1:]:
+        host.must("systemctl restart pandod")
+        until("it has caught up", lambda: s.run("pando -o json status")[1].count('"lag":0') == 2)
+
+
+def editing_the_server_lines(t, s):
+    """The fourth host takes the place of the first, which has died. Then they change back while all are up."""
+    first, *staying = s.members
+    first.must(ERASE)
+    list_members(s.spare)
+    edit([*staying, s.spare], "server.1\n" + FOURTH)
+    restart_the_other_two(s)
+    s.spare.must("systemctl start pandod")
+    s.has_voters(2, 3, 4)
+    s.apps.check("a change with a member down")
+    for host in staying:
+        list_members(host)
+    edit(staying, "server.4")
+    s.must("PANDO_SERVERS=zoo2,zoo3,zoo4\n" + RESTART.replace("zoo1 ", ""))
+    first.must("systemctl start pandod")
+    s.spare.must(ERASE)
+    s.has_voters(1, 2, 3)
+    s.check("the change back")
+
+
+def changing_addresses(t, s):
+    """A member moves while it is up, and back while it is down."""
+    def is_recorded(port):
+        until("the address is recorded", lambda: VOTERS[0] + port in s.must("pando members"))
+        s.check("a change of address")
+
+    line = re.search("server.1=.*", PLAIN)[0]
+    edit(s.members, line.replace(":2888", ":2889"))
+    s.must(RESTART.replace("zoo1 zoo2 zoo3", "zoo2 zoo3 zoo1"))
+    is_recorded(":2889")
+    s.members[0].must("systemctl stop pandod")
+    edit(s.members, line)
+    restart_the_other_two(s)
+    s.members[0].must("systemctl start pandod")
+    is_recorded(":2888")
+
+
+def reconfiguring(t, s):
+    (settings,) = blocks("membership", "Enable reconfiguration", "ini")
+    s.roll_out(settings)
+    list_members(s.spare)
+    edit([s.spare], settings + FOURTH)
+    s.spare.must("systemctl start pandod")
+    members = "PANDO_AUTH=digest:super:secret pando members "
+    s.thrice(members + f"--add '{FOURTH}'", "server.4")
+    s.has_voters(1, 2, 3, 4)
+    s.thrice(members + "--remove 4", "server.3")
+    s.has_voters(1, 2, 3)
+    s.spare.must(ERASE)
+
+
+def a_shared_secret(t, s):
+    """It is turned on, replaced while a member is down, and turned off for the certificates."""
+    def install(*secrets):
+        for host in s.members:
+            host.must(f"printf '%s\\n' {' '.join(secrets)} | install -m 640 -g pando /dev/stdin /etc/pando/secret\n"
+                      "systemctl try-reload-or-restart pandod")
+
+    old, new = (s.must("openssl rand -hex 32") for _ in range(2))
+    install(old)
+    for settings in ("portUnification=true\nssl.quorum.secretFile=/etc/pando/secret", "sslQuorum=true",
+                     "portUnification"):
+        s.roll_out(settings)
+    with s.one_down():
+        for secrets in (old, new), (new, old), (new,):
+            install(*secrets)
+    for settings in "portUnification=true", "sslQuorum", "portUnification\nssl.quorum.secretFile":
+        s.roll_out(settings)
+
+
+def securing(t, s):
+    issue, install, log_in, dry_run, enforce = blocks("security", "Securing a live ensemble")
+    accept_tls, close_ports = blocks("security", "Securing a live ensemble", "ini")
+    s.must(issue)
+    keys = []
+    for _ in range(2):
+        for host in s.members:
+            s.must(f"tar -c pki/ca.crt {host.name} | ssh {host.name} tar -x")
+            host.must(install.replace("zoo1", host.name), USER)
+        keys.append([host.must("cat /etc/pando/*.key") for host in s.members])
+        s.run("set +e\n" + issue)
+    t.eq(*keys, "a second run keeps the keys")
+    for settings in accept_tls, "sslQuorum=true", "portUnification":
+        s.roll_out(settings)
+    s.profile += log_in
+    pki = home(s.admin) / "pki"
+    edit(s.members, *blocks("security", "etcd's and Consul's ports", "ini"))
+    s.members[0].must("systemctl restart pandod")
+    s.check("TLS on one member's etcd port")
+    s.attach(ca=pki / "ca.crt", cert=pki / "app.crt", key=pki / "app.key")
+    s.must(RESTART.replace("zoo1 ", ""))
+    s.check("TLS on all of them")
+    s.must(f"curl -fsS --cacert pki/ca.crt -X PUT https://{VOTERS[0]}:8500/v1/kv/k")
+    for script in *blocks("security", "etcd's and Consul's ports"), dry_run:
+        s.thrice(script)
+    t.eq(s.metrics("zk_pando_access_would_refuse"), ["0"] * 3, "what the dry run would refuse")
+    s.thrice(enforce)
+    lines = "\n".join(re.findall(r"(server\..*);2181", PLAIN))
+    s.roll_out(f"{close_ports}client.portUnification\nhttpAddress\nclientPort\n{lines}")
+    report = s.run("pando doctor")[1]
+    t.ok(re.search("^ok +security", report, re.M), report)
+    s.apps.hand_over()
+
+
+def main():
+    t, work = start(__doc__)
+    with fresh_hosts(work, 4) as (admin, hosts), HandMade(t, admin, hosts) as s:
+        for host in hosts:
+            host.must("apt-get install -y /packages/*.deb")
+        s.go_through(growing_a_standalone_server)
+        for step in deploying_the_release, upgrading:
+            t.run(f"{step.__name__}, before {t.options.only or 'the rest'}", step, s)
+        s.go_through(replacing_a_member, editing_the_server_lines, changing_addresses, reconfiguring, a_shared_secret,
+                     securing)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
