@@ -248,6 +248,34 @@ static void test_unusable_clients(void)
 	pando_mutex_free(mutex);
 }
 
+static void test_free_releases_a_mutex_with_kazoos_names(struct pando *c)
+{
+	struct pando_mutex *mutex = pando_mutex_new(c, "/mutex/kazoo", NULL);
+	pando_mutex_use_kazoo_names(mutex);
+	CHECK_IS(pando_mutex_lock(mutex, PANDO_FOREVER), PANDO_OK);
+	CHECK_IS(pando_mutex_lock(mutex, PANDO_FOREVER - 1), PANDO_INVALID);
+	CHECK(strstr(pando_grant_node(pando_mutex_grant(mutex)), "__lock__") != NULL);
+	pando_mutex_free(mutex);
+	pando_mutex_free(NULL);
+	CHECK(contenders(c, "/mutex/kazoo") == 0);
+}
+
+static void test_a_timeout_ends_with_its_wait(struct pando *c)
+{
+	struct pando_grant *holder = pando_lock_new(c, "/mutex/timed", NULL);
+	struct pando_grant *waiter = pando_lock_new(c, "/mutex/timed", NULL);
+	int timeout_ms = 50;
+	while (pando_grant_take(holder, timeout_ms) == PANDO_TIMED_OUT)
+		timeout_ms *= 2;
+	CHECK_IS(pando_grant_take(waiter, 1), PANDO_TIMED_OUT);
+	CHECK_IS(pando_grant_take(waiter, timeout_ms), PANDO_TIMED_OUT);
+	CHECK(pando_grant_held(holder));
+	CHECK_IS(pando_grant_ask(waiter), PANDO_OK);
+	CHECK_IS(pando_grant_try(waiter), PANDO_WRONG_TIME);
+	pando_grant_free(waiter);
+	pando_grant_free(holder);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 2) {
@@ -259,6 +287,8 @@ int main(int argc, char **argv)
 	test_only_the_owner_reenters(c);
 	test_loss_is_reported(c);
 	test_threads_take_turns(c);
+	test_free_releases_a_mutex_with_kazoos_names(c);
+	test_a_timeout_ends_with_its_wait(c);
 	test_bad_arguments(c);
 	test_connect_says_why();
 	test_unusable_clients();

@@ -53,7 +53,7 @@ test('sim delays', executable('sim_delays', 'delays.c', dependencies: [unit_dep,
 
 # Every recipe against every trouble.
 sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_scripts.c', 'table_world.c', 'sim_loop.c',
-  '../lib/c/inproc.c', '../lib/c/inproc_disk.c',
+  'table_grants.c', '../lib/c/inproc.c', '../lib/c/inproc_disk.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
   dependencies: [client_core_dep, replica_dep],
   include_directories: [root_inc, client_inc, recipes_inc], build_by_default: false)

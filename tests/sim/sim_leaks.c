@@ -8,10 +8,17 @@
 #include <stdio.h>
 
 static int64_t blocks;
+bool leaks_may_refuse;
+unsigned leaks_refuse_in;
 
 int64_t leaks_live_blocks(void) { return blocks; }
 
 #ifdef SIM_WRAPS_MALLOC
+
+static bool refuses(void)
+{
+	return leaks_may_refuse && leaks_refuse_in > 0 && --leaks_refuse_in == 0;
+}
 
 /* NOLINTBEGIN(bugprone-reserved-identifier): the linker's names */
 #define COUNTED(type, name, parameters, arguments, is_new)                                         \
@@ -19,6 +26,8 @@ int64_t leaks_live_blocks(void) { return blocks; }
 	type __wrap_##name parameters;                                                             \
 	type __wrap_##name parameters                                                              \
 	{                                                                                          \
+		if (refuses())                                                                     \
+			return NULL;                                                               \
 		blocks += (is_new);                                                                \
 		return __real_##name arguments;                                                    \
 	}
@@ -36,6 +45,8 @@ COUNTED(FILE *, open_memstream, (char **ret, size_t *ret_bytes), (ret, ret_bytes
 		__VA_ARGS__, const char *format, ...);                                             \
 	int __wrap_##name(__VA_ARGS__, const char *format, ...)                                    \
 	{                                                                                          \
+		if (refuses())                                                                     \
+			return -1;                                                                 \
 		va_list arguments;                                                                 \
 		va_start(arguments, format);                                                       \
 		int length = vasprintf(ret, format, arguments);                                    \

@@ -1,6 +1,7 @@
 /* Every recipe against every trouble:
  *
  *     sim_table [TEXT]      only the cases whose "RECIPE, TROUBLE" or "script NAME" contains TEXT
+ *     sim_table --list      prints a TEXT for each recipe, and one for the scripts
  *
  * A trouble begins at each request of the recipe in turn and at each pause, and is repaired some seconds later. The
  * recipe must then agree with the tree again, answer each call once and within its timeout, never retry without a
@@ -285,7 +286,7 @@ static void run_case(struct run plan, bool plain)
 
 /* --- the table -------------------------------------------------------------------------------- */
 
-/* These two return their number of cases. */
+/* These three return their number of cases. */
 static unsigned run_endings(struct run plan, unsigned first_callback, unsigned last_callback)
 {
 	unsigned cases = 0;
@@ -313,9 +314,30 @@ static unsigned run_cell(const struct row *row, const struct trouble *trouble, b
 	return cases;
 }
 
+static unsigned run_scripts(const struct script *script, const char *only, bool plain)
+{
+	unsigned cases = 0;
+	for (; script->name != NULL; script++) {
+		if (strstr(script->name, only) == NULL)
+			continue;
+		for (unsigned variant = 0; variant < script->variants; variant++, cases++) {
+			world_begin(plain, "%s, variant %u", script->name, variant);
+			script->run(variant);
+			world_end();
+		}
+	}
+	return cases;
+}
+
 int main(int argc, char **argv)
 {
 	const char *only = argc > 1 ? argv[1] : "";
+	if (strcmp(only, "--list") == 0) {
+		for (const struct row *row = table_rows; row->name != NULL; row++)
+			printf("%s,\n", row->name);
+		puts("script");
+		return 0;
+	}
 	unsigned cases = 0;
 	rt_set_panic_hook(world_fail);
 	for (int plain = 0; plain < 2; plain++) {
@@ -327,7 +349,8 @@ int main(int argc, char **argv)
 					cases += run_cell(row, &troubles[i], plain);
 			}
 		}
-		cases += table_run_scripts(only, plain);
+		cases += run_scripts(table_grant_scripts, only, plain);
+		cases += run_scripts(table_scripts, only, plain);
 	}
 	printf("%u cases passed\n", cases);
 	return cases == 0;

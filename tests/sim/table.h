@@ -39,7 +39,18 @@ extern struct table_case {
 void table_callback(void);
 void table_result(struct pando *c, int result, void *arg);
 
-/* Runs those of table_scripts.c whose names contain `only`, and returns the number of cases. */
-unsigned table_run_scripts(const char *only, bool plain);
+/* A function that runs once for each variant, in a new world. */
+struct script {
+	const char *name;
+	void (*run)(unsigned variant);
+	unsigned variants;
+};
+#define SCRIPT(run, variants)                                                                      \
+	{                                                                                          \
+		"script " #run, run, variants                                                      \
+	}
+
+/* Each list ends with a script that has no name. */
+extern const struct script table_scripts[], table_grant_scripts[];
 
 #endif

@@ -322,31 +322,9 @@ static void delayed_item_without_number(unsigned variant)
 	pando_queue_free(q);
 }
 
-unsigned table_run_scripts(const char *only, bool plain)
-{
-#define SCRIPT(run, variants)                                                                      \
-	{                                                                                          \
-		"script " #run, run, variants                                                      \
-	}
-	static const struct {
-		const char *name;
-		void (*run)(unsigned variant);
-		unsigned variants;
-	} scripts[] = { SCRIPT(late_removal, 40), SCRIPT(late_round, 10),
-		SCRIPT(stale_round_in_closed_directory, 1), SCRIPT(deleted_participant, 1),
-		SCRIPT(brief_lift, 3), SCRIPT(close_between_watches, 1), SCRIPT(refused_release, 1),
-		SCRIPT(refused_candidate, 2), SCRIPT(write_of_an_old_tenure, 2),
-		SCRIPT(late_removal_spares_successor, 1), SCRIPT(unreadable_node, 2),
-		SCRIPT(mutated_data, 250), SCRIPT(delayed_item_without_number, 1) };
-	unsigned cases = 0;
-	for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
-		if (strstr(scripts[i].name, only) == NULL)
-			continue;
-		for (unsigned variant = 0; variant < scripts[i].variants; variant++, cases++) {
-			world_begin(plain, "%s, variant %u", scripts[i].name, variant);
-			scripts[i].run(variant);
-			world_end();
-		}
-	}
-	return cases;
-}
+const struct script table_scripts[] = { SCRIPT(late_removal, 40), SCRIPT(late_round, 10),
+	SCRIPT(stale_round_in_closed_directory, 1), SCRIPT(deleted_participant, 1),
+	SCRIPT(brief_lift, 3), SCRIPT(close_between_watches, 1), SCRIPT(refused_release, 1),
+	SCRIPT(refused_candidate, 2), SCRIPT(write_of_an_old_tenure, 2),
+	SCRIPT(late_removal_spares_successor, 1), SCRIPT(unreadable_node, 2),
+	SCRIPT(mutated_data, 250), SCRIPT(delayed_item_without_number, 1), { 0 } };

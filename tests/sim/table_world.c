@@ -35,6 +35,7 @@ void sim_after(struct sim *sim, struct sim_event *event, int64_t delay_us) {}
 void tap_connect(struct sim_client *c, uint32_t server)
 {
 	struct world_client *client = &world.clients[c->id];
+	leaks_may_refuse = false; /* the network and the server cannot do without memory */
 	if (client->refused)
 		return;
 	client->conn = (struct sim_conn){ .client = c, .there = inproc_connect(world.server, 0) };
@@ -44,6 +45,7 @@ void tap_connect(struct sim_client *c, uint32_t server)
 
 void tap_send(struct sim_client *c, struct rt_slice bytes)
 {
+	leaks_may_refuse = false;
 	rt_buf_slice(&world.clients[c->id].out, bytes);
 }
 
@@ -51,6 +53,7 @@ void tap_send(struct sim_client *c, struct rt_slice bytes)
 void net_client_close(struct sim_conn *conn)
 {
 	struct rt_buf *out = &world.clients[conn->client->id].out;
+	leaks_may_refuse = false;
 	if (out->len > 0)
 		inproc_send(conn->there, rt_slice_of(out->p, out->len));
 	inproc_settle(world.server);
@@ -112,7 +115,9 @@ static bool step(unsigned id)
 	}
 	c->ended = link != NULL && link->conn == NULL;
 	loop_enter(c);
+	leaks_may_refuse = id == SUBJECT;
 	(void)pando_process(client->handle);
+	leaks_may_refuse = false;
 	return pass_request(id) || received || pando_timeout(client->handle) == 0;
 }
 
