@@ -30,10 +30,25 @@ from variant import Build, Variant
 SOURCES = ["common/policy/*.c", "common/locks/*.c", "common/history/*.c", "common/text/*.c", "daemon/base/*.c",
            "daemon/core/**/*.c", "libclient/core/*.c",
            "recipes/*.c", "recipes/settings/*.c", "schema/runtime/*.c"]
+# The code on which safety depends most.
+SUBJECTS = {
+    "raft": ["daemon/core/raft/*.c"],
+    "sessions": ["daemon/core/node/node_clock.c", "daemon/core/**/*_session*.c", "daemon/core/**/*_grace.c",
+                 "daemon/core/server/srv_handshake.c", "daemon/core/server/srv_contact.c",
+                 "libclient/core/cl_session.c", "libclient/core/cl_lease.c"],
+    "access": ["common/policy/access.c", "common/policy/policy.c", "daemon/core/**/*_access.c",
+               "daemon/core/state/state_acl.c", "daemon/core/server/srv_auth.c"],
+    "locks": ["common/locks/*.c", "recipes/grant*.c", "recipes/mutex.c", "recipes/rc_claim.c"],
+}
 SIMULATOR = "tests/sim/sim"
+SERVER = "daemon/pandod"
+LIBRARY_TESTS = ("recipes", "recipes-memory", "client-calls")
+LOADER_FAILED = 127
 LINK_SECONDS = 0.1
 MEMORY_BYTES = 8 << 30
-DEADLOCK_SECONDS = 1200  # of the clock; all other limits count CPU time, so that load does not matter
+# These two go by the clock. All other limits count CPU time, so that load does not matter.
+DEADLOCK_SECONDS = 1200
+LIBRARY_DEADLOCK_SECONDS = 60
 # Freed memory changes at once, and Check's timeouts, which go by the clock, never strike.
 ENVIRONMENT = {"MALLOC_PERTURB_": "165", "CK_TIMEOUT_MULTIPLIER": "1000"}
 
@@ -44,6 +59,7 @@ class Test:
     program: str
     arguments: list[str]
     environment: dict[str, str] = field(default_factory=dict)
+    launcher: list[str] = field(default_factory=list)  # starts a server, and then the program
     seconds: float = 0  # of CPU time, in the survey
     hits: Counter[tuple[str, int]] = field(default_factory=Counter)  # by file and line
 
@@ -59,11 +75,22 @@ def say(text: str) -> None:
 
 
 def fast_tests(build: Build) -> Iterator[Test]:
-    """The compiled tests that are in no suite, and so start no server and take seconds at most."""
+    """The compiled tests that take seconds at most, the simulator's scenarios, and the libraries' test programs. The
+    last run against a real server, which is not mutated."""
     for test in json.loads((build.path / "meson-info/intro-tests.json").read_text()):
-        program = Path(test["cmd"][0])
-        if test["suite"] == ["pando"] and program.is_relative_to(build.path) and program != build.path / SIMULATOR:
-            yield Test(test["name"], str(program.relative_to(build.path)), test["cmd"][1:], test["env"])
+        command = [word.removeprefix(f"{build.path}/") for word in test["cmd"]]
+        is_compiled = command[0] != test["cmd"][0]
+        if test["name"] in LIBRARY_TESTS:
+            for program in command[2:]:
+                yield Test(Path(program).name, program, [], test["env"], launcher=command[:2])
+        elif test["name"] == "sim table":  # as a whole, it would fit no budget
+            build.run(["ninja", command[0]])
+            for part in build.run([test["cmd"][0], "--list"]).splitlines():
+                yield Test(f"sim table {part}", command[0], [part])
+        elif is_compiled and "--scenario" in command:
+            yield Test(test["name"], command[0], command[1:] + ["--count", "1"])
+        elif is_compiled and set(test["suite"]) <= {"pando", "pando:quick"}:
+            yield Test(test["name"], command[0], command[1:], test["env"])
 
 
 def run(variant: Variant, test: Test, cpu_seconds: int, environment: dict[str, str]) -> Outcome:
@@ -73,21 +100,24 @@ def run(variant: Variant, test: Test, cpu_seconds: int, environment: dict[str, s
         resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
-    command = [variant.program(test.program)] + test.arguments
+    command = test.launcher + [variant.program(test.program)] + test.arguments
     with subprocess.Popen(
             command, cwd=variant.build.path, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             env={**os.environ, **ENVIRONMENT, **test.environment, **environment, "TMPDIR": str(variant.directory)},
-            text=True, errors="replace", preexec_fn=set_limits) as process:
+            text=True, errors="replace", preexec_fn=set_limits, process_group=0) as process:
         assert process.stdout is not None
-        deadline = threading.Timer(DEADLOCK_SECONDS, os.kill, (process.pid, signal.SIGKILL))
+        patience = LIBRARY_DEADLOCK_SECONDS if test.launcher else DEADLOCK_SECONDS
+        deadline = threading.Timer(patience, os.killpg, (process.pid, signal.SIGKILL))
         deadline.daemon = True
         deadline.start()
         failure = next((line.strip() for line in process.stdout if re.match(r"not ok|seed \d+ .*failed", line)), None)
         deadline.cancel()
         if failure is not None:
-            os.kill(process.pid, signal.SIGKILL)  # Check would pass SIGTERM on to this whole process group
+            os.killpg(process.pid, signal.SIGKILL)
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
+    if process.returncode == LOADER_FAILED:
+        sys.exit(f"mutate.py: {test.program} cannot be loaded, which is no verdict; build with another linker")
     if failure is None and process.returncode != 0:
         failure = signal.Signals(-process.returncode).name if process.returncode < 0 else f"status {process.returncode}"
     return Outcome(usage.ru_utime + usage.ru_stime, failure)
@@ -199,6 +229,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--build", type=Path, default=Path("build"), metavar="DIR", help="an optimised build; default: build")
     add("--seed", type=int, default=1, help="of the sample; default: 1")
     add("--count", type=int, default=100, help="of mutants; default: 100")
+    add("--subjects", nargs="+", choices=SUBJECTS, default=[], help="mutate only the sources of these subjects")
     add("--files", default="", metavar="REGEX", help="mutate only these sources")
     add("--tests", default="", metavar="REGEX", help="run only these tests; a seed's name is 'sim seed N'")
     add("--seeds", type=int, default=100, metavar="N", help="the simulator's seeds 1 to N are surveyed; default: 100")
@@ -217,14 +248,15 @@ def measure(arguments: argparse.Namespace, work: Path) -> None:
     tests = list(fast_tests(build))
     tests += [Test(f"sim seed {seed}", SIMULATOR, ["--seed", str(seed)]) for seed in range(1, arguments.seeds + 1)]
     tests = [test for test in tests if re.search(arguments.tests, test.name)]
-    files = [str(path.relative_to(build.root)) for pattern in SOURCES for path in build.root.glob(pattern)]
+    patterns = [pattern for subject in arguments.subjects for pattern in SUBJECTS[subject]] or SOURCES
+    files = [str(path.relative_to(build.root)) for pattern in patterns for path in build.root.glob(pattern)]
     retry = arguments.retry
     candidates = survivors_of(retry, build.root) if retry else draw(build.root, files, arguments.seed)
     chosen = [mutant for mutant in candidates if re.search(arguments.files, mutant.file)]
     if not chosen or not tests:
         sys.exit("mutate.py: nothing to do; check --files, --tests and --retry")
     originals = {build.objects_of(file)[0] for file in {mutant.file for mutant in chosen}}
-    build.run(["ninja"] + sorted(originals | {test.program for test in tests}))
+    build.run(["ninja", SERVER] + sorted(originals | {test.program for test in tests}))
     sample = compile_sample(build, work, chosen, arguments.count)
     if not sample:
         return

@@ -6,6 +6,11 @@ import subprocess
 from pathlib import Path
 
 
+def is_shared_library(word: str) -> bool:
+    """Whether a word of a link command is a shared library that the build makes."""
+    return ".so." in Path(word).name and not word.startswith(("/", "-"))
+
+
 class Build:
     """How a build directory compiles and links."""
 
@@ -34,7 +39,9 @@ class Build:
 
     def sources_of(self, program: str) -> set[Path]:
         names = [name for word in self.link_command(program) for name in self.members(word) or [word]]
-        return {self.objects[name][0] for name in names if name in self.objects}
+        shared = [self.sources_of(word) for word in set(self.link_command(program)) - {program}
+                  if is_shared_library(word)]
+        return {self.objects[name][0] for name in names if name in self.objects}.union(*shared)
 
     def compile(self, like: str, source: Path, output: Path) -> None:
         """Compiles a source with the options of the object `like`, and without warnings."""
@@ -83,14 +90,18 @@ class Variant:
         if word not in self.made:
             if self._is_replaced(word):
                 self.made[word] = self._object(word)
+            elif is_shared_library(word):
+                return word if self.build.sources_of(word).isdisjoint(self.texts) else self.program(word)
             elif any(self._is_replaced(member) for member in self.build.members(word)):
                 self.made[word] = self._archive(word)
         return self.made.get(word, word)
 
     def program(self, name: str) -> str:
         if name not in self.made:
-            command = [self.input(word) for word in self.build.link_command(name)]
-            command[command.index("-o") + 1] = str(self._place(name))
+            # A replaced library has no soname, so it is loaded by its path. The others are found in the build.
+            origin = str((self.build.path / name).parent)
+            command = [str(self._place(name)) if word == name else self.input(word).replace("$ORIGIN", origin)
+                       for word in self.build.link_command(name) if not word.startswith("-Wl,-soname")]
             self.build.run(command + self.extra + ["-Wl,--strip-debug"])
             self.made[name] = str(self._place(name))
         return self.made[name]
