@@ -6,7 +6,7 @@ golden_state_exe = executable('golden_state', 'golden_state.c', 'golden.c',
   dependencies: [test_lib_dep, state_dep], include_directories: root_inc, build_by_default: false)
 foreach name : [
   'acl', 'create', 'delete', 'entries', 'feed', 'members', 'multi', 'once', 'quota', 'raise', 'sequence', 'session',
-  'set', 'stat', 'ttl',
+  'set', 'special_nodes', 'stat', 'ttl',
 ]
   test('golden state ' + name, golden_state_exe, args: files('state' / name + '.txt'), suite: 'quick', timeout: 60)
 endforeach
@@ -24,6 +24,13 @@ foreach name : [
   'state_over_entries', 'strange_messages', 'stuck_disk', 'votes', 'windows',
 ]
   test('golden raft ' + name, golden_raft_exe, args: files('raft' / name + '.txt'), suite: 'quick', timeout: 60)
+endforeach
+
+# Sessions, logins and refusals at one server, likewise.
+golden_shard_exe = executable('golden_shard', 'golden_shard.c', 'golden.c',
+  dependencies: [test_lib_dep, replica_dep], include_directories: root_inc, build_by_default: false)
+foreach name : ['accounts', 'handshakes', 'logins', 'no_leader', 'refusals']
+  test('golden shard ' + name, golden_shard_exe, args: files('shard' / name + '.txt'), suite: 'quick', timeout: 60)
 endforeach
 
 # Four-letter commands and metrics, likewise.
