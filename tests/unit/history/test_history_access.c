@@ -348,3 +348,33 @@ TEST(test_a_waiting_query_holds_no_copy_of_the_policy)
 	ck_assert_ptr_null(history_serve(rig.history, rig.now_ms, rig.wall_ms));
 	ck_assert_uint_eq(history_query_bytes(q), charged_bytes);
 }
+
+/* Release 0.2.0 may have recorded a password in place of a name. */
+TEST(test_an_unchecked_name_is_shown_only_if_the_acl_has_it, .to = 3)
+{
+	struct rt_reader body;
+	int32_t err;
+	struct make_list *acl = new_list(), *writer = new_list();
+	make_acl(acl, 31, S("sasl"), S("password:x"));
+	make_acl(acl, 31, S("digest"), S("named:hash"));
+	make_identity(writer, S("digest"), S("password:hash"));
+	make_identity(writer, S("digest"), S("named:hash"));
+	make_identity(writer, S("sasl"), S("principal"));
+	begin();
+	rig.identities = make_vec(writer);
+	rig_create(&rig, "/a", S(""), make_vec(acl), 0);
+	int64_t zxid = rig_delete(&rig, "/a");
+	if (_i == 1)
+		be(POLICY_SUPER, "");
+	MAKE(&text, wire_history_changes_request, { .path = S("/a") });
+	rig_send(&rig, WIRE_OP_PANDO_HISTORY_CHANGES, make_slice(&text));
+	rig_settle(&rig);
+	rig_submit(&rig);
+	struct history_query *q = history_serve(rig.history, rig.now_ms, rig.wall_ms);
+	q->unchecked_names_zxid = zxid - (_i == 2);
+	srv_history_answer(rig.shard, q);
+	ck_assert(rig_poll(&rig, &err, &body) &&
+		  wire_history_changes_response_decode(&body, &page) == 0);
+	ck_assert(page.changes.count == 2 && reply_has("named") && reply_has("principal"));
+	ck_assert(reply_has("password") == (_i > 0));
+}

@@ -768,6 +768,48 @@ TEST(test_without_a_limit_empty_containers_do_not_pile_up)
 	}
 }
 
+/* How many entries a tick proposes after that time. */
+static uint64_t proposed_after(int64_t ms)
+{
+	now_ms += ms;
+	step((struct node_event){ .kind = NODE_TICK });
+	return fx.persist_count;
+}
+
+TEST(test_empty_containers_go_in_steps_that_wait_for_a_slow_log)
+{
+	enum { UNAPPLIED_MAX = 8192, PAUSE_MS = 20 };
+	node_free(n);
+	n = node_new(&(struct node_config){ .server_id = 2,
+			     .tick_ms = TICK,
+			     .expire_every_ms = 50,
+			     .expire_per_minute = 100000,
+			     .never_used_ms = 1 },
+		state_new(5));
+	start(0);
+	commit();
+	int64_t id = open_session(0);
+	number = 0;
+	for (int i = 0; i < UNAPPLIED_MAX + 3; i++) {
+		char path[32];
+		snprintf(path, sizeof path, "/%d", i);
+		create(id, path, WIRE_CREATE_MODE_CONTAINER);
+	}
+	ck_assert_uint_eq(proposed_after(49), 0);
+	for (unsigned i = 0; i < UNAPPLIED_MAX; i += LIMIT_EXPIRE_STEP) {
+		ck_assert_uint_eq(proposed_after(1), LIMIT_EXPIRE_STEP);
+		ck_assert_uint_eq(proposed_after(0), 0);
+	}
+	ck_assert_uint_eq(proposed_after(1), 0);
+	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
+	while (node_ready(n)) {
+		feed_clear(&fb); /* they fill several batches */
+		ck_assert_int_eq(node_apply(n, &fb, 1000, &err), 0);
+	}
+	ck_assert_uint_eq(proposed_after(PAUSE_MS - 1), 0);
+	ck_assert_uint_eq(proposed_after(1), 3);
+}
+
 TEST(test_empty_containers_go_at_a_search_and_only_so_many_a_minute)
 {
 	node_free(n);

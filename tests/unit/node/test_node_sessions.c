@@ -1,0 +1,390 @@
+/* When a leader asks about a session and ends it, to the millisecond, and what a follower answers. The simulator only
+ * checks that no expiry is early or far too late. */
+#include "daemon/core/node/node_int.h"
+#include "schema/runtime/rt_rand.h"
+#include "tests/unit/node/node_ensemble.h"
+
+#define PROMISE (TIMEOUT / 3 + 1 + TIMEOUT) /* what a member may promise after its last contact */
+
+static int64_t session_id;
+static struct rt_buf bytes = { .max = SIZE_MAX };
+/* How many sessions each member has been asked about. */
+static int32_t asked[4];
+static bool third_answers;
+
+static struct node_status status(void)
+{
+	struct node_status st;
+	node_status(n, &st);
+	return st;
+}
+
+static void count_questions(void)
+{
+	for (size_t i = 0; i < fx.message_count; i++)
+		if (fx.messages[i].bytes.p[0] == PEER_MESSAGE_ASK)
+			asked[fx.messages[i].to] +=
+				(int32_t)rt_load32(fx.messages[i].bytes.p + PEER_HEADER_BYTES);
+}
+
+/* Says what has been appended to `bytes`. */
+static void say_bytes(uint32_t from, uint8_t kind, uint64_t term)
+{
+	struct rt_buf whole = { .max = SIZE_MAX };
+	rt_buf_grow(&whole, PEER_HEADER_BYTES);
+	rt_buf_slice(&whole, make_slice(&bytes));
+	speaker = from;
+	say(kind, term, whole.p, &(struct rt_writer){ .p = whole.p + whole.len });
+	count_questions();
+	rt_buf_done(&whole);
+	rt_buf_done(&bytes);
+}
+
+static void acknowledge(uint32_t from, uint64_t index)
+{
+	MAKE(&bytes, peer_appended, { .prev_index = index, .index = index, .heard = now_ms });
+	say_bytes(from, PEER_MESSAGE_APPENDED, n->now.term);
+}
+
+static void commit_all(void)
+{
+	commit();
+	acknowledge(1, status().last_index);
+	commit();
+}
+
+/* It has a tick only when it has asked for one. */
+static void live(int64_t ms)
+{
+	for (; ms > 0; ms--) {
+		if (++now_ms >= node_wake_at_ms(n)) {
+			step((struct node_event){ .kind = NODE_TICK });
+			count_questions();
+		}
+		if (now_ms % TICK != 0 || !n->leads)
+			continue;
+		acknowledge(1, n->applied);
+		if (third_answers)
+			acknowledge(3, n->applied);
+	}
+}
+
+static void propose_bytes(uint32_t shard)
+{
+	propose(shard, &bytes);
+	rt_buf_done(&bytes);
+}
+
+static void open_at(uint32_t member)
+{
+	make_open(&bytes, 0,
+		&(struct disk_entry_session_open){ .server_id = member, .timeout_ms = TIMEOUT });
+	propose_bytes(member == 2 ? 0 : FEED_NO_SHARD);
+	commit_all();
+	uint32_t at = 0;
+	session_id = ((struct clock_session *)rt_set_each(&n->clock.sessions, &at))->id;
+}
+
+static void move_to(uint32_t member)
+{
+	static const uint8_t passwd[16];
+	make_attach(&bytes, 0,
+		&(struct disk_entry_session_attach){ .session_id = session_id,
+			.passwd = { passwd, sizeof passwd },
+			.timeout_ms = TIMEOUT,
+			.server_id = member });
+	propose_bytes(FEED_NO_SHARD);
+	commit_all();
+}
+
+static void begin_leading(void)
+{
+	begin();
+	join_three();
+	lead();
+	commit_all();
+	step((struct node_event){ .kind = NODE_TICK }); /* logs the members */
+	commit_all();
+	third_answers = true;
+	live(2 * TIMEOUT);
+	commit_all();
+}
+
+static void put_count(uint32_t count) { rt_store32(rt_buf_grow(&bytes, 4), count); }
+
+static void put_touch(struct peer_touch t)
+{
+	put_count(2);
+	MAKE(&bytes, peer_touch, { .session_id = -1 });
+	t.session_id = session_id;
+	MAKE(&bytes, peer_touch, t);
+}
+
+static void say_touch(uint32_t from, struct peer_touch t)
+{
+	put_touch(t);
+	say_bytes(from, PEER_MESSAGE_TOUCHED, n->now.term);
+}
+
+static int64_t time_until_question(uint32_t member)
+{
+	int64_t from_ms = now_ms;
+	for (asked[member] = 0; asked[member] == 0 && now_ms < from_ms + 2 * TIMEOUT;)
+		live(1);
+	return now_ms - from_ms;
+}
+
+static int64_t time_until_expiry(void)
+{
+	int64_t from_ms = now_ms;
+	while (n->expired_sessions == 0 && now_ms < from_ms + 2 * TIMEOUT)
+		live(1);
+	return now_ms - from_ms;
+}
+
+static void check_recorded_silence(int32_t member, int64_t ms, bool disconnected)
+{
+	struct rt_slice entry = node_entry(n, status().last_index)->payload;
+	struct rt_reader r = rt_reader_of(
+		entry.p + entry.len - DISK_ENTRY_SILENCE_BYTES, DISK_ENTRY_SILENCE_BYTES);
+	struct disk_entry_silence silence;
+	ck_assert(disk_entry_silence_decode(&r, &silence) == 0 && silence.member == member &&
+		  silence.disconnected == disconnected);
+	ck_assert_int_eq(silence.silence_ms, ms);
+}
+
+TEST_CASE("sessions", .setup = begin_leading, .teardown = end);
+
+TEST(test_the_sessions_member_is_asked_soon_again_and_then_less_often)
+{
+	open_at(3);
+	for (int round = 0; round < 3; round++) {
+		ck_assert_int_eq(time_until_question(3), TIMEOUT + 1);
+		ck_assert_int_eq(time_until_question(3), TICK + 1);
+		ck_assert_int_eq(time_until_question(3), TIMEOUT / 16 + 1);
+		if (round == 0)
+			move_to(3);
+		else
+			say_touch(3, (struct peer_touch){ .generation = 2, .here = true });
+	}
+	live(1000);
+	say_touch(3, (struct peer_touch){
+			     .generation = 2, .here = true, .silent = true, .ago_ms = 300 });
+	ck_assert_int_eq(time_until_expiry(), TIMEOUT - 300 + 1);
+	check_recorded_silence(3, TIMEOUT + 1, false);
+	put_touch((struct peer_touch){ .generation = 2 });
+	MAKE(&bytes, peer_touched_more, { 0 });
+	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	ck_assert(clock_next_ms(&n->clock) == INT64_MAX && asked[1] == 0);
+}
+
+TEST(test_only_a_members_answer_about_this_term_and_generation_counts, .to = 4)
+{
+	open_at(3);
+	live(1000);
+	put_touch((struct peer_touch){ .generation = _i == 0 ? 2 : 1 });
+	bytes.len -= _i == 1;
+	say_bytes(_i == 2 ? 9 : 3, PEER_MESSAGE_TOUCHED, n->now.term - (_i == 3));
+	ck_assert_int_eq(time_until_question(3), TIMEOUT - 1000 + 1);
+}
+
+TEST(test_the_promise_of_a_members_predecessor_is_kept, .to = 3)
+{
+	static const int64_t admitted_ago_ms[] = { 0, 500, -1 },
+			     wait_ms[] = { PROMISE, PROMISE - 500, TIMEOUT };
+	open_at(3);
+	put_touch((struct peer_touch){ .generation = 1, .ago_ms = -1 });
+	MAKE(&bytes, peer_touched_more, { admitted_ago_ms[_i] });
+	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	ck_assert_int_eq(time_until_expiry(), wait_ms[_i] + 1);
+}
+
+/* With _i, the session has moved away from the silent member, which is then asked all the same. */
+TEST(test_a_silent_member_is_waited_for_as_long_as_its_promise, .to = 2)
+{
+	open_at(3);
+	if (_i) {
+		move_to(1);
+		say_touch(1, (struct peer_touch){ .generation = 2 });
+	}
+	third_answers = _i;
+	int64_t ms = time_until_expiry();
+	ck_assert(
+		ms > PROMISE && ms <= PROMISE + TIMEOUT / 16 + 1 && asked[3] > 0 && asked[1] == 0);
+	check_recorded_silence(_i ? 1 : 3, _i ? ms : TIMEOUT, false);
+}
+
+TEST(test_a_former_member_is_waited_for_as_long_as_its_promise)
+{
+	ck_assert(!state_has_client_sessions(n->state));
+	open_at(9);
+	ck_assert(state_has_client_sessions(n->state));
+	n->left_ms = now_ms;
+	say_touch(1, (struct peer_touch){ .generation = 1 });
+	say_touch(3, (struct peer_touch){ .generation = 1 });
+	ck_assert_int_eq(time_until_expiry(), PROMISE + 1);
+}
+
+static void touch(struct node_touch t)
+{
+	t.session_id = session_id;
+	step((struct node_event){ .kind = NODE_TOUCHES, .touches = &t, .touch_count = 1 });
+}
+
+TEST(test_nothing_expires_while_no_client_can_connect, .to = 2)
+{
+	open_at(2);
+	touch((struct node_touch){
+		.generation = 1, .heard_ms = now_ms, .grace_ms = _i ? 1600 : 0 });
+	bool *is_closed = _i ? &n->claims.unconfirmed : &n->config.never_expires;
+	const int64_t wait_ms = _i ? 1701 : TIMEOUT + 1;
+	live(wait_ms - 1);
+	*is_closed = true;
+	n->now_ms = ++now_ms;
+	(_i ? grace_tick : sessions_tick)(n);
+	*is_closed = false;
+	ck_assert_int_eq(time_until_expiry(), wait_ms);
+	check_recorded_silence(2, _i ? 1600 : wait_ms, _i);
+	ck_assert_uint_eq(status().grace_expired_sessions, _i);
+}
+
+static void follow_first(void)
+{
+	MAKE(&bytes, peer_append, { .heard = now_ms });
+	say_bytes(1, PEER_MESSAGE_APPEND, n->now.term + 1);
+}
+
+static void say_ask(uint32_t generation, uint64_t term)
+{
+	put_count(1);
+	MAKE(&bytes, peer_asked, { session_id, generation });
+	say_bytes(1, PEER_MESSAGE_ASK, term);
+}
+
+/* What the last step has told the leader; a generation of 0 for nothing. */
+static struct peer_touch told(int64_t admitted_ago_ms)
+{
+	struct peer_touch t = { 0 };
+	for (size_t i = 0; i < fx.message_count; i++) {
+		struct rt_slice m = fx.messages[i].bytes;
+		struct rt_reader r =
+			rt_reader_of(m.p + PEER_HEADER_BYTES, m.len - PEER_HEADER_BYTES);
+		if (m.p[0] != PEER_MESSAGE_TOUCHED)
+			continue;
+		ck_assert(rt_get_i32(&r) == 1 && peer_touch_decode(&r, &t) == 0 &&
+			  t.session_id == session_id);
+		ck_assert_int_eq(rt_left(&r) > 0 ? rt_get_i64(&r) : -1, admitted_ago_ms);
+	}
+	return t;
+}
+
+TEST(test_a_follower_asks_its_shard_or_says_what_it_remembers)
+{
+	open_at(2);
+	follow_first();
+	const int64_t admitted_ms = n->admitted_ms;
+	say_ask(1, n->now.term - 1);
+	ck_assert(fx.ask_count == 0);
+	say_ask(1, n->now.term);
+	ck_assert(fx.ask_count == 1 && told(-1).generation == 0);
+	touch((struct node_touch){ .generation = 1, .here = true });
+	ck_assert(told(-1).here && told(-1).ago_ms == -1);
+	touch((struct node_touch){ .generation = 1, .heard_ms = now_ms - 30 });
+	ck_assert(!told(-1).here && told(-1).ago_ms == 30);
+	live(20);
+	say_ask(1, n->now.term);
+	ck_assert(fx.ask_count == 0 && told(now_ms - admitted_ms).ago_ms == 50);
+	say_ask(2, n->now.term);
+	ck_assert_int_eq(told(now_ms - admitted_ms).ago_ms, now_ms - n->knows_ms);
+}
+
+TEST(test_a_follower_says_nothing_while_it_has_an_unapplied_handshake)
+{
+	open_at(3);
+	follow_first();
+	make_attach(&bytes, 0,
+		&(struct disk_entry_session_attach){ .session_id = session_id, .server_id = 2 });
+	propose_bytes(0);
+	say_ask(2, n->now.term);
+	ck_assert_uint_eq(told(-1).generation, 0);
+	say_ask(1, n->now.term);
+	ck_assert_uint_eq(told(now_ms - n->admitted_ms).generation, 1);
+}
+
+/* Whether the last step's messages of that kind, to member 1, name the sessions from 1 to count once each. */
+static bool names_all(uint8_t kind, size_t record_bytes, int64_t count)
+{
+	int64_t sum = 0;
+	for (size_t i = 0; i < fx.message_count; i++) {
+		const uint8_t *m = fx.messages[i].bytes.p, *list = m + PEER_HEADER_BYTES;
+		for (uint32_t k = 0; m[0] == kind && fx.messages[i].to == 1 && k < rt_load32(list);
+			k++)
+			sum += (int64_t)rt_load64(list + 4 + k * record_bytes);
+	}
+	return sum == count * (count + 1) / 2;
+}
+
+TEST(test_many_sessions_take_several_messages)
+{
+	enum { MANY = 8193 };
+	for (int64_t id = 1; id <= MANY; id++)
+		clock_set(&n->clock, id, 1, TIMEOUT, FEED_NO_SHARD, now_ms);
+	time_until_question(1);
+	ck_assert(names_all(PEER_MESSAGE_ASK, PEER_ASKED_BYTES, MANY));
+	follow_first();
+	put_count(MANY);
+	for (int64_t id = 1; id <= MANY; id++)
+		MAKE(&bytes, peer_asked, { id, 1 });
+	say_bytes(1, PEER_MESSAGE_ASK, n->now.term);
+	ck_assert(names_all(PEER_MESSAGE_TOUCHED, PEER_TOUCH_BYTES, MANY));
+}
+
+TEST_CASE("clock");
+
+/* The model keeps plain deadlines, and moves each of them at a stall. */
+TEST(test_stalls_move_every_kind_of_deadline)
+{
+	struct node_clock c;
+	struct rt_rand dice;
+	int64_t now = 1000, due = now + 100, grace = INT64_MAX - 1;
+	rt_rand_seed(&dice, 1);
+	clock_init(&c, 1);
+	struct clock_session *s = clock_set(&c, 7, 1, 100, 0, now);
+	for (int i = 0; i < 5000; i++) {
+		int64_t ms = 1 + (int64_t)rt_rand_below(&dice, 50);
+		uint64_t roll = rt_rand_below(&dice, 8);
+		now += ms;
+		s->silent = s->asked = 1;
+		if (roll == 0) {
+			clock_stalled(&c, now, ms);
+			due += ms;
+			grace += grace < INT64_MAX - 1 ? ms : 0;
+		} else if (roll == 1) {
+			clock_ask_later(&c, s, due = now + ms);
+		} else if (roll == 2) {
+			clock_postpone(&c, s, now + ms);
+			due = due > now + ms ? due : now + ms;
+		} else if (roll == 3) {
+			clock_grace_at(&c, s, grace = now + ms);
+		} else if (roll == 4) {
+			ASSERT(!clock_heard(&c, s, now - ms / 2, now) && s->asked == 0 &&
+				s->alive_ms == now - ms / 2);
+			due = now - ms / 2 + 100;
+		} else {
+			if (roll == 5)
+				clock_remove(&c, 7);
+			if (roll == 7)
+				clock_begin(&c, now);
+			else
+				s = clock_set(&c, 7, 1, 100, 0, now);
+			ASSERT(s->silent == 0 && s->asked == 0 && s->alive_ms == now &&
+				s->heard_ms == 0);
+			due = now + 100;
+			grace = roll == 7 ? grace : INT64_MAX - 1;
+		}
+		ASSERT(clock_next_ms(&c) == due + 1 && clock_next_grace_ms(&c) == grace + 1);
+		ASSERT(!clock_due(&c, s, due) && clock_due(&c, s, due + 1) &&
+			clock_pop_grace(&c, grace) == NULL);
+	}
+	clock_done(&c);
+}
