@@ -29,6 +29,7 @@
  *   read ID...                  a read that sees everything
  *   change ID MEMBER...         new members: 1 2 3, 4l learns
  *   transfer ID [TO]            save ID [keep=N]      saves the state and shortens the log
+ *   resign ID / stay ID         raft_resign, and its cancellation
  *   hint ID PEER                the connection to that one was refused
  *   say A>B KIND [FIELD=N ...]  a message that nobody sent; KIND in small letters, term, ensemble, entries=TERM,...
  *   logs                        of all servers: index:term of each entry that they have; | behind what is committed
@@ -353,9 +354,16 @@ static void change(struct scenario *s, const struct golden_line *l)
 			.votes = learns ? 0 : RAFT_VOTER };
 	}
 	struct raft *r = world_begin(&s->w, id);
-	enum raft_answer a = rt_slice_is(golden_word(l, 0), "transfer")
-				     ? raft_transfer(r, n > 0 ? list[0].id : RAFT_ANY_VOTER)
-				     : raft_change(r, list, n);
+	struct rt_slice verb = golden_word(l, 0);
+	enum raft_answer a = RAFT_DONE;
+	if (rt_slice_is(verb, "transfer"))
+		a = raft_transfer(r, n > 0 ? list[0].id : RAFT_ANY_VOTER);
+	else if (rt_slice_is(verb, "resign"))
+		a = raft_resign(r, 0);
+	else if (rt_slice_is(verb, "stay"))
+		raft_cancel_resignation(r);
+	else
+		a = raft_change(r, list, n);
 	world_end(&s->w, id);
 	if (a != RAFT_DONE)
 		rt_buf_fmt(s->out, "%u: %s\n", id, answers[a]);
@@ -540,7 +548,8 @@ static void run(void *arg, const struct golden_command *c, struct rt_buf *out)
 			rt_buf_str(out, "nothing is on its way there\n");
 	} else if (rt_slice_is(verb, "heal"))
 		memset(s->side, 0, sizeof s->side);
-	else if (rt_slice_is(verb, "change") || rt_slice_is(verb, "transfer"))
+	else if (rt_slice_is(verb, "change") || rt_slice_is(verb, "transfer") || rt_slice_is(verb, "resign") ||
+		 rt_slice_is(verb, "stay"))
 		change(s, l);
 	else if (rt_slice_is(verb, "contact"))
 		show_contact(s);

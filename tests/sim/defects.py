@@ -245,7 +245,7 @@ SERVER_DEFECTS = [
      "offset < s->sent && overtaken)", "offset < s->sent)"),
     ("the log is compacted during a snapshot transfer", "daemon/disk/data/data_log.c",
      "upto = keep - 1;", "keep = 0;"),
-    ("a slow leader stays", "daemon/core/node/node_speed.c", "	judge(n);\n", ""),
+    ("a slow leader stays", "daemon/core/node/node_transfer.c", "if (review_speed(n))", "if (false)"),
     ("a stranded joiner stays stranded", "daemon/core/node/members/node_admit.c",
      "a->empty_joiner = *ret_join;", "a->empty_joiner = false;"),
     ("a damaged log begins anew behind what is not durable", "daemon/disk/data/data_start.c",

@@ -57,7 +57,7 @@ CALM = scenario("reconfigs")
 # A proof is the runs, a pattern for their report, and a defect: its name in defects.py, or all its fields.
 REGRESSIONS = [
     (unit("test_readiness"), "not ok.*saturated_disks", "disks: no patience while no other member is fit",
-     "daemon/core/node/node_speed.c", "if (has_report(n, i) &&", "if (report_at(n, i) != NULL &&"),
+     "daemon/core/node/node_fitness.c", "if (has_report(n, i) &&", "if (fitness_is_fit(n, i, 0) &&"),
     (scenario("rejected-member"), "still believes", "a refused connection passes for a dead member"),
     (scenario("replaced-member"), "still believes", "a replacement takes its predecessor for dead"),
     (scenario("stalled-holder"), "is not told", "a holder is told of its loss only once its connection fails"),
@@ -201,14 +201,14 @@ INVARIANTS = {
         (seeds(options=["--scenario", "hung-followers"]), "has been frozen", "a member never falls behind",
          "daemon/core/node/node_readiness.c", "if (y->current && has_fallen_behind(n))", "if (false)"),
         (scenario("hung-state-files"), "server 4 has waited", "disks: an observer ignores its hung state file",
-         "daemon/core/node/node_readiness.c", "other == MEMBER_ID_NONE)", "other == MEMBER_ID_NONE || !n->votes)"),
+         "daemon/core/node/node_readiness.c", "!n->leads && i <", "!n->leads && n->votes && i <"),
         (scenario("hung-state-files"), "has waited", "disks: a leader insists on a successor whose log hangs",
-         "daemon/core/node/node_speed.c", " || match > best_match", ""),
+         "daemon/core/node/node_transfer.c", "return progress_of(n, a", "return false && progress_of(n, a"),
         (scenario("saturated-disks"), "only busy", "disks: no patience for saturated disks",
          "daemon/core/node/node_readiness.c", "#define BUSY_SYNCS 8", "#define BUSY_SYNCS 0"),
         (BAD_DISKS, "no election can end", "disks: a stalled leader goes without a successor",
-         "daemon/core/raft/raft_lead.c",
-         "(stalled && was_ignored) ||", "(disk_holds_up(r) && (was_ignored || r->now_ms - r->write_ms > 2000)) ||"),
+         "daemon/core/node/node_transfer.c", "	if (!log->hangs)\n",
+         "	if (log->hangs && n->now_ms - log->synced_ms > 2000)\n		raft_abstain(n->raft);\n	if (!log->hangs)\n"),
         (scenario("all-stall"), "no other would", "disks: a member ignores that nobody commits",
          "daemon/core/node/node_readiness.c", "if (h->term != n->now.term)", "if (true)"),
     ],
@@ -381,8 +381,7 @@ INVARIANTS = {
     "A leader that is far slower": [
         (scenario("slow-leader"), "far slower than the others", "a slow leader stays"),
         (scenario("all-slow"), "no slower than the others", "every leader takes itself for slow",
-         "daemon/core/node/node_speed.c", "{ .reason = NODE_NOT_SLOW, .to = server_id }",
-         "{ .reason = NODE_SLOW_DISK, .to = server_id }"),
+         "daemon/core/node/node_transfer.c", "NODE_NOT_SLOW, .to", "NODE_SLOW_DISK, .to"),
     ],
 }
 

@@ -142,7 +142,7 @@ static void note_disks(struct sim_server *s, const struct node_status *st)
 	bool is_slow = sim_is_set(&s->disk) && sim_time_of(&s->disk) > sim->now_us + SLOW_LOG_US;
 	note_if(sim, is_slow != own->has_slow_log || data_is_troubled(s), &sim->calm.pace_us);
 	own->has_slow_log = is_slow;
-	note_if(sim, !priority_is_fit(s->p->node), &own->unfit_us);
+	note_if(sim, !fitness_can_lead(s->p->node), &own->unfit_us);
 }
 
 static void note_standing(struct sim_server *s, const struct node_status *st)

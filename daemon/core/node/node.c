@@ -360,8 +360,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		probe_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBED)
 		probe_receive_reply(n, &h, &r);
-	else if (h.kind == PEER_MESSAGE_SPEED)
-		speed_receive(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_SPEED || h.kind == PEER_MESSAGE_PRIORITY)
+		fitness_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_LIMITS)
 		memory_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_QUIET)
@@ -374,8 +374,6 @@ static void step_received(struct node *n, const struct node_event *ev)
 		digest_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_RECONFIG || h.kind == PEER_MESSAGE_RECONFIG_CHECK)
 		members_receive_reconfig(n, &h, &r);
-	else if (h.kind == PEER_MESSAGE_PRIORITY)
-		priority_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_RECONFIGURED)
 		members_receive_reconfigured(n, &h, &r);
 }
@@ -527,10 +525,10 @@ static void note_arrival(struct node *n)
 /* Looks at how raft stands now, and does what follows from a change. */
 static void look(struct node *n)
 {
-	uint64_t term = n->now.term;
+	struct raft_status before = n->now;
 	bool led = n->leads;
 	raft_status(n->raft, &n->now);
-	n->elections += n->now.term != term;
+	n->elections += n->now.term != before.term;
 	n->leads = n->now.role == RAFT_LEADER;
 	if (n->now.members_index != n->members_index)
 		members_learn(n);
@@ -545,6 +543,7 @@ static void look(struct node *n)
 		leases_lead(n);
 		forward_lead(n);
 	}
+	transfer_look(n, &before);
 	readiness_look(n);
 	forward_go_on(n);
 }
@@ -578,9 +577,9 @@ static void step_tick(struct node *n)
 	leases_tick(n);
 	grace_tick(n);
 	members_tick(n);
-	priority_tick(n);
-	speed_tick(n);
 	readiness_tick(n);
+	transfer_tick(n);
+	fitness_tick(n);
 	memory_tick(n);
 	quiet_tick(n);
 	room_tick(n);
@@ -677,7 +676,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		room_note(n, ev->number != 0);
 		break;
 	case NODE_HAND_OVER:
-		priority_hand_over(n);
+		transfer_before_stop(n);
 		break;
 	}
 }
@@ -972,7 +971,7 @@ void node_status(const struct node *n, struct node_status *ret)
 		.memory = n->memory.status,
 		.unanswered = n->forward.by_key.count,
 		.elections = n->elections,
-		.handover = n->speed.last,
+		.handover = n->transfer.last,
 		.election_ms = raft.election_ms,
 		.round_trip_ms = n->probes.round_trip_ms,
 		.session_floor_ms = probe_session_floor_ms(n),

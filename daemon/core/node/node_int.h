@@ -16,14 +16,16 @@
  *     node_readiness.c  whether this member serves
  *     node_room.c       whether enough disks have room
  *     node_files.c      how the members follow their configuration files
- *     node_priority.c   which member should lead
- *     node_speed.c      whether the leader is far slower than the others
+ *     node_fitness.c    how well each member could lead
+ *     node_transfer.c   when the leader hands over, and to whom
  *     node_members.c    who belongs to the ensemble, and what clients want of that */
 #ifndef PANDO_NODE_INT_H
 #define PANDO_NODE_INT_H
 
 #include "daemon/core/node/node.h"
 #include "daemon/core/node/node_clock.h"
+#include "daemon/core/node/node_fitness.h"
+#include "daemon/core/node/node_transfer.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/peer_gen.h"
@@ -262,79 +264,6 @@ void files_tick(struct node *n);
 /* Fills in what concerns the files; st->members must be there. */
 void files_status(const struct node *n, struct node_status *st);
 
-/* ---- node_priority.c ---- */
-
-struct node_priority {
-	uint64_t term;
-	/* As a follower: */
-	int64_t fit_since_ms;
-	int64_t send_ms;
-	uint32_t doublings; /* of the delay */
-	bool applied;       /* it has told a leader its priority, */
-	bool took_over;     /* and has campaigned since */
-	int64_t took_over_ms;
-	/* As the leader: */
-	struct node_applicant {
-		uint32_t server_id;
-		uint32_t priority;
-		int64_t heard_ms;
-	} applicants[NODE_MEMBERS_MAX]; /* by place among the members */
-	uint32_t transfers;             /* tried in this term */
-	int64_t transfer_ms;            /* no other before then */
-};
-
-/* A follower applies for leadership, and a leader transfers it, when that is due. */
-void priority_tick(struct node *n);
-/* The body of a PRIORITY. */
-void priority_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
-/* A leader that is about to stop transfers leadership, to the highest priority if it can. */
-void priority_hand_over(struct node *n);
-/* Whether this server votes, and is in a state to lead. */
-bool priority_is_fit(const struct node *n);
-
-/* ---- node_speed.c ---- */
-
-#define SPEED_SAMPLES 15u
-
-struct node_speed {
-	struct speed_report {
-		uint32_t server_id;
-		int64_t stale_ms, fit_since_ms;
-		struct peer_speed said;
-	} reports[NODE_MEMBERS_MAX]; /* by place among the members */
-	int64_t report_ms;           /* when to send the next */
-	int64_t unwilling_until_ms;
-	uint32_t hold_downs;  /* doublings of that time */
-	uint64_t disk_stalls; /* raft's count, as last seen */
-	struct node_handover last;
-	/* As a follower: its last padded probes, which count until then. */
-	uint32_t padded_bytes;
-	int64_t padded_until_ms;
-	/* As the leader of that term: */
-	uint64_t term;
-	int64_t trips_ms[SPEED_SAMPLES]; /* its latest round trips to a majority */
-	uint64_t trip_count;
-	int64_t sample_ms; /* when the next is due */
-	struct node_handover suspicion; /* that has held since then: */
-	int64_t since_ms;
-	uint64_t since_syncs;
-	uint64_t load_bytes; /* the most in flight to one member meanwhile */
-	bool wants_padded;
-	uint32_t attempts;
-	int64_t retry_ms;
-};
-
-/* Reports this server's speed, and at a slow leader hands over, when that is due. */
-void speed_tick(struct node *n);
-/* The body of a SPEED. */
-void speed_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
-/* Whether this server's syncs take far longer than those of a majority. */
-bool speed_disk_is_slow(const struct node *n);
-/* The sync time of the fastest majority without this server, or else of the fastest other voter; 0 if unknown. */
-int64_t speed_others_sync_ms(const struct node *n);
-/* Another voter that has reported itself fit for so long, or MEMBER_ID_NONE. */
-uint32_t speed_fit_voter(const struct node *n, int64_t for_ms);
-
 /* ---- node_digest.c ---- */
 
 #define DIGEST_POINTS 16u
@@ -415,7 +344,7 @@ bool memory_is_understood_by(const struct node *n, uint32_t server_id);
 
 struct node_readiness {
 	bool current;
-	bool fell_behind; /* it is not, but has been since its start */
+	bool fell_behind; /* it was current once, and no longer is */
 	bool flush_stalled;     /* see NODE_FLUSH_STALL */
 	int64_t flush_stall_ms; /* since when, while the others could do without it */
 	int64_t flush_progress_ms; /* of the last NODE_FLUSH_PROGRESS; 0 for none */
@@ -435,7 +364,9 @@ struct node_readiness {
 
 /* After every event. */
 void readiness_look(struct node *n);
-/* Acts on a flush stall that has lasted too long. */
+/* Whether this server's flush has stalled for too long, while the voter at that place was fit to take its work. */
+bool readiness_yields_to(const struct node *n, uint32_t place);
+/* A follower stops serving then. */
 void readiness_tick(struct node *n);
 /* NODE_FLUSH_STALL. */
 void readiness_note_flush(struct node *n, const struct node_event *ev);
@@ -607,8 +538,8 @@ struct node {
 	struct node_renewals renewals;
 	struct node_changes changes;
 	struct node_files files;
-	struct node_priority priority;
-	struct node_speed speed;
+	struct node_fitness fitness;
+	struct node_transfer transfer;
 	struct node_digests digests;
 	struct node_claims claims;
 	struct node_memory memory;

@@ -16,7 +16,6 @@
  * Y6  on a saturated disk a sync now and then takes several times as long as usual, behind a checkpoint. So the
  *     timeouts of Y2 and Y5 grow with the others' sync times. Its own would let a bad disk excuse itself */
 #include "daemon/base/contact.h"
-#include "daemon/base/member.h"
 #include "daemon/core/node/node_int.h"
 
 #define LAG_TIMEOUTS 8
@@ -91,7 +90,7 @@ int64_t readiness_wake_at_ms(const struct node *n)
 /* Y6 */
 static int64_t busy_ms(const struct node *n)
 {
-	int64_t ms = BUSY_SYNCS * speed_others_sync_ms(n);
+	int64_t ms = BUSY_SYNCS * fitness_others_sync_ms(n);
 	return ms < BUSY_MAX_MS ? ms : BUSY_MAX_MS;
 }
 
@@ -145,25 +144,27 @@ void readiness_note_flush(struct node *n, const struct node_event *ev)
 }
 
 /* Y5 */
-void readiness_tick(struct node *n)
+bool readiness_yields_to(const struct node *n, uint32_t place)
 {
-	struct node_readiness *y = &n->readiness;
-	if (!y->flush_stalled || !is_in_contact(n)) {
-		y->flush_stall_ms = n->now_ms;
-		return;
-	}
+	const struct node_readiness *y = &n->readiness;
+	if (!y->flush_stalled)
+		return false;
 	int64_t patience_ms = timeout_ms(n) + busy_ms(n);
 	if (is_recent(y->flush_progress_ms, patience_ms, n->now_ms))
 		patience_ms += (LAG_TIMEOUTS - 1) * timeout_ms(n);
-	uint32_t other = speed_fit_voter(n, patience_ms);
-	if (n->now_ms - y->flush_stall_ms <= patience_ms || other == MEMBER_ID_NONE)
-		return;
-	if (!n->leads) {
-		y->current = false;
-		y->fell_behind = true;
-	} else if (members_settled(n) && raft_accepts(n->raft)) {
+	return n->now_ms - y->flush_stall_ms > patience_ms && fitness_is_fit(n, place, patience_ms);
+}
+
+void readiness_tick(struct node *n)
+{
+	struct node_readiness *y = &n->readiness;
+	if (!y->flush_stalled || !is_in_contact(n))
 		y->flush_stall_ms = n->now_ms;
-		raft_transfer_behind_backlog(n->raft, other);
+	for (uint32_t i = 0; !n->leads && i < n->member_count; i++) {
+		if (readiness_yields_to(n, i)) {
+			y->current = false;
+			y->fell_behind = true;
+		}
 	}
 }
 

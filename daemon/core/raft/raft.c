@@ -173,7 +173,6 @@ void raft_durable(struct raft *r, uint64_t write)
 	uint64_t before = r->log.durable;
 	log_synced(&r->log, write);
 	timing_note_durable(r, write);
-	r->write_ms = r->now_ms;
 	r->ack = r->ack || r->log.durable > before;
 	if (r->role == RAFT_LEADER) {
 		commit_advance(r);
@@ -417,7 +416,6 @@ void raft_status(const struct raft *r, struct raft_status *ret)
 		.election_ms = r->timing.election_ms,
 		.sync_ms = r->timing.sync_ms,
 		.sync_count = r->timing.sync_count,
-		.disk_stalls = r->disk_stalls,
 		.strange = r->strange,
 		.strange_why = r->strange_why };
 }

@@ -192,6 +192,13 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to);
 /* The same for a leader with a long queue on its links: it goes on for as long as that voter keeps catching up.
  * It may append an empty entry. */
 enum raft_answer raft_transfer_behind_backlog(struct raft *r, uint32_t to);
+/* Transfers to any voter, which gets extra_ms longer to catch up, and steps down if that voter then does not campaign.
+ * RAFT_BUSY while a voter has already been told to. */
+enum raft_answer raft_resign(struct raft *r, int64_t extra_ms);
+/* Takes that back, as far as it still can. Other transfers go on. */
+void raft_cancel_resignation(struct raft *r);
+/* A leader with nothing to commit appends an empty entry, whose commit shows that a majority can still write. */
+void raft_probe_disks(struct raft *r);
 
 /* This server must not lead any more, whatever its log has: its state is not what the log makes of it. A leader hands
  * over, or gives up. It goes on voting and storing: its log is right. */
@@ -338,7 +345,6 @@ struct raft_status {
 	int64_t election_ms;     /* the shortest election timeout in force */
 	int64_t sync_ms;         /* that a write takes: the median of the latest few */
 	uint64_t sync_count;     /* writes that were timed for it */
-	uint64_t disk_stalls;    /* terms in which it has led, and given that up for a stalled disk */
 	uint64_t strange;        /* messages that cannot be right, or are not for this server */
 	const char *strange_why; /* the last of them; NULL for none */
 };

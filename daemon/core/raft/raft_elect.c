@@ -301,7 +301,7 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to)
 	if (best == NULL)
 		return RAFT_NO_QUORUM;
 	r->transferring = true;
-	r->transfer_told = r->transfer_for_stall = false;
+	r->transfer_told = r->resigns = false;
 	r->transfer_to = best->id;
 	r->transfer_ms = r->now_ms + r->timing.election_ms;
 	r->transfer_renew_ms = 0;
@@ -309,10 +309,33 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to)
 	return RAFT_DONE;
 }
 
-enum raft_answer raft_transfer_behind_backlog(struct raft *r, uint32_t to)
+enum raft_answer raft_resign(struct raft *r, int64_t extra_ms)
+{
+	enum raft_answer answer = r->transferring && r->transfer_told ? RAFT_BUSY : raft_transfer(r, RAFT_ANY_VOTER);
+	if (answer != RAFT_DONE)
+		return answer;
+	r->resigns = true;
+	if (!r->transfer_told)
+		r->transfer_ms += extra_ms < LIMIT_ELECTION_MAX_MS ? extra_ms : LIMIT_ELECTION_MAX_MS;
+	return RAFT_DONE;
+}
+
+void raft_cancel_resignation(struct raft *r)
+{
+	if (r->resigns && !r->transfer_told)
+		r->transferring = false;
+	r->resigns = false;
+}
+
+void raft_probe_disks(struct raft *r)
 {
 	if (r->role == RAFT_LEADER && r->committed == r->log.last)
-		propose_own(r, DISK_ENTRY_KIND_NOOP, (struct rt_slice){ 0 }); /* do the disks still work? */
+		propose_own(r, DISK_ENTRY_KIND_NOOP, (struct rt_slice){ 0 });
+}
+
+enum raft_answer raft_transfer_behind_backlog(struct raft *r, uint32_t to)
+{
+	raft_probe_disks(r);
 	enum raft_answer answer = raft_transfer(r, to);
 	if (answer != RAFT_DONE)
 		return answer;

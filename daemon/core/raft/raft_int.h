@@ -283,15 +283,12 @@ struct raft {
 	bool beat; /* a heartbeat is due */
 	uint64_t round;
 	uint64_t announced; /* the highest durable index sent to any follower in this term */
-	int64_t write_ms; /* when the disk last got on, or had nothing to do */
-	int64_t even_ms;  /* when the disk last had all that is committed */
 	bool transferring;
 	bool transfer_told;
-	bool transfer_for_stall; /* it ends if the disk recovers */
+	bool resigns; /* the transfer is one of raft_resign */
 	uint32_t transfer_to;
 	int64_t transfer_ms; /* until */
 	int64_t transfer_renew_ms; /* how much longer, whenever that voter catches up; 0: no longer */
-	uint64_t disk_stalls, stalled_term;
 	bool mend_known;     /* the leader has said when this log is whole */
 
 	/* follower */

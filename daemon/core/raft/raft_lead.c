@@ -12,9 +12,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_mem.h"
 
-#define OWN_LEVEL 1     /* of apply: what raft writes itself every program knows */
-#define DISK_PATIENCE 3 /* election timeouts, and usual syncs, that a leader's disk may stand still */
-#define USUAL_SYNC_MAX_MS 4000
+#define OWN_LEVEL 1 /* of apply: what raft writes itself every program knows */
 
 struct own_chunk {
 	struct raft_chunk chunk;
@@ -69,7 +67,6 @@ void lead(struct raft *r)
 	r->term_first = r->log.last + 1;
 	r->announced = 0;
 	r->heartbeat_ms = r->now_ms + r->config.heartbeat_ms; /* what is sent now is one */
-	r->write_ms = r->even_ms = r->now_ms;
 	propose_own(r, DISK_ENTRY_KIND_NOOP, (struct rt_slice){ 0 });
 }
 
@@ -144,19 +141,6 @@ static int64_t confirm(struct raft *r, struct peer *p)
 
 /* ---- sending ---- */
 
-/* A disk that stands still, or is far slower than the others': these go on without it, but nobody here is answered.
- * When all are as slow, another leader would be no better. */
-static bool disk_holds_up(struct raft *r)
-{
-	if (r->log.synced == r->log.issued)
-		r->write_ms = r->now_ms;
-	if (r->committed <= r->log.durable)
-		r->even_ms = r->now_ms;
-	int64_t usual_ms = r->timing.sync_ms < USUAL_SYNC_MAX_MS ? r->timing.sync_ms : USUAL_SYNC_MAX_MS;
-	return r->now_ms - r->write_ms >= DISK_PATIENCE * (r->timing.election_ms + usual_ms) &&
-	       r->now_ms - r->even_ms >= r->timing.election_ms;
-}
-
 /* Hands over; false when that is not possible, or was not done in time. */
 static bool leaves(struct raft *r)
 {
@@ -165,37 +149,13 @@ static bool leaves(struct raft *r)
 	return raft_transfer(r, RAFT_ANY_VOTER) == RAFT_DONE;
 }
 
-/* The others may have stalled soon after this one. No election could end then, while a leader at least serves reads.
- * So it goes only at a moment when they have just committed its whole log, and takes no entries while they approach
- * that. commit_ms: that their last commit took at most. */
-static void leave_stalled_disk(struct raft *r, int64_t commit_ms)
-{
-	if (r->role != RAFT_LEADER || (r->transferring && r->transfer_told))
-		return;
-	if (!disk_holds_up(r)) {
-		r->transferring = r->transferring && !r->transfer_for_stall;
-		return;
-	}
-	/* Among equally saturated disks, one is always a sync behind. */
-	if (r->now_ms - r->even_ms < 2 * commit_ms || raft_transfer(r, RAFT_ANY_VOTER) != RAFT_DONE)
-		return;
-	r->transfer_for_stall = true;
-	if (!r->transfer_told)
-		r->transfer_ms += 2 * commit_ms < LIMIT_ELECTION_MAX_MS ? 2 * commit_ms : LIMIT_ELECTION_MAX_MS;
-	r->disk_stalls += r->stalled_term != r->hs.term;
-	r->stalled_term = r->hs.term;
-}
-
 void lead_tick(struct raft *r)
 {
 	prove_contact(r);
 	if (alone(r))
 		return;
-	bool stalled = disk_holds_up(r) && r->committed == r->log.last;
 	bool was_ignored = r->transferring && r->transfer_told && r->now_ms >= r->transfer_ms;
-	if (stalled && !r->transferring)
-		propose_own(r, DISK_ENTRY_KIND_NOOP, (struct rt_slice){ 0 }); /* for leave_stalled_disk */
-	if ((stalled && was_ignored) || (r->abstains && !leaves(r))) {
+	if ((was_ignored && r->resigns && r->committed == r->log.last) || (r->abstains && !leaves(r))) {
 		become_follower(r, r->hs.term);
 		return;
 	}
@@ -487,10 +447,6 @@ void receive_appended(struct raft *r, const struct peer_header *h, const struct 
 		step_back(r, p, m);
 	else
 		go_on(r, p, m->index, m->prev_index);
-	uint64_t committed = r->committed;
-	int64_t commit_ms = r->now_ms - r->committed_ms;
 	commit_advance(r);
-	if (r->committed > committed || (r->transferring && r->transfer_for_stall && r->committed <= r->log.durable))
-		leave_stalled_disk(r, commit_ms);
 	transfer_go_on(r);
 }

@@ -177,6 +177,21 @@ TEST(test_a_leader_stays_if_its_successor_would_get_no_vote, .to = 28)
 	ck_assert(is_connected(writer) && is_connected(reader));
 }
 
+/* With further writes, or without any. */
+TEST(test_a_leader_whose_log_alone_hangs_hands_over, .to = 2)
+{
+	leader->disk_stalled = true;
+	for (int ms = 0; ms < 2000; ms += STEP_MS) {
+		ck_assert(ms > 1300 || ensemble_leader(&e) == leader->id);
+		write_some(ms == 0 || _i == 0);
+		live(STEP_MS);
+	}
+	ck_assert(ensemble_leader(&e) == follower->id || ensemble_leader(&e) == third->id);
+	struct node_status status;
+	node_status(leader->process->node, &status);
+	ck_assert(status.handover.count == 1 && status.handover.reason == NODE_STALLED_DISK);
+}
+
 static void stall_flush(const struct ensemble_server *server)
 {
 	inproc_step(

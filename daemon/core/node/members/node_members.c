@@ -485,8 +485,7 @@ static void begin_transfer(struct node *n, struct node_change *x, const struct l
 {
 	if (!list_has(members, x->leader) || !members->v[list_place(members, x->leader)].votes)
 		answer(x, ZK_BAD_ARGUMENTS, 0);
-	else if (x->transferring || !members_has_caught_up(n, x->leader) ||
-		 raft_transfer(n->raft, x->leader) != RAFT_DONE)
+	else if (x->transferring || !transfer_on_request(n, x->leader))
 		answer(x, ZK_NEW_CONFIG_NO_QUORUM, 0); /* or raft has given up on it */
 	else
 		x->transferring = true;
