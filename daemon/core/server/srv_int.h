@@ -441,19 +441,17 @@ void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_
 struct write_request {
 	const struct wire_request_header *header;
 	struct rt_slice body;
+	const struct wire_write_number *number; /* NULL unless the client numbers its writes */
 	struct write_survey survey;
 	const struct srv_closed_root *new_root; /* that it may create or import into; or NULL */
 };
 /* Surveys a write. */
 struct write_request write_request_of(const struct srv *s, const struct srv_conn *c,
 	const struct wire_request_header *h, struct rt_slice body);
-/* Proposes a write without a number, refuses it, or says what it waits for. write_serve surveys it first. */
+/* Proposes a write, refuses it, or says what it waits for. write_serve surveys it first. */
 enum served write_admit(struct srv *s, struct srv_conn *c, const struct write_request *w);
-enum served write_serve(
-	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_slice body);
-/* The same for one with a number, whose refusal is a propose_outcome. */
-enum served write_serve_numbered(
-	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_reader *r);
+enum served write_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *r, bool is_numbered);
 /* What became of a numbered write that this server answers itself: an error_response, and for ZK_OK the
  * answer's body. It goes through the log, since its number is used up. */
 void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

@@ -168,10 +168,9 @@ static enum served serve_allowed(struct srv *s, struct srv_conn *c, const struct
 		return reconfig_serve(s, c, h, r, view);
 	if (op_is_keys(h->op))
 		return srv_keys_serve(s, c, h, body, frame_bytes, view);
-	if (c->extended && numbered_op(h->op))
-		return write_serve_numbered(s, c, h, r);
-	if (write_is_served(s, c, op_def(h->op)))
-		return write_serve(s, c, h, body);
+	bool is_numbered = c->extended && numbered_op(h->op);
+	if (is_numbered || write_is_served(s, c, op_def(h->op)))
+		return write_serve(s, c, h, r, is_numbered);
 	/* Everything else waits for the writes before it: a read must see them and nothing behind it. */
 	return c->writes.count > 0 ? WAIT_WRITES : serve_here(s, c, h, r, frame_bytes, view);
 }

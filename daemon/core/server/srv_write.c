@@ -230,18 +230,35 @@ static void note_growth_refused(struct srv *s, const struct srv_conn *c, int32_t
 		op, NOTICE_WARN);
 }
 
+/* A numbered write may arrive in a longer frame than is allowed, so that its number can be used up. */
+static bool is_too_long(const struct srv *s, const struct write_request *w)
+{
+	size_t bytes = (size_t)w->body.len + WIRE_REQUEST_HEADER_BYTES + WIRE_WRITE_NUMBER_BYTES;
+	return w->number != NULL && bytes - w->survey.key_value_bytes > s->config.frame_bytes;
+}
+
+/* A reconfig gets here only if it cannot be served. */
 static bool is_refused(const struct srv *s, const struct srv_conn *c, const struct write_request *w)
 {
-	return !w->survey.decodes || w->survey.limit != COST_WITHIN_LIMITS ||
+	return w->header->op == WIRE_OP_RECONFIG || !w->survey.decodes || is_too_long(s, w) ||
+	       w->survey.limit != COST_WITHIN_LIMITS ||
 	       (lacks_room(s, c, w) && !(w->survey.only_releases && takes_terms(s, w->header->op)));
 }
 
 /* Counts and logs the refusal, and returns its error. */
 static int32_t refuse(struct srv *s, struct srv_conn *c, const struct write_request *w)
 {
+	struct rt_reader body = rt_reader_of(w->body.p, w->body.len);
+	if (w->header->op == WIRE_OP_RECONFIG && w->number != NULL)
+		return reconfig_refusal(s, c, &body);
 	if (!w->survey.decodes) {
 		request_note_undecodable(s, c, w->header->op);
 		return ZK_MARSHALLING_ERROR;
+	}
+	if (is_too_long(s, w)) {
+		conn_notice(s, c, "request refused: longer than jute.maxbuffer; length",
+			w->body.len, NOTICE_WARN);
+		return ZK_BAD_ARGUMENTS;
 	}
 	if (w->survey.limit != COST_WITHIN_LIMITS)
 		return request_refuse_costly(s, c, w->survey.limit);
@@ -282,72 +299,54 @@ static enum served refuse_in_order(struct srv *s, struct srv_conn *c, const stru
 	return SERVED;
 }
 
+static void propose_refusal(struct srv *s, struct srv_conn *c, const struct write_request *w)
+{
+	uint8_t bytes[WIRE_ERROR_RESPONSE_BYTES];
+	struct rt_writer outcome = rt_writer_of(bytes, sizeof bytes);
+	wire_error_response_encode(&outcome, &(struct wire_error_response){ refuse(s, c, w) });
+	propose_outcome(s, c, w->header, w->number, rt_slice_of(bytes, sizeof bytes));
+}
+
+/* The fair share comes last, since it is a turn to append now. A numbered write's refusal is an entry too. */
 enum served write_admit(struct srv *s, struct srv_conn *c, const struct write_request *w)
 {
 	int32_t op = w->header->op;
 	if (has_too_many_writes(s, c))
 		return WAIT_WRITES;
-	if (is_refused(s, c, w))
+	bool refused = is_refused(s, c, w);
+	if (refused && w->number == NULL)
 		return refuse_in_order(s, c, w);
-	if (waits_for_records(s, c, w))
+	if (!refused && waits_for_records(s, c, w))
 		return WAIT_GROWTH;
 	enum served wait = op == WIRE_OP_PANDO_KEYS_RENEW
 				   ? fair_admit_renewal(s, c)
 				   : fair_admit(s, c, op, in_flight_bytes(w->survey.in_flight));
 	if (wait != SERVED)
 		return wait;
+	if (refused) {
+		propose_refusal(s, c, w);
+		return SERVED;
+	}
 	/* A closeSession has no body of its own, and may have a number. */
 	struct rt_reader r = rt_reader_of(w->body.p, w->body.len);
 	struct wire_write_number number;
 	bool numbered = op == WIRE_OP_CLOSE_SESSION && c->extended && !c->for_caller &&
 			wire_write_number_decode(&r, &number) == 0;
 	full_note_admitted(s, c, w);
-	propose(s, c, w, numbered ? &number : NULL);
+	propose(s, c, w, numbered ? &number : w->number);
 	return SERVED;
 }
 
 enum served write_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	struct rt_slice body)
+	struct rt_reader *r, bool is_numbered)
 {
 	if (has_too_many_writes(s, c))
 		return WAIT_WRITES; /* without the cost of a survey */
-	struct write_request w = write_request_of(s, c, h, body);
-	return write_admit(s, c, &w);
-}
-
-enum served write_serve_numbered(
-	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_reader *r)
-{
-	size_t frame_bytes = WIRE_REQUEST_HEADER_BYTES + rt_left(r);
 	struct wire_write_number number;
-	if (wire_write_number_decode(r, &number) != 0 || number.number <= 0)
+	if (is_numbered && (wire_write_number_decode(r, &number) != 0 || number.number <= 0))
 		return refuse_in_order(
-			s, c, &(struct write_request){ .header = h, .survey.decodes = false });
-	if (has_too_many_writes(s, c))
-		return WAIT_WRITES;
+			s, c, &(struct write_request){ .header = h, .body = rt_slice_str("") });
 	struct write_request w = write_request_of(s, c, h, rt_slice_of(r->p, rt_left(r)));
-	enum served wait = fair_admit(s, c, h->op, in_flight_bytes(w.survey.in_flight));
-	if (wait != SERVED)
-		return wait;
-	struct wire_error_response refusal;
-	if (h->op == WIRE_OP_RECONFIG) {
-		refusal.err = reconfig_refusal(s, c, r);
-	} else if (w.survey.decodes &&
-		   frame_bytes - w.survey.key_value_bytes > s->config.frame_bytes) {
-		conn_notice(s, c, "request refused: longer than jute.maxbuffer; length", w.body.len,
-			NOTICE_WARN);
-		refusal.err = ZK_BAD_ARGUMENTS;
-	} else if (is_refused(s, c, &w)) {
-		refusal.err = refuse(s, c, &w);
-	} else if (waits_for_records(s, c, &w)) {
-		return WAIT_GROWTH;
-	} else {
-		propose(s, c, &w, &number);
-		return SERVED;
-	}
-	uint8_t bytes[WIRE_ERROR_RESPONSE_BYTES];
-	struct rt_writer outcome = rt_writer_of(bytes, sizeof bytes);
-	wire_error_response_encode(&outcome, &refusal);
-	propose_outcome(s, c, h, &number, rt_slice_of(bytes, sizeof bytes));
-	return SERVED;
+	w.number = is_numbered ? &number : NULL;
+	return write_admit(s, c, &w);
 }
