@@ -263,25 +263,25 @@ static void read_letters(struct core *c, struct run_letter *letter)
 	}
 }
 
-/* What follows from the letters and messages that were read. */
-static void turn(struct core *c, bool stand_in)
+static bool begin_iteration(void *arg)
 {
-	struct run *r = c->run;
+	struct run *r = arg;
 	stages_begin_turn(&r->stages, run_now_us());
 	data_core_begin_turn(r->data_core);
-	replica_run(&r->replica, data_core_has_snapshot(r->data_core), stand_in);
+	return data_core_has_snapshot(r->data_core);
+}
+
+static bool end_iteration(void *arg, const struct node_status *st)
+{
+	struct run *r = arg;
 	heap_look();
-	struct node_status st;
-	node_status(r->data.node, &st);
-	tell_standing(r, &st);
-	memory_guard_check(&c->memory, r->data.node, st.memory.tree_bytes);
-	stages_end_turn(&r->stages, &st);
-	standing_tell(&c->teller, &st, run_now_ms());
-	bool released = data_core_end_turn(r->data_core, &st);
+	tell_standing(r, st);
+	memory_guard_check(&r->core->memory, r->data.node, st->memory.tree_bytes);
+	stages_end_turn(&r->stages, st);
+	standing_tell(&r->core->teller, st, run_now_ms());
+	bool released = data_core_end_turn(r->data_core, st);
 	history_thread_end_turn(r->history);
-	replica_publish(&r->replica, &st, audit_thread_end_turn(r->audit) || released);
-	if (r->pr != NULL)
-		admit_tick(&r->admit, run_now_ms());
+	return audit_thread_end_turn(r->audit) || released;
 }
 
 void core_hand(struct run *r, struct run_letter *letter)
@@ -296,7 +296,7 @@ void core_hand(struct run *r, struct run_letter *letter)
 		mail_put(&r->core_mail, letter);
 	} else {
 		read_letter(c, letter);
-		turn(c, true);
+		replica_run(&r->replica, true);
 		work_left = wake_at_ms(c) < c->sleeps_until_ms;
 	}
 	mail_stand_down(&r->core_mail, work_left);
@@ -320,6 +320,8 @@ void core_init(struct run *r)
 {
 	struct replica *replica = &r->replica;
 	replica->hooks = (struct replica_hooks){ .now_us = core_now_us,
+		.begin_iteration = begin_iteration,
+		.end_iteration = end_iteration,
 		.step = core_step,
 		.effects = do_effects,
 		.begin_batch = begin_batch,
@@ -347,6 +349,7 @@ void core_start(struct run *r)
 	r->data_core = data_core_new(&r->data);
 	core_step(r, &start);
 	if (r->pr != NULL) {
+		r->replica.admit = &r->admit;
 		admit_start(&r->admit, r->data.node, &start, run_now_ms());
 		peers_compare(r);
 	}
@@ -363,7 +366,7 @@ void *core_main(void *arg)
 	c.run->core = &c;
 	while (!c.stopping) {
 		read_letters(&c, wait_for_work(&c));
-		turn(&c, false);
+		replica_run(&c.run->replica, false);
 	}
 	c.run->core = NULL;
 	/* The end: all that was applied goes into the state file, so that the next start reads little back. */

@@ -254,11 +254,12 @@ struct data *data_enter(struct sim_server *s);
 /* The core's part, as in daemon/disk/data/data.h. */
 struct run_letter;
 void data_tell_core(struct sim_server *s, struct run_letter *letter);
-void data_begin_turn(struct sim_server *s);
+void data_read_letters(struct sim_server *s);
+bool data_begin_turn(void *server);
 void data_effects(struct sim_server *s, const struct node_effects *fx);
 void data_install(void *server, struct feed_batch *fb);
 void data_applied(struct sim_server *s, const struct feed_batch *fb);
-bool data_end_turn(struct sim_server *s, const struct node_status *st);
+bool data_end_turn(void *server, const struct node_status *st);
 
 /* When each part wants its next turn, by the server's clock, and whether messages wait for the workers. */
 struct data_due {

@@ -265,12 +265,13 @@ static void read_letters(struct sim_data *d)
 	}
 }
 
-void data_begin_turn(struct sim_server *s)
+void data_read_letters(struct sim_server *s) { read_letters(enter(s)); }
+
+bool data_begin_turn(void *server)
 {
-	struct sim_data *d = enter(s);
-	read_letters(d);
+	struct sim_data *d = enter(server);
 	data_core_begin_turn(d->core);
-	s->p->has_snapshot = data_core_has_snapshot(d->core);
+	return data_core_has_snapshot(d->core);
 }
 
 void data_install(void *server, struct feed_batch *fb)
@@ -278,8 +279,9 @@ void data_install(void *server, struct feed_batch *fb)
 	state_free(data_core_install(enter(server)->core, fb));
 }
 
-bool data_end_turn(struct sim_server *s, const struct node_status *st)
+bool data_end_turn(void *server, const struct node_status *st)
 {
+	struct sim_server *s = server;
 	struct sim_data *d = enter(s);
 	bool released = data_core_end_turn(d->core, st);
 	if (state_is_stub(node_state(d->data.node)) &&
@@ -295,6 +297,7 @@ bool data_end_turn(struct sim_server *s, const struct node_status *st)
 struct data_due data_due(struct sim_server *s)
 {
 	struct sim_data *d = enter(s);
+	data_shard_conditions(&d->data, SIM_SHARDS, &s->p->given); /* the workers change them too */
 	return (struct data_due){
 		.core_ms = d->queues[DATA_TO_CORE] != NULL ? 0 : data_core_wake_at_ms(d->core),
 		.log_ms = log_worker_wake_at_ms(d->log),

@@ -153,8 +153,6 @@ void server_look(struct sim_server *s)
 	sim_archive_poll(s);
 	struct node_status st = note_role(s);
 	readiness_check(s, &st);
-	replica_publish(&p->replica, &st, data_end_turn(s, &st));
-	admit_tick(&s->admit, p->now_ms);
 	struct data_due due = data_due(s);
 	int64_t wake_ms = replica_wake_at_ms(&p->replica);
 	wake_ms = wake_ms < due.core_ms ? wake_ms : due.core_ms;
@@ -221,7 +219,7 @@ static void run_core(struct sim *sim, struct sim_event *event)
 	if (!s->up || server_sleeps(s, event))
 		return;
 	sim_trace(sim, 10, s->id);
-	data_begin_turn(s);
+	data_read_letters(s);
 	uint64_t batches = s->p->replica.tail;
 	inproc_core(s->p);
 	if (s->p->replica.tail != batches)
@@ -313,6 +311,9 @@ static void run_meet(struct sim *sim, struct sim_event *event)
 		data_start(s);
 		inproc_start(s->p);
 		s->up = true;
+		struct node_status st = note_role(s);
+		replica_publish(&s->p->replica, &st, false);
+		s->p->replica.admit = &s->admit;
 		admit_start(&s->admit, s->p->node, &s->p->start, s->p->now_ms);
 		state_check(node_state(s->p->node));
 		server_look(s);
@@ -462,6 +463,8 @@ static void machine_new(struct sim_server *s)
 		.applied = hook_applied,
 		.effects = hook_effects,
 		.install = data_install,
+		.begin_iteration = data_begin_turn,
+		.end_iteration = data_end_turn,
 		.message = hook_message,
 		.stands_in = true,
 		.arg = s });

@@ -13,6 +13,7 @@
 
 #include <stdatomic.h>
 
+#include "daemon/core/node/members/node_admit.h"
 #include "daemon/core/node/node_flow.h"
 #include "daemon/core/recent/srv_key_history.h"
 #include "daemon/core/recent/srv_ring.h"
@@ -32,7 +33,10 @@ struct replica_shard {
 struct replica_hooks {
 	int64_t (*now_us)(void *arg); /* monotonic */
 
-	/* Called by the core. */
+	/* Called by the core. The first returns whether node_install or node_swap_state is due, and the second whether
+	 * the driver's conditions have eased, so that the shards need waking. */
+	bool (*begin_iteration)(void *arg);
+	bool (*end_iteration)(void *arg, const struct node_status *st);
 	void (*step)(void *arg, const struct node_event *ev); /* node_step, with the time */
 	void (*effects)(void *arg, const struct node_effects *fx);
 	/* Takes the write lock, and fills the batch by replacing the state, or else by node_apply. */
@@ -42,9 +46,8 @@ struct replica_hooks {
 	void (*to_shard)(void *arg, struct srv_message *m);
 	void (*wake_shard)(struct replica_shard *sh, bool may_inline);
 
-	/* Called by a shard. */
-	void (*conditions)(
-		struct replica_shard *sh, struct srv_conditions *inout);    /* the driver's */
+	/* Called by a shard. The first adds the driver's part of the conditions. */
+	void (*conditions)(struct replica_shard *sh, struct srv_conditions *inout);
 	void (*to_core)(void *arg, struct srv_message *m, bool may_inline); /* NULL only wakes it */
 	void (*to_driver)(struct replica_shard *sh, struct srv_message *m); /* only borrows it */
 	void (*read_lock)(struct replica_shard *sh, bool locked);
@@ -58,6 +61,7 @@ struct replica {
 	struct replica_hooks hooks;
 	void *arg;
 	struct node *node;
+	struct admit *admit; /* NULL without peers */
 	struct srv_ring *ring;
 	struct key_history *key_history;
 	const struct budget *budget;
@@ -87,11 +91,10 @@ void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_c
 /* Frees the feed, and the shards with their connections. */
 void replica_done(struct replica *r);
 
-/* An iteration of the core is: replica_receive and steps of the node for what has arrived, replica_run, and
- * replica_publish. has_snapshot: node_install or node_swap_state is due. */
+/* An iteration of the core is: replica_receive and steps of the node for what has arrived, and replica_run. */
 void replica_receive(struct replica *r, struct srv_message *m);
-void replica_run(struct replica *r, bool has_snapshot, bool is_inline);
-/* Gives the shards the node's status. has_eased: the driver's conditions have, so they need waking. */
+void replica_run(struct replica *r, bool is_inline);
+/* Gives the shards the node's status before the first iteration. has_eased: as from end_iteration. */
 void replica_publish(struct replica *r, const struct node_status *st, bool has_eased);
 /* Carries out the effects of steps that no iteration follows. */
 void replica_effects(struct replica *r);

@@ -66,9 +66,9 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 {
 	uint64_t tail = atomic_load(&r->tail);
 	struct feed_batch *b = &r->batches[tail % LIMIT_FEED_BATCHES];
+	/* The last one used is still in the CPU's caches. */
 	if (r->spare_count > 0)
-		*b = r->spares
-			     [--r->spare_count]; /* the last one used is still in the CPU's caches */
+		*b = r->spares[--r->spare_count];
 	else
 		feed_init(b);
 	uint64_t applied = node_applied_index(r->node);
@@ -97,8 +97,8 @@ static void apply_ready(struct replica *r, bool has_snapshot)
 		i++) {
 		if (!reclaim_batches(r)) {
 			atomic_store(&r->is_full, true);
-			if (!reclaim_batches(
-				    r)) /* a shard may have drained without seeing the flag */
+			/* A shard may have drained without seeing the flag. */
+			if (!reclaim_batches(r))
 				return;
 		}
 		atomic_store(&r->is_full, false);
@@ -107,8 +107,9 @@ static void apply_ready(struct replica *r, bool has_snapshot)
 	}
 }
 
-void replica_run(struct replica *r, bool has_snapshot, bool is_inline)
+void replica_run(struct replica *r, bool is_inline)
 {
+	bool has_snapshot = r->hooks.begin_iteration(r->arg);
 	int64_t quiet_until_ms = 0;
 	for (uint32_t i = 0; i < r->shard_count; i++) {
 		int64_t ms = atomic_load(&r->shards[i]->quiet_until_ms);
@@ -124,6 +125,11 @@ void replica_run(struct replica *r, bool has_snapshot, bool is_inline)
 		apply_ready(r, has_snapshot);
 	route_from_node(r);
 	(void)reclaim_batches(r);
+	struct node_status st;
+	node_status(r->node, &st);
+	replica_publish(r, &st, r->hooks.end_iteration(r->arg, &st));
+	if (r->admit != NULL)
+		admit_tick(r->admit, now_ms(r));
 }
 
 /* Without a leader, the shards have to check now and then which sessions they can still serve. */

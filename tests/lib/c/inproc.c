@@ -96,7 +96,7 @@ static bool is_alone(const struct inproc *p)
 	return p->config.members.p == NULL && p->config.effects == NULL;
 }
 
-/* A driver with a data directory does this itself, after that has had its turn. */
+/* For tests that step the node without running the core afterwards. */
 static void tell_standing(struct inproc *p)
 {
 	struct node_status st;
@@ -216,7 +216,6 @@ static void process_end(struct inproc *p)
 		rt_free(p->key_history);
 		node_free(p->node);
 	}
-	p->has_snapshot = false;
 	memset(p->barriers, 0, sizeof p->barriers);
 	memset(p->shards, 0, sizeof p->shards);
 	disk_jobs_drop(p);
@@ -567,7 +566,6 @@ static void hook_begin_batch(void *arg, struct feed_batch *b, bool is_snapshot)
 	struct inproc *p = arg;
 	if (is_snapshot) {
 		p->config.install(p->config.arg, b);
-		p->has_snapshot = false;
 		return;
 	}
 	b->provenance = p->config.provenance;
@@ -598,12 +596,23 @@ const struct feed_batch *inproc_last_batch(const struct inproc *p)
 	return r->cleared < r->tail ? &r->batches[(r->tail - 1) % LIMIT_FEED_BATCHES] : NULL;
 }
 
+static bool hook_begin_iteration(void *arg)
+{
+	const struct inproc_config *c = &((struct inproc *)arg)->config;
+	return c->begin_iteration != NULL && c->begin_iteration(c->arg);
+}
+
+static bool hook_end_iteration(void *arg, const struct node_status *st)
+{
+	const struct inproc_config *c = &((struct inproc *)arg)->config;
+	return c->end_iteration != NULL && c->end_iteration(c->arg, st);
+}
+
 static void run_core(struct inproc *p, bool is_inline)
 {
 	p->core.runs = true;
-	replica_run(&p->replica, p->has_snapshot, is_inline);
+	replica_run(&p->replica, is_inline);
 	p->core.runs = false;
-	tell_standing(p);
 }
 
 static void hook_to_core(void *arg, struct srv_message *m, bool may_inline)
@@ -623,6 +632,8 @@ static void hook_to_core(void *arg, struct srv_message *m, bool may_inline)
 }
 
 static const struct replica_hooks hooks = { .now_us = hook_now_us,
+	.begin_iteration = hook_begin_iteration,
+	.end_iteration = hook_end_iteration,
 	.step = hook_step,
 	.effects = hook_effects,
 	.begin_batch = hook_begin_batch,

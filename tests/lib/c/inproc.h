@@ -63,6 +63,9 @@ struct inproc_config {
 	/* With it: installs the snapshot; borrows a SRV_BACKUP or SRV_KEY_PAGE, or the answer to a SRV_RECONFIG. */
 	void (*install)(void *arg, struct feed_batch *batch);
 	void (*message)(void *arg, struct srv_message *m);
+	/* With it too: as in replica_hooks. */
+	bool (*begin_iteration)(void *arg);
+	bool (*end_iteration)(void *arg, const struct node_status *st);
 	void *arg;
 };
 
@@ -118,7 +121,6 @@ struct inproc {
 	bool may_read;   /* readers are served then; config.read_only_mode at first */
 	struct srv_conditions given; /* the driver's part, for all shards */
 	struct budget budget;
-	bool has_snapshot;
 	bool did; /* a hook has done something in this turn */
 	struct replica replica;
 	struct inproc_loop core, io[INPROC_SHARDS];
