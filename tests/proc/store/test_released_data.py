@@ -6,15 +6,12 @@ session as that version served them. From 0.2.0 on the directories include a his
 has what that version's command said about them, and there are two backups. From 0.3.0 on they have both keyspaces with
 leases, a folded history, and an encrypted value with its key ring. From 0.4.0 on they have accounts and tokens, past
 revisions, and a state file that has shrunk. From 0.5.0 on they have teams, a session of each, a session that a
-revocation has ended but that has not expired yet, and Spring roots. Archives are never regenerated. To add those of a
-new release:
-
-    PANDO_TOOL=RELEASED/pando test_released_data.py --pandod RELEASED/pandod --record NAME
+revocation has ended but that has not expired yet, and Spring roots. Archives are never regenerated.
+docs/internals/releasing.md says how to add those of a new release.
 """
 
 import base64
 import contextlib
-import glob
 import json
 import os
 import pathlib
@@ -32,6 +29,7 @@ import consul_cluster  # noqa: E402
 import ensemble  # noqa: E402
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
+import releases  # noqa: E402
 import web  # noqa: E402
 import zkwire  # noqa: E402
 from behaviour.quotas import set_quota  # noqa: E402
@@ -41,7 +39,7 @@ from datadir import USER, check, pour, private_acl, run, same_tree, snapshot  # 
 from logins import SUPER_DIGEST, digest_id  # noqa: E402
 from zkwire import EPHEMERAL, NOAUTH, NONODE, QUOTAEXCEEDED, SEQUENTIAL  # noqa: E402
 
-ARCHIVES = os.path.join(HERE, "..", "released")
+ARCHIVES = releases.FOLDER
 SESSION_MS = 600000
 LONGEST_TTL_MS = (1 << 40) - 1  # 34 years
 SETTINGS = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "maxSessionTimeout": SESSION_MS,
@@ -475,10 +473,11 @@ def main():
         return
     t = pandotest.Runner(options, server_class)
     kind, test = ("ensemble", three_members) if options.ensemble else ("standalone", standalone)
-    for path in sorted(glob.glob(os.path.join(ARCHIVES, "*-%s.tar.xz" % kind))):
-        name = os.path.basename(path)
+    for version in releases.COMMITS:
+        name = "%s-%s.tar.xz" % (version, kind)
+        path = os.path.join(ARCHIVES, name)
         t.run(name, test, path)
-        if not name.startswith("0.1.0-"):
+        if version != "0.1.0":
             t.run("the backups in " + name, restore, path)
     t.finish()
 
