@@ -177,6 +177,17 @@ def function_sizes(path, text):
                 name, count, limit)
 
 
+def torn_declarations(path, text):
+    """clang-format makes room for a trailing comment by breaking the code before it, even between a type and a name."""
+    code = [line.rstrip(" \t\\") for line in strip_c(text, keep_strings=True).split("\n")]
+    for number, (before, after, line) in enumerate(zip(code, code[1:], text.split("\n")[1:]), 2):
+        continues = columns(re.match(r"\s*", after)[0]) > columns(re.match(r"\s*", before)[0])
+        opens_body = before.endswith(("{", ":", ")", ";", "else", "do")) or re.match(r"$|#(?!define)", before)
+        has_comment = after and line[len(after):].lstrip().startswith("/*")
+        if has_comment and continues and not opens_body and columns(before + " " + after.lstrip()) <= 100:
+            yield path, number, "torn declaration", "it would fit on one line; put the comment above it"
+
+
 def guard(path, text):
     if not re.search(r"^#ifndef (PANDO_\w+_H)\n#define \1\n", text, re.M) or not text.rstrip().endswith("#endif"):
         yield path, 1, "header guard", "no #ifndef PANDO_..._H, #define, #endif around it"

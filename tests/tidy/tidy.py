@@ -175,8 +175,11 @@ def main():
     findings = list(selftest.run(args.cc.split(), compiles_alone, nm))
     texts = {path: read(args.source, path) for path in sources(args.source)}
     used_calls = set()
+    unformatted = set(read(args.source, "tools/lint-exempt.txt").splitlines())
     for path, text in texts.items():
         findings += check_text(path, text, used_calls)
+        if path.endswith((".c", ".h")) and path not in unformatted:
+            findings += rules.torn_declarations(path, text)
     findings += stale_exceptions(texts, used_calls)
     headers = [p for p in texts if p.endswith(".h")]
     findings += check_headers(args.cc.split(), args.source, args.build, headers)

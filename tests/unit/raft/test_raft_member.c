@@ -109,8 +109,8 @@ TEST(test_a_change_of_members_is_checked)
 		  raft_check_change(r, list + 1, 2) == RAFT_BAD);
 	list[1] = list[0];
 	ck_assert(raft_check_change(r, list, 2) == RAFT_BAD);
-	ck_assert(raft_check_change(r, list + 1, MEMBERS_MAX) ==
-		  RAFT_BAD); /* member 2 counts until it has left */
+	/* Member 2 counts until it has left. */
+	ck_assert(raft_check_change(r, list + 1, MEMBERS_MAX) == RAFT_BAD);
 	list[0].votes = RAFT_VOTER_OLD;
 	ck_assert(raft_check_change(r, list, 1) == RAFT_BAD);
 	for (int is_behind = 0; is_behind < 2; is_behind++) {
