@@ -242,10 +242,7 @@ size_t words_watches(const struct admin_report *r, bool sort_by_path, struct wat
 			at += sizeof len;
 			w.path = rt_slice_of(lines->p + at, len);
 			at += len;
-			if (count == cap) {
-				cap = cap ? cap * 2 : 64;
-				v = rt_realloc(v, cap * sizeof *v);
-			}
+			RT_MAKE_ROOM(v, count, cap, 64);
 			v[count++] = w;
 		}
 	}

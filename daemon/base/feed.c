@@ -106,10 +106,7 @@ struct result *feed_result(
 {
 	ASSERT(to.shard < LIMIT_IO_THREADS);
 	struct feed_results *rs = &b->results[to.shard];
-	if (rs->count == rs->cap) {
-		rs->cap = rs->cap ? rs->cap * 2 : 64;
-		rs->v = rt_realloc(rs->v, rs->cap * sizeof *rs->v);
-	}
+	RT_MAKE_ROOM(rs->v, rs->count, rs->cap, 64);
 	struct result *r = &rs->v[rs->count++];
 	memset(r, 0, sizeof *r);
 	r->kind = kind;
@@ -121,10 +118,7 @@ struct result *feed_result(
 
 struct feed_entry *feed_entry(struct feed_batch *b, int64_t zxid, int64_t time_ms)
 {
-	if (b->entry_count == b->entry_cap) {
-		b->entry_cap = b->entry_cap ? b->entry_cap * 2 : 16;
-		b->entries = rt_realloc(b->entries, b->entry_cap * sizeof *b->entries);
-	}
+	RT_MAKE_ROOM(b->entries, b->entry_count, b->entry_cap, 16);
 	struct feed_entry *e = &b->entries[b->entry_count++];
 	*e = (struct feed_entry){ .zxid = zxid,
 		.time_ms = time_ms,
@@ -166,10 +160,7 @@ uint8_t *feed_alloc(struct feed_batch *b, size_t n)
 
 void feed_hold(struct feed_batch *b, struct rt_blob *blob)
 {
-	if (b->held_count == b->held_cap) {
-		b->held_cap = b->held_cap ? b->held_cap * 2 : 16;
-		b->held = rt_realloc(b->held, b->held_cap * sizeof *b->held);
-	}
+	RT_MAKE_ROOM(b->held, b->held_count, b->held_cap, 16);
 	b->held[b->held_count++] = rt_blob_ref(blob);
 }
 

@@ -124,10 +124,7 @@ static void recover_later(struct node *n, uint64_t index, uint64_t term, struct 
 	if (index <= n->applied && n->config.budget.total_bytes != 0 &&
 		n->tail_count * sizeof *n->tail > n->config.budget.work_bytes / 2)
 		n->tail_count = 0;
-	if (n->tail_count == n->tail_cap) {
-		n->tail_cap = n->tail_cap ? n->tail_cap * 2 : 1024;
-		n->tail = rt_realloc(n->tail, n->tail_cap * sizeof *n->tail);
-	}
+	RT_MAKE_ROOM(n->tail, n->tail_count, n->tail_cap, 1024);
 	struct node_tail *t = &n->tail[n->tail_count++];
 	*t = (struct node_tail){ .index = index, .term = term };
 	if (index <= n->applied)
@@ -313,10 +310,7 @@ static void begin_effects(struct node *n)
 struct rt_writer letter_begin(struct node *n, uint32_t to, uint8_t kind, size_t body)
 {
 	begin_effects(n);
-	if (n->letter_count == n->letter_cap) {
-		n->letter_cap = n->letter_cap ? n->letter_cap * 2 : 16;
-		n->letters = rt_realloc(n->letters, n->letter_cap * sizeof *n->letters);
-	}
+	RT_MAKE_ROOM(n->letters, n->letter_count, n->letter_cap, 16);
 	n->letters[n->letter_count++] = (struct node_letter){ to, n->out.len };
 	struct peer_header h = {
 		.kind = kind, .from = n->config.server_id, .to = to, .term = n->now.term
@@ -382,10 +376,7 @@ static void step_received(struct node *n, const struct node_event *ev)
 
 static void step_barrier(struct node *n, const struct node_event *ev)
 {
-	if (n->read_count == n->read_cap) {
-		n->read_cap = n->read_cap ? n->read_cap * 2 : 16;
-		n->reads = rt_realloc(n->reads, n->read_cap * sizeof *n->reads);
-	}
+	RT_MAKE_ROOM(n->reads, n->read_count, n->read_cap, 16);
 	n->reads[n->read_count++] = (struct node_reading){ .shard = ev->shard,
 		.number = ev->number,
 		.raft_number = raft_read(n->raft),

@@ -148,10 +148,7 @@ static void expire_nodes(struct node *n)
 
 static void ask_shard(struct node *n, const struct clock_session *s, uint32_t generation)
 {
-	if (n->ask_count == n->ask_cap) {
-		n->ask_cap = n->ask_cap ? n->ask_cap * 2 : 16;
-		n->asks = rt_realloc(n->asks, n->ask_cap * sizeof *n->asks);
-	}
+	RT_MAKE_ROOM(n->asks, n->ask_count, n->ask_cap, 16);
 	n->asks[n->ask_count++] = (struct node_ask){
 		.shard = s->shard, .generation = generation, .session_id = s->id
 	};

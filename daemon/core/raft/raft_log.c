@@ -27,10 +27,7 @@ void log_init(struct raft_log *l, uint64_t log_index, uint64_t log_term)
 
 static void drop(struct raft_log *l, struct raft_chunk *chunk)
 {
-	if (l->drop_count == l->drop_cap) {
-		l->drop_cap = l->drop_cap ? l->drop_cap * 2 : 64;
-		l->drops = rt_realloc(l->drops, l->drop_cap * sizeof *l->drops);
-	}
+	RT_MAKE_ROOM(l->drops, l->drop_count, l->drop_cap, 64);
 	l->drops[l->drop_count++] = (struct raft_drop){ chunk, l->issued };
 }
 

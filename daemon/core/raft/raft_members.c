@@ -128,10 +128,7 @@ static void peers_update(struct raft *r)
 
 static void config_push(struct raft *r, const struct members *m)
 {
-	if (r->config_count == r->config_cap) {
-		r->config_cap = r->config_cap ? r->config_cap * 2 : 4;
-		r->configs = rt_realloc(r->configs, r->config_cap * sizeof *r->configs);
-	}
+	RT_MAKE_ROOM(r->configs, r->config_count, r->config_cap, 4);
 	r->configs[r->config_count++] = *m;
 }
 

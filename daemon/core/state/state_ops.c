@@ -10,10 +10,7 @@
 
 static struct undo *undo_push(struct state *s, enum undo_kind kind, uint32_t node)
 {
-	if (s->undo_count == s->undo_cap) {
-		s->undo_cap = s->undo_cap ? s->undo_cap * 2 : 16;
-		s->undo = rt_realloc(s->undo, s->undo_cap * sizeof *s->undo);
-	}
+	RT_MAKE_ROOM(s->undo, s->undo_count, s->undo_cap, 16);
 	struct undo *u = &s->undo[s->undo_count++];
 	*u = (struct undo){ .kind = kind, .node = node };
 	return u;

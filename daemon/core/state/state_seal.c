@@ -6,10 +6,7 @@
 
 static uint32_t push(struct touched *t, uint32_t v)
 {
-	if (t->count == t->cap) {
-		t->cap = t->cap ? t->cap * 2 : 16;
-		t->v = rt_realloc(t->v, t->cap * sizeof *t->v);
-	}
+	RT_MAKE_ROOM(t->v, t->count, t->cap, 16);
 	t->v[t->count++] = v;
 	return t->count;
 }
@@ -40,11 +37,7 @@ void touch_session(struct state *s, struct session *x)
 {
 	if (x->touched != 0)
 		return;
-	if (s->touched_session_count == s->touched_session_cap) {
-		s->touched_session_cap = s->touched_session_cap ? s->touched_session_cap * 2 : 16;
-		s->touched_sessions = rt_realloc(
-			s->touched_sessions, s->touched_session_cap * sizeof(struct session *));
-	}
+	RT_MAKE_ROOM(s->touched_sessions, s->touched_session_count, s->touched_session_cap, 16);
 	s->touched_sessions[s->touched_session_count++] = x;
 	x->touched = s->touched_session_count;
 }

@@ -181,10 +181,7 @@ static void gather(void *arg, const struct store_log_record *record)
 {
 	struct gathering *g = arg;
 	struct core_fetched *f = g->to;
-	if (f->count == g->cap) {
-		g->cap = g->cap == 0 ? 64 : g->cap * 2;
-		f->entries = rt_realloc(f->entries, g->cap * sizeof *f->entries);
-	}
+	RT_MAKE_ROOM(f->entries, f->count, g->cap, 64);
 	rt_buf_slice(&f->payloads, record->payload);
 	f->entries[f->count++] = (struct raft_entry){ .term = record->term,
 		.index = record->index,

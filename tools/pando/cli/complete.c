@@ -17,10 +17,7 @@ static int patience_ms(const struct app *a)
 
 static void add(struct candidates *c, const char *head, size_t head_len, const char *tail)
 {
-	if (c->n == c->cap) {
-		c->cap = c->cap != 0 ? 2 * c->cap : 32;
-		c->word = rt_realloc(c->word, c->cap * sizeof *c->word);
-	}
+	RT_MAKE_ROOM(c->word, c->n, c->cap, 32);
 	char *word = rt_alloc(head_len + strlen(tail) + 1);
 	memcpy(word, head, head_len);
 	strcpy(word + head_len, tail);

@@ -35,10 +35,7 @@ struct batch {
 
 static void add_step(struct batch *b, int line, const char *verb, const char *path)
 {
-	if (b->n == b->cap) {
-		b->cap = b->cap != 0 ? 2 * b->cap : 16;
-		b->steps = rt_realloc(b->steps, b->cap * sizeof *b->steps);
-	}
+	RT_MAKE_ROOM(b->steps, b->n, b->cap, 16);
 	size_t len = strlen(path) + 1;
 	b->steps[b->n] = (struct step){ line, verb, rt_alloc(len), false };
 	memcpy(b->steps[b->n++].path, path, len);

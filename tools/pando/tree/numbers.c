@@ -90,10 +90,7 @@ static void leave(struct numbers *n)
 	int64_t next = f->created >= 0 ? f->created : f->highest + 1;
 	if (next <= f->count)
 		return;
-	if (n->low_count == n->low_room) {
-		n->low_room = n->low_room * 2 + 16;
-		n->low = rt_realloc(n->low, n->low_room * sizeof *n->low);
-	}
+	RT_MAKE_ROOM(n->low, n->low_count, n->low_room, 16);
 	size_t len = f->len > 0 ? f->len : 1;
 	char *path = rt_alloc(len + 1);
 	memcpy(path, n->last.p, len);
@@ -118,10 +115,7 @@ void numbers_see(struct numbers *n, const char *path, int64_t created)
 		bool given = number < (up->created >= 0 ? up->created : TIMES);
 		up->highest = given && number > up->highest ? number : up->highest;
 	}
-	if (n->depth == n->room) {
-		n->room = n->room * 2 + 16;
-		n->frames = rt_realloc(n->frames, n->room * sizeof *n->frames);
-	}
+	RT_MAKE_ROOM(n->frames, n->depth, n->room, 16);
 	n->frames[n->depth++] = (struct frame){ .len = len, .created = created, .highest = -1 };
 	n->last.len = 0;
 	rt_buf_put(&n->last, path, strlen(path) + 1);

@@ -156,10 +156,7 @@ static void sift_down(struct walk *w, size_t i)
 
 static void heap_add(struct walk *w, struct dir *d)
 {
-	if (w->heap_n == w->heap_cap) {
-		w->heap_cap = w->heap_cap != 0 ? 2 * w->heap_cap : 64;
-		w->heap = rt_realloc(w->heap, w->heap_cap * sizeof *w->heap);
-	}
+	RT_MAKE_ROOM(w->heap, w->heap_n, w->heap_cap, 64);
 	size_t i = w->heap_n++;
 	for (; i > 0 && before(d, w->heap[(i - 1) / 2]); i = (i - 1) / 2)
 		w->heap[i] = w->heap[(i - 1) / 2];

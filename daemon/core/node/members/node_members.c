@@ -269,10 +269,7 @@ static uint32_t requested_leader(const struct peer_reconfig *q)
 static struct node_change *change_add(struct node *n, const struct peer_reconfig *q)
 {
 	struct node_changes *c = &n->changes;
-	if (c->count == c->cap) {
-		c->cap = c->cap ? c->cap * 2 : 4;
-		c->v = rt_realloc(c->v, c->cap * sizeof *c->v);
-	}
+	RT_MAKE_ROOM(c->v, c->count, c->cap, 4);
 	size_t bytes = peer_reconfig_size(q);
 	uint8_t *p = rt_alloc(bytes);
 	struct rt_writer w = rt_writer_of(p, bytes);

@@ -45,10 +45,7 @@ int store_log_fail_or_full(struct store_log *log, int rc, const char *what, cons
 
 void store_log_add_file(struct store_log *log, const struct store_log_file *file)
 {
-	if (log->file_count == log->file_cap) {
-		log->file_cap = log->file_cap == 0 ? 32 : log->file_cap * 2;
-		log->files = rt_realloc(log->files, log->file_cap * sizeof *log->files);
-	}
+	RT_MAKE_ROOM(log->files, log->file_count, log->file_cap, 32);
 	log->files[log->file_count++] = *file;
 }
 

@@ -40,10 +40,7 @@ static void add_life(void *arg, const char *name)
 	uint64_t life;
 	if (!store_log_name_parse(name, &life))
 		return;
-	if (m->count == m->cap) {
-		m->cap = m->cap == 0 ? 64 : m->cap * 2;
-		m->segments = rt_realloc(m->segments, m->cap * sizeof *m->segments);
-	}
+	RT_MAKE_ROOM(m->segments, m->count, m->cap, 64);
 	m->segments[m->count++] = (struct mend_segment){ life, UINT64_MAX };
 	m->last_life = life > m->last_life ? life : m->last_life;
 }

@@ -35,10 +35,7 @@ void store_log_places_note(
 	if (!back && f->place_count != 0 &&
 		place->offset - f->places[f->place_count - 1].offset < PLACE_BYTES)
 		return;
-	if (f->place_count == f->place_cap) {
-		f->place_cap = f->place_cap == 0 ? 16 : f->place_cap * 2;
-		f->places = rt_realloc(f->places, f->place_cap * sizeof *f->places);
-	}
+	RT_MAKE_ROOM(f->places, f->place_count, f->place_cap, 16);
 	f->places[f->place_count++] = *place;
 }
 

@@ -112,10 +112,7 @@ struct recovery {
 
 static void push(uint64_t **v, size_t *count, size_t *cap, uint64_t x)
 {
-	if (*count == *cap) {
-		*cap = *cap == 0 ? 64 : *cap * 2;
-		*v = rt_realloc(*v, *cap * sizeof **v);
-	}
+	RT_MAKE_ROOM(*v, *count, *cap, 64);
 	(*v)[(*count)++] = x;
 }
 
