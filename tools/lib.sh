@@ -9,7 +9,7 @@ PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev l
 	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 PACKAGING_PACKAGES=(build-essential debhelper)
-CLANG_PACKAGES=(clang libclang-rt-dev llvm)
+CLANG_PACKAGES=(clang libclang-rt-dev llvm lld)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
@@ -136,7 +136,7 @@ build_in() {
 set_up_sanitized() {
 	local sanitizers=$1 checks=false
 	[[ $1 == address ]] && sanitizers=address,undefined checks=${2:-true}
-	CC=clang set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks" \
+	CC=clang CC_LD=lld set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks" \
 		-Doptimization=1 -Dc_args=-gline-tables-only
 }
 build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }

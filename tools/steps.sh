@@ -12,7 +12,7 @@ gcc_build=${BUILD:-build-gcc}
 server_suites=(fast proc docs client recipes interop)
 waiting_suites=("${server_suites[@]}" threads tsan)
 waiting_tests=("${waiting_suites[@]/#/--suite=}")
-waiting_jobs=(--num-processes $(($(nproc) + 1)))
+waiting_jobs=(--num-processes $((2 * $(nproc) + 1)))
 cpu_bound_tests=("${waiting_suites[@]/#/--no-suite=}")
 
 announce() { printf '== [%d:%02d] %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$*"; }

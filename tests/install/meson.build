@@ -14,7 +14,8 @@ if get_option('prefix') != '/usr'
 endif
 # These compile everything again.
 test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: ['install', 'ci'], timeout: 300)
-test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'ci'], timeout: 900)
+test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'ci'], timeout: 900,
+  priority: 1)
 foreach arch : ['amd64', 'arm64']
   test('archive-' + arch, python, args: [files('test_archive.py'), arch, '--pandod', pandod_exe],
     suite: ['install', 'long'], timeout: 3600)

@@ -56,7 +56,7 @@ test('differential-long', debian_python, args: [files('test_differential.py'), '
 
 # The web page in Chromium; and its largest directory with a million children.
 test('page', debian_python, args: [files('test_page.py')], env: tool_env, depends: [pandod_exe, pando_exe],
-  suite: ['fast', 'interop'], timeout: 900)
+  suite: ['fast', 'interop'], timeout: 900, priority: 1)
 test('page-million', debian_python, args: [files('test_page.py'), '--only', 'many_children', '--children', '1000000'],
   env: interop_env, depends: pandod_exe, suite: ['long', 'interop'], timeout: 3600)
 test('event-source', debian_python, args: [files('test_event_source.py')], env: interop_env, depends: pandod_exe,
@@ -116,11 +116,11 @@ if with_etcd
     args: [files('test_etcd_differential.py'), '--requests', '100000', '--seed', '2'], env: interop_env,
     depends: pandod_exe, suite: ['long', 'interop'], timeout: 7200)
   test('etcd-clients', debian_python, args: files('test_etcd_clients.py'), env: go_env, depends: pandod_exe,
-    suite: ['fast', 'interop'], timeout: 900)
+    suite: ['fast', 'interop'], timeout: 900, priority: 1)
   foreach name, args : {'readiness': [], 'readiness-full': ['--full']}
     test(name, debian_python, args: [files('test_readiness.py'), '--module', faulty_disk.full_path()] + args,
       env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk],
-      suite: ['fast', 'interop'] + (args == [] ? [] : ['big']), timeout: 600)
+      suite: ['fast', 'interop'] + (args == [] ? [] : ['big']), timeout: 600, priority: 1)
   endforeach
   test('etcd-access', debian_python, args: files('test_etcd_access.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
@@ -139,7 +139,7 @@ if with_etcd
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
   foreach name, args : {'attached': [], 'attached-long': ['--long']}
     test(name, debian_python, args: [files('test_attached.py'), args], env: tool_env, depends: [pandod_exe, pando_exe],
-      suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 1800)
+      suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 1800, priority: 1)
   endforeach
   test('key-safety', debian_python, args: files('test_key_safety.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
@@ -157,7 +157,7 @@ if with_etcd and zookeeper_mt_dep.found()
       env: go_env + tool_env + {'PANDO_ZK_WATCHER': zk_watcher_exe.full_path()},
       depends: [pandod_exe, pando_exe, faulty_disk, zk_watcher_exe],
       suite: name == 'drill' ? ['fast', 'interop'] : ['apps'],
-      timeout: 1200)
+      timeout: 1200, priority: 1)
   endforeach
 endif
 

@@ -172,10 +172,11 @@ if with_etcd
   }
 endif
 
+# Those that run alone go first, or each would wait for the others to drain. Long ones follow, so that none ends last.
 foreach name, row : proc_tests
   suites = row.get(1, [])
   test(name, debian_python, args: files(row[0]) + row.get(2, []), env: faults_env,
     depends: faults_depends + (name == 'manual' ? [sim_exe] : []),
     suite: ['proc'] + suites, timeout: 'long' in suites ? 10000 : 900, is_parallel: 'alone' not in suites,
-    priority: 'alone' in suites ? 1 : 0) # first, or each would wait for the others to drain
+    priority: 'alone' in suites ? 2 : ('big' in suites or name.startswith('released')).to_int())
 endforeach
