@@ -241,11 +241,13 @@ class Library(Election):
 class Elect(Election):
     """`pando elect`, whose job makes a fenced write every three seconds, and on request."""
 
+    # A read can time out within a request, or even after its newline, so a full stop marks the end.
     JOB = r"""echo "$PANDO_FENCE leads"
-        while read -t 3 request || [ $? -gt 128 ]; do
+        while read -t 3 part || [ $? -gt 128 ]; do
+            request+=$part
             printf 'check %s\nset %s %s\n' "$PANDO_NODE" "$1" "$PANDO_FENCE" | "$0" multi >/dev/null
             status=$?
-            [ -z "$request" ] || echo "$request $status"
+            [[ $request != *. ]] || { echo "$request $status"; request=; }
         done"""
 
     def __init__(self, writer):
@@ -260,7 +262,7 @@ class Elect(Election):
         return [one for one in self.programs if not one.ended and " leads" in one.output.text()]
 
     def fault_in_work(self, stored):
-        request = f"write-{time.monotonic_ns()}"
+        request = f"write-{time.monotonic_ns()}."
         for leader in self.leaders():
             leader.tell(request)
             if leader.output.wait_line(lambda line: line.startswith(request), PATIENCE) == request + " 0":
