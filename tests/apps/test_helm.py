@@ -53,7 +53,7 @@ class Cluster(kube.ApiServer):
         store = f"127.0.0.1:{pandotest.free_port()}"
         stack.enter_context(t.server({"etcdAddress": store}))
         super().__init__(stack, "--etcd-servers", "http://" + store)
-        (self.folder / "tools").symlink_to(image.FOLDER.parent)
+        (self.folder / "tools").symlink_to(pathlib.Path(pandotest.ROOT, "tools"))
         self.start()
         for name in "shop", "plain":
             self.create({"apiVersion": "v1", "kind": "Namespace",
@@ -103,6 +103,13 @@ def plain_manifests(t, k):
     controllers.wait_until(lambda: len(k.get("-n", "plain", "pods")["items"]) == 4, "three members and the import")
 
 
+def released_paths(t, k):
+    """The guide of 0.5.0 says tools/container."""
+    for line in ("helm install third {}/chart --dry-run=server | grep -v DEPLOYED", "{}/render",
+                 "kubectl create --dry-run=client -o yaml -f {0}/kubernetes.yaml -f {0}/kubernetes-import.yaml"):
+        t.eq(k.must(line.format("tools/container")), k.must(line.format("tools/deploy/container")), line)
+
+
 def values(t, k):
     expect(t, k.shell(f"helm lint --strict {CHART}"), 0)
     for value, says in (("members=0", "members"), ("tls.secretName=x", "secretName"),
@@ -134,7 +141,7 @@ def main():
     kube.isolate()
     with contextlib.ExitStack() as stack:
         cluster = Cluster(t, stack)
-        for test in refusals, plain_manifests, values:
+        for test in refusals, plain_manifests, released_paths, values:
             t.run(test.__name__.replace("_", " "), test, cluster)
     t.finish()
 
