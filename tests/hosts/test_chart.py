@@ -405,7 +405,7 @@ def scaling(t, k):
             with k.waiting(shrink, "Waiting for"):
                 k.wait_for("updatedReplicas", 2)
             k.refuses(t, "replicas=3", "when the rollout has finished")
-        k.step(applications, shrink, ready=3)
+        k.step(applications, shrink)
         k.wait_for_voters(3)
         k.changes_nothing(t, shrink, 1, "raise members first")
         applications.hand_over()
@@ -654,8 +654,12 @@ def importing_with_a_member_down(t, k):
             k.interrupt(guide("job/pando-import"), ONE_IS_MISSING)
             imported = k.must(f"{ADMIN} ls /").split()
             t.ok(len(imported) > 1, f"the imported tree: {imported}")
-            applications = stack.enter_context(attached.Applications(add_team(k)))
+            expect(t, k.shell(f"{ADMIN} team add shop"), 1, "start any that is down")
+            pki = k.folder / "pki"
+            applications = stack.enter_context(attached.Applications(
+                attached.Target(members(), ca=pki / "ca.crt", cert=pki / "admin.crt", key=pki / "admin.key")))
         k.step(applications, ROLLOUT)
+        k.eventually(login("tulip"))
         t.ok(set(imported) < set(k.must(f"{ADMIN}-member-0 ls /").split()), "the late member has that tree")
         applications.hand_over()
 
