@@ -101,7 +101,9 @@ static bool start(struct node *n, enum transfer_reason reason)
 	if (reason == TRANSFER_STOPPING)
 		return (to != NULL && raft_transfer(n->raft, to->server_id) == RAFT_DONE) ||
 		       raft_transfer(n->raft, RAFT_ANY_VOTER) == RAFT_DONE;
-	return to != NULL && members_settled(n) && raft_accepts(n->raft) &&
+	/* An attempt under way would hold up the resignation of a leader whose log hangs. */
+	return to != NULL && !n->transfer.log.hangs && members_settled(n) &&
+	       raft_accepts(n->raft) &&
 	       raft_transfer_behind_backlog(n->raft, to->server_id) == RAFT_DONE;
 }
 
