@@ -66,7 +66,7 @@ static void on_recorded(struct pando *c, const struct pando_reply *reply, void *
 	struct tally *t = (struct tally *)rc_op_answered(arg, reply);
 	if (t == NULL)
 		return;
-	/* PANDO_BAD_VERSION: by an attempt whose reply was lost. */
+	/* PANDO_BAD_VERSION means that an earlier attempt succeeded, and its reply was lost. */
 	if (reply->result == PANDO_OK || reply->result == PANDO_BAD_VERSION)
 		t->next = next_line(t->round);
 	if (t->next != NULL || reply->result == PANDO_UNKNOWN)

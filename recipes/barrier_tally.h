@@ -1,14 +1,13 @@
-/* Counts the participants of a double barrier's round that did not finish.
- *
- * A node that is deleted looks the same after an expiry. So one that finishes first raises the versions of its own node
- * and of `ready`, in one multi. It keeps its node, and with that `ready`, until everybody has done so or gone. The
- * version of `ready` is final then, so all get the same count. */
+/* Counts the participants of a double barrier's round that did not finish. A deleted node does not show whether its
+ * owner finished or expired. So a participant that finishes raises the versions of its own node and of `ready`, in one
+ * multi. It keeps its node, and with that `ready`, until everybody has done so or gone. The version of `ready` is final
+ * then, so all get the same count. */
 #ifndef PANDO_BARRIER_TALLY_H
 #define PANDO_BARRIER_TALLY_H
 
 #include "recipes/rc_int.h"
 
-/* Ends the name of a participant that does this. */
+/* Ends the name of each participant that follows this protocol. */
 #define TALLY_SUFFIX "-tracked"
 
 /* The texts are borrowed. */

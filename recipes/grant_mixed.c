@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-/* Between two reads, so that many readers and a busy queue do not multiply. */
+/* The pause between two reads. Without it, every holder would read a busy queue after every change. */
 #define PAUSE_MS 1000
 
 struct mixed_watch {
@@ -115,7 +115,7 @@ void grant_mixed_start(struct pando_grant *g)
 		.of_session = true,
 		.done = on_done };
 	g->mixed.lookout = &watcher->op;
-	/* With a closed client it is freed without on_ending. */
+	/* If the client is closed, the watcher is freed without a call of on_ending. */
 	if (rc_op_start(&watcher->op, PANDO_FOREVER) != PANDO_OK && g->mixed.lookout != NULL) {
 		pando_timer_free(pause);
 		g->mixed.lookout = NULL;

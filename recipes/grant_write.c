@@ -7,7 +7,7 @@
 struct fenced_write {
 	struct rc_op op;
 	struct pando_multi *set, *create;
-	bool missing; /* the node, at the last attempt */
+	bool missing; /* the node did not exist at the last attempt */
 };
 
 static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg)

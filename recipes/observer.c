@@ -13,7 +13,7 @@ struct pando_observer {
 	struct pando_watch *watch;
 	char *node;    /* of the first contender; NULL until one is found */
 	int64_t fence; /* of the leader that was last reported; 0 for nobody */
-	/* That report had a request to release in place of the id, so the id is news when it is back. */
+	/* The last report had a request to release in place of the id, so report again when the id is back. */
 	bool lacked_id;
 };
 

@@ -19,8 +19,7 @@ struct queue_scan {
 	int64_t entries_rank; /* entries up to the cursor; -1: unknown */
 };
 
-/* Starts anew. paged: the server cuts the pages; else each costs a whole listing, and one round
- * uses all of it. */
+/* Starts a new scan. Unless the server supports pages, each costs a whole listing, so one round then uses all of it. */
 void queue_scan_start(struct queue_scan *scan, bool paged);
 void queue_scan_done(struct queue_scan *scan);
 

@@ -10,8 +10,8 @@ enum { IN_FLIGHT_MAX = 64 };
 
 struct search {
 	struct rc_op op;
-	struct rc_foreign *owner; /* NULL once it is stopped */
-	char *leases;             /* their directory */
+	struct rc_foreign *owner; /* NULL once the search is stopped */
+	char *leases;             /* the directory of the leases */
 	bool has_leases, in_leases;
 	char **paths; /* of the candidates, the newest of a directory first */
 	size_t count, asked, answered;

@@ -72,7 +72,7 @@ bool rc_may_pass(int result)
 	case PANDO_SESSION_EXPIRED: /* a failure only for a client that opens no new session */
 	case PANDO_INVALID:
 	case PANDO_BAD_ARGUMENTS:
-	case PANDO_UNIMPLEMENTED: /* asking costs the connection */
+	case PANDO_UNIMPLEMENTED: /* each retry would cost the connection */
 	case PANDO_MARSHALLING_ERROR:
 		return false;
 	default:
@@ -168,7 +168,7 @@ bool rc_object_answered(struct rc_object *object, const struct pando_reply *repl
 		return false;
 	int result = reply->result == PANDO_UNKNOWN ? reply->cause : reply->result;
 	if (result != PANDO_CONNECTION_LOST && result != PANDO_SESSION_EXPIRED)
-		return result != PANDO_CLOSED; /* which on_state is about to hear */
+		return result != PANDO_CLOSED; /* on_state is about to handle a close */
 	rc_object_restart(object);
 	return false;
 }

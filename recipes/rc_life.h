@@ -13,7 +13,7 @@
 
 /* --- references ------------------------------------------------------------------------------- */
 
-/* The first member of what it counts. Any thread may hold a reference, so destroy only frees memory. */
+/* The first member of the counted object. Any thread may hold a reference, so destroy only frees memory. */
 struct rc_refs {
 	unsigned count;
 	void (*destroy)(struct rc_refs *refs);
@@ -28,7 +28,7 @@ void rc_unref(struct rc_refs *refs);
 	struct rc_refs *const rc_held __attribute__((cleanup(rc_unhold), unused)) = rc_ref(refs)
 static inline void rc_unhold(struct rc_refs *const *held) { rc_unref(*held); }
 
-/* Unanswered requests. Replies come in order and once each, so starting over only takes skipping so many. */
+/* Unanswered requests. Replies come in order and once each, so starting over only has to skip that many replies. */
 struct rc_calls {
 	struct rc_refs *owner;
 	unsigned waiting;
@@ -37,7 +37,7 @@ struct rc_calls {
 
 /* Counts a request if `result`, which its asynchronous function has returned, is PANDO_OK. Returns result. */
 int rc_asked(struct rc_calls *calls, int result);
-/* For each reply. False: it is to be skipped, and the owner may be gone. */
+/* Call this for each reply. If it returns false, skip the reply: the owner may have been freed. */
 bool rc_answered(struct rc_calls *calls);
 /* Skips the replies to all requests so far. */
 void rc_forget(struct rc_calls *calls);
@@ -54,7 +54,7 @@ struct rc_backoff {
 /* Starts the timer. The pause doubles with each call up to max_ms, and half of it is random. */
 void rc_backoff_start(struct rc_backoff *backoff, int64_t max_ms);
 void rc_backoff_reset(struct rc_backoff *backoff);
-/* Whether a failure may pass: neither the client's end nor the request itself is its cause. */
+/* Whether a failure may be temporary: it is caused neither by the client's end nor by the request itself. */
 bool rc_may_pass(int result);
 
 /* --- objects that follow the tree until they are freed ---------------------------------------- */
@@ -99,25 +99,25 @@ struct rc_object {
 void *rc_object_new(const struct rc_class *class, size_t bytes, struct pando *c, const char *path);
 /* Ends a constructor. Returns the object, or frees it and fails as above if it is not `complete` or cannot start. */
 void *rc_object_start(struct rc_object *object, bool complete);
-/* These three are for any thread. NULL may be freed. */
+/* Any thread may call these three. rc_object_free accepts NULL. */
 void rc_object_free(struct rc_object *object);
 int rc_object_wait(struct rc_object *object, int timeout_ms);
 int rc_object_on_failure(struct rc_object *object, pando_failure_fn *fn, void *arg);
 
-/* The rest may call the program. Whoever goes on afterwards holds a reference, and checks `running`. */
+/* The rest may run the program's callbacks. A caller that continues must hold a reference, and check `running`. */
 
 /* Forgets its requests, and calls start. */
 void rc_object_restart(struct rc_object *object);
 /* A watch's callback that restarts the object in arg. */
 pando_watch_fn rc_object_on_event;
-/* Counts a request, or fails the object if that was not accepted. False then. */
+/* Counts a request. If the request was not accepted, fails the object and returns false. */
 bool rc_object_sent(struct rc_object *object, int result);
 /* Whether a reply needs looking at. The end of a connection, a session or the client is dealt with here. */
 bool rc_object_answered(struct rc_object *object, const struct pando_reply *reply);
 /* L3. path must live as long as the object. */
 void rc_object_fail_at(struct rc_object *object, int result, const char *path);
 void rc_object_fail(struct rc_object *object, int result);
-/* True if that is news. */
+/* Records a success. Returns true if the object had failed or had not settled yet. */
 bool rc_object_succeed(struct rc_object *object);
 /* Makes rc_object_wait block again. */
 void rc_object_unsettle(struct rc_object *object);

@@ -132,7 +132,7 @@ static void attempt(struct rc_op *op)
 {
 	struct sweep *s = (struct sweep *)op;
 	bool uncertain = s->what.uncertain;
-	/* By the next attempt the node may be gone, and its name another's. */
+	/* By the next attempt the node may be gone, and another session may have reused its name. */
 	s->what.uncertain = true;
 	if (s->what.prefix != NULL)
 		sent(s, rc_list_now(op->client, s->what.path, s->what.prefix, on_listed, s));

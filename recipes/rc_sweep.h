@@ -19,8 +19,9 @@ struct rc_sweep {
 	const char *path;
 	/* If the create was not answered: the beginning of the node's name, and path is its directory. */
 	const char *prefix;
-	const char *proof; /* a node that exists only if path is ours; both go in one multi */
-	int64_t zxid; /* if not 0, the node was ours then: it goes even without its proof, and a younger one stays */
+	const char *proof; /* a node that exists only if path is ours; one multi deletes both */
+	/* If not 0, the node was ours at this zxid. It is then deleted even without `proof`, unless it is newer. */
+	int64_t zxid;
 	bool uncertain; /* the node may be another session's, so its owner is read first */
 	struct rc_sweeps *sweeps; /* may be NULL */
 };

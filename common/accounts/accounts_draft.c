@@ -75,7 +75,7 @@ void accounts_draft_set_password(struct accounts_draft *d, const struct account_
 	for (const struct account_entry *e = account; e < account->end; e++) {
 		if (e->kind != ACCOUNT_PASSWORD)
 			continue;
-		/* In the place of the newest, so that an unchanged password leaves the text as it is. */
+		/* The new line takes the newest one's place, so an unchanged password changes no text. */
 		d->after = e;
 		if (!keeps_others || rt_slice_eq(e->line, rt_slice_of(line->p, line->len)))
 			accounts_draft_drop(d, e);

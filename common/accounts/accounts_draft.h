@@ -8,7 +8,7 @@
 #define ACCOUNT_SECRET_BYTES_MAX 1024
 
 struct accounts_draft {
-	struct accounts *accounts; /* as they were */
+	struct accounts *accounts; /* before the edit */
 	const struct account_entry *entries;
 	uint32_t count;
 	bool has_key;
@@ -28,7 +28,7 @@ void accounts_draft_done(struct accounts_draft *d); /* a zeroed one is fine */
 /* Appends the new text. Returns NULL, or what is wrong with it (static). */
 const char *accounts_draft_print(struct accounts_draft *d, struct rt_buf *out);
 
-/* Leaves one of its entries out. */
+/* Leaves one of the draft's entries out of the new text. */
 void accounts_draft_drop(struct accounts_draft *d, const struct account_entry *e);
 /* Leaves out all but the newest `kept` of an account's passwords. */
 void accounts_draft_drop_passwords(
@@ -37,8 +37,8 @@ void accounts_draft_drop_passwords(
 /* Whether a password or token would stop being valid. */
 bool accounts_draft_revokes(const struct accounts_draft *d);
 
-/* A draft takes only one of the next four. */
-/* Makes the password with that line the account's newest, and unless keeps_others, its only one. */
+/* At most one of the next four functions may be called on a draft. */
+/* Makes the password in `line` the account's newest and, unless keeps_others, its only one. */
 void accounts_draft_set_password(struct accounts_draft *d, const struct account_entry *account,
 	const struct rt_buf *line, bool keeps_others);
 /* Adds an account with these lines, in place of a deleted one of that name, which must have no other lines. */

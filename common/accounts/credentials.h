@@ -45,16 +45,16 @@ bool credential_copy_is_current(const struct account_entry *account,
  * sessions know a password by its hash: a new salt would revoke it. */
 bool credential_put_password(struct rt_slice password,
 	const struct account_password current[ACCOUNT_PASSWORDS_MAX], struct rt_buf *out);
-/* Makes a password of 128 random bits, and appends its line. There is no other way to the fast hash. */
+/* Makes a password of 128 random bits, and appends its line. Only such passwords get the fast hash. */
 bool credential_generate_password(struct rt_buf *out, struct credential_password *ret);
 
-/* From OpenSSL's random generator. */
+/* Both use OpenSSL's random generator. */
 bool credential_new_key(struct accounts_key *ret);
 bool credential_new_token(struct credential_token *ret);
 /* The token of a password. Slow on purpose. */
 bool credential_derive(struct rt_slice password, struct rt_slice salt, uint32_t iterations,
 	struct credential_token *ret);
-/* What the accounts hold of a token. */
+/* Computes the hash under which a token is stored. */
 bool credential_hash(struct rt_slice token, struct credential_hash *ret);
 /* Whether a token has the form of those that are made here. */
 bool credential_is_own_token(struct rt_slice token);

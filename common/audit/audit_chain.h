@@ -22,7 +22,7 @@ struct audit_head {
 	uint8_t mac[AUDIT_MAC_BYTES];
 };
 
-/* All entries before zxid are covered, and that one but for its last `more` lines. */
+/* The audit log covers all entries before zxid, and the entry at zxid except for its last `more` lines. */
 struct audit_position {
 	int64_t zxid;
 	uint32_t more;

@@ -18,7 +18,7 @@ void audit_files_name(uint64_t number, struct rt_buf *out)
 	rt_buf_fmt(out, "audit-%016llu.log", (unsigned long long)number);
 }
 
-/* Only names that audit_files_name makes: other files are not ours to delete. */
+/* Accepts only names that audit_files_name makes: other files are not ours to delete. */
 static bool parse_name(const char *name, uint64_t *ret_number)
 {
 	struct rt_slice rest = rt_slice_str(name);

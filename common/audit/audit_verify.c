@@ -5,7 +5,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-#define HOLES 64u          /* kept open at once; a further one makes the oldest count as removed */
+#define HOLES 64u          /* a further hole makes the oldest count as removed */
 #define RECENT_MACS 65536u /* how far back a restart may take up a stream's chain */
 
 struct place {
@@ -13,7 +13,7 @@ struct place {
 	uint64_t line;
 };
 
-/* Consecutive lines, which begin at `at`; for a hole, the line after them is there. */
+/* A run of lines that begins at `at`. For a hole, `at` is the line after it. */
 struct span {
 	struct place at;
 	uint64_t seq;
@@ -276,7 +276,7 @@ static void take_authentic(struct audit_verifier *v, const struct audit_line *li
 
 /* ---- Text into lines ---- */
 
-/* Copying a log through other systems may add these, and they can say nothing. */
+/* Drops a byte order mark and trailing blanks, which copying a log may add and which carry no information. */
 static struct rt_slice trimmed(struct rt_slice text)
 {
 	(void)audit_take_text(&text, "\xef\xbb\xbf");
@@ -285,7 +285,7 @@ static struct rt_slice trimmed(struct rt_slice text)
 	return text;
 }
 
-/* The start of a line, and nothing that a reader of JSON could take for a whole one. */
+/* Whether the text is the start of a line, and nothing that a JSON reader could take for a whole one. */
 static bool is_torn(struct rt_slice text)
 {
 	size_t common = text.len < strlen(AUDIT_LINE_START) ? text.len : strlen(AUDIT_LINE_START);

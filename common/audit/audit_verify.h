@@ -29,7 +29,7 @@ const char *audit_finding_name(enum audit_finding_kind kind);
 struct audit_verify_options {
 	struct audit_key *key;
 	const struct audit_head *head; /* or NULL: the end of the log goes unchecked */
-	uint64_t first_seq;            /* the log has to reach back to this line; 0: to any file */
+	uint64_t first_seq; /* the log must reach back to this line; 0 for no such check */
 	bool stream; /* a capture of standard error: it has other lines too, and may begin anywhere */
 	void (*report)(void *arg, const struct audit_finding *finding);
 	void *arg;
@@ -44,13 +44,13 @@ struct audit_verdict {
 };
 
 struct audit_verifier;
-/* What the options point to must outlive it. */
+/* What the options point to must outlive the verifier. */
 struct audit_verifier *audit_verifier_new(const struct audit_verify_options *options);
 void audit_verifier_free(struct audit_verifier *v);
 
 /* Starts the next file. The name must outlive the verifier. */
 void audit_verify_file(struct audit_verifier *v, const char *name);
-/* The next bytes of that file, cut anywhere. */
+/* Takes the next bytes of the current file, which may be split anywhere. */
 void audit_verify_bytes(struct audit_verifier *v, struct rt_slice bytes);
 /* After the last file: reports what only the end can show. */
 struct audit_verdict audit_verify_end(struct audit_verifier *v);

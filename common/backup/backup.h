@@ -38,8 +38,8 @@ int backup_reader_open(FILE *in, const char *name, const struct secret *key,
 	struct backup_reader **ret, struct rt_err *ret_err);
 /* NULL is fine. */
 void backup_reader_free(struct backup_reader *r);
-/* A small file must not fill a disk. backup_reader_next fails with PANDO_ELIMIT if the state file is larger than the
- * first of these and so many times the backup's size, unless the backup is encrypted or this is called. */
+/* A small file must not fill a disk. backup_reader_next fails with PANDO_ELIMIT if the state file exceeds both this
+ * size and this multiple of the backup's size, unless the backup is encrypted or expansion has been allowed. */
 #define BACKUP_EXPANSION_FREE_BYTES (256u << 20)
 #define BACKUP_EXPANSION_MAX 1000u
 void backup_reader_allow_expansion(struct backup_reader *r);
@@ -71,12 +71,12 @@ int backup_writer_open(const char *path, const struct backup_options *options,
 void backup_writer_free(struct backup_writer *w);
 /* Checks and stores the server's next part. PANDO_ECORRUPT if it was damaged on the way. */
 int backup_writer_add(struct backup_writer *w, struct rt_slice part, struct rt_err *ret_err);
-/* Of the file that is written; zeros before the first part. Both live as long as the writer. */
+/* Both describe the output file, are zeroed before the first part, and live as long as the writer. */
 const struct backup_header *backup_writer_header(const struct backup_writer *w);
 const struct backup_position *backup_writer_position(const struct backup_writer *w);
 /* Whether the last part has been added. */
 bool backup_writer_is_complete(const struct backup_writer *w);
-/* Of a complete file: gives it its name, atomically and durably. */
+/* Gives a complete file its final name, atomically and durably. */
 int backup_writer_commit(struct backup_writer *w, struct rt_err *ret_err);
 
 /* ---- a directory of periodic backups ----

@@ -123,7 +123,7 @@ void backup_cipher_free(struct backup_cipher *c)
 	rt_free(c);
 }
 
-/* All but the tag. */
+/* Encrypts or decrypts a chunk in place. The caller handles the tag. */
 static bool transform(struct backup_cipher *c, bool encrypt, const struct backup_header *header,
 	uint64_t chunk, uint8_t *bytes, uint32_t len)
 {

@@ -4,7 +4,7 @@
 
 #include "common/backup/backup.h"
 
-/* A writer's temporary file has the final name, this, and six random characters. */
+/* A writer's temporary file is named by the final name, this infix, and six random characters. */
 #define BACKUP_TEMPORARY_INFIX ".partial-"
 
 /* ---- backup_read.c ---- */

@@ -203,7 +203,7 @@ static int read_end(struct backup_reader *r, struct rt_err *ret_err)
 	return ferror(r->in) ? read_failed(r->name, ret_err) : 0;
 }
 
-/* Into r->payload, with its checksum verified. */
+/* Reads the next chunk into r->payload, and verifies its checksum. */
 static int read_chunk(struct backup_reader *r, uint32_t *ret_len, struct rt_err *ret_err)
 {
 	uint8_t bytes[BACKUP_CHUNK_HEADER_BYTES];
@@ -262,7 +262,7 @@ int backup_reader_next(struct backup_reader *r, struct rt_slice *ret, struct rt_
 	}
 	bool compressed = (r->header.flags & BACKUP_FLAG_ZSTD) != 0;
 	size_t got = compressed ? ZSTD_decompress(r->state, wanted, r->payload, len) : len;
-	if (got != wanted) /* an error of the library is no valid size */
+	if (got != wanted) /* zstd's error codes never equal a valid size */
 		return bad_chunk(
 			r, before.file_bytes, "does not decode to the right size", ret_err);
 	*ret = rt_slice_of(compressed ? r->state : r->payload, wanted);

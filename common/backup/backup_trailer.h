@@ -13,9 +13,9 @@ struct backup_trailer;
 struct backup_trailer *backup_trailer_new(void);
 /* NULL is fine. */
 void backup_trailer_free(struct backup_trailer *trailer);
-/* Takes the next bytes of the file. NULL ignores them. */
+/* Takes the next bytes of the file. Does nothing if `trailer` is NULL. */
 void backup_trailer_add(struct backup_trailer *trailer, struct rt_slice bytes);
-/* The trailer for those bytes, stored in `room`. Only once. */
+/* Builds the trailer in `room` and returns it. Call it only once. */
 struct rt_slice backup_trailer_finish(
 	struct backup_trailer *trailer, uint8_t room[BACKUP_TRAILER_BYTES_MAX]);
 

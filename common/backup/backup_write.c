@@ -204,7 +204,7 @@ int backup_writer_commit(struct backup_writer *w, struct rt_err *ret_err)
 	close(w->fd);
 	int dir = open(dirname(text(&w->temporary)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	rt_buf_clear(&w->temporary);
-	/* A drop box cannot be opened, and some network filesystems cannot sync a directory. */
+	/* A write-only directory cannot be opened, and some network filesystems cannot sync a directory. */
 	bool durable = dir < 0 ? errno == EACCES : fsync(dir) == 0 || errno == EINVAL;
 	int rc = durable ? 0 : failed(w, "sync its directory", ret_err);
 	if (dir >= 0)

@@ -8,7 +8,7 @@
 /* The Flags of all keys of a semaphore of Consul's, including the one that lists its holders. */
 #define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0)
 #define UUID_LEN 36
-/* etcd's contenders are named by their leases, and where those are not known, a long number passes for one. */
+/* etcd's contenders are named after their leases. If the leases are unknown, this many digits count as a lease id. */
 #define LEASE_DIGITS_MIN 8
 
 static enum node_class class_of_consul_key(const struct pando_past_node *key, const char *name)

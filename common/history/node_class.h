@@ -13,10 +13,10 @@ enum node_class {
 	NODE_OWN        /* the server's, such as a lease */
 };
 
-/* Goes by the path, the Stat, key_role, is_consul, is_contender and key_flags. NODE_DATA for NULL. */
+/* Classifies a node by its path, the Stat, key_role, is_consul, is_contender and key_flags. NODE_DATA for NULL. */
 enum node_class node_class_of(const struct pando_past_node *node);
 
-/* Whether a copy has the node's value. It never has the lock. */
+/* Whether copies include the node's value. They never include a lock on it. */
 static inline bool node_is_durable(enum node_class c) { return c == NODE_DATA || c == NODE_LOCKED; }
 
 /* Whether overwriting or deleting the node would interfere with a lock, which makes that a conflict. */

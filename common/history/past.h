@@ -50,7 +50,7 @@ enum past_ending {
 };
 
 /* Whether a node with this ephemeral owner looks like a key that has a lease. An ephemeral node whose name ends in =,
- * of a session from server 127, does too; so this is for what is shown, and a plan goes by key_role. */
+ * of a session from server 127, does too; so use this only for display. Plans use key_role. */
 bool past_looks_leased(const char *path, int64_t owner);
 
 /* The ephemeral owner of the keys of the lease whose node has this czxid. */
@@ -91,21 +91,22 @@ void past_put_duration(struct rt_buf *out, int64_t ms);
 struct past_tenure {
 	const char *path;
 	bool shared;        /* a reader */
-	bool held;          /* at some time */
+	bool held;          /* it has held the lock at some time */
 	int64_t session_id; /* of a key, the ephemeral owner that stands for its lease */
 	const void *data;   /* what the contender calls itself; NULL for null */
 	size_t data_len;
-	const struct pando_change *joined;   /* NULL: before the first change given */
-	const struct pando_change *acquired; /* made it the holder; NULL: never, or as for joined */
-	const struct pando_change *revoked;  /* asked it to release; or NULL */
-	const struct pando_change *ended;    /* NULL: it is still there */
+	const struct pando_change *joined; /* NULL: before the first change given */
+	/* The change that made it the holder. NULL if it never held, or held before the first change given. */
+	const struct pando_change *acquired;
+	const struct pando_change *revoked; /* asked it to release; or NULL */
+	const struct pando_change *ended;   /* NULL: it is still there */
 };
 
 /* "waiting", "holding", "ended", or "gave-up" if it left without having held. Static. */
 const char *past_tenure_state(const struct past_tenure *tenure);
 
 /* Turns changes that were read newest first into input for past_tenures, and returns how many there are. `cut_zxid` is
- * one of which older changes are unread, or 0; its changes are dropped. */
+ * 0, or a transaction that was only partly read, whose changes are dropped. */
 size_t past_oldest_first(const struct pando_change **changes, size_t count, int64_t cut_zxid);
 
 /* How many of these children of a lock are contenders that the caller may not read. */
@@ -129,8 +130,8 @@ struct past_tenure *past_tenures(const char *path, const struct pando_change *co
 	size_t change_count, const struct pando_past_node *const *nodes, size_t node_count,
 	size_t *ret_count);
 
-/* Removes the changes of those among the tenures who came and went without holding, and without delaying anybody.
- * Returns how many remain, in their order. */
+/* Removes the changes of contenders that came and went without holding the lock or delaying anybody. Returns how many
+ * changes remain, in their order. */
 size_t past_drop_requeues(const struct pando_change **changes, size_t count,
 	const struct past_tenure *tenures, size_t tenure_count);
 
@@ -141,7 +142,7 @@ bool past_is_revoked(const struct pando_past_node *contender);
 
 /* ---- past_diff.c ---- */
 
-/* Whether it creates a node without a value, as clients do for the parents of what they need. */
+/* Whether the change creates a node without a value, as clients do for the parents of what they need. */
 bool past_is_bare_create(const struct pando_change *change);
 
 /* The nodes of a subtree at one zxid, in the order of past_sort. */
@@ -194,13 +195,13 @@ enum past_action {
 	PAST_CREATE,
 	PAST_SET_DATA,
 	PAST_SET_ACL,
-	/* The rest are no writes, but say where the result will differ from the old state. */
+	/* The rest write nothing, but say where the result will differ from the old state. */
 	PAST_SKIP_EPHEMERAL, /* it was ephemeral then */
 	PAST_KEEP_EPHEMERAL, /* it is ephemeral now */
 	PAST_KEEP_PARENT,    /* it would be deleted or replaced, but has a descendant that stays */
 	PAST_SKIP_BLOCKED,   /* an ephemeral node now has its path, or an ancestor's */
 	PAST_SKIP_UNKNOWN,   /* the history does not know all of its past, or of its children's */
-	PAST_SKIP_CHANGED,   /* of an undo: another has changed it since, or deleted its parent */
+	PAST_SKIP_CHANGED,   /* in an undo: somebody else has changed it, or deleted its parent */
 	PAST_SKIP_LEASED,    /* it was a key whose lease has ended */
 	PAST_KEEP_LEASED,    /* it is a key with a lease that it did not have then */
 	PAST_SKIP_CONTENDER, /* it was a key that contended for a lock */
@@ -214,11 +215,11 @@ struct past_step {
 	enum past_action action;
 	const char *path;
 	const struct pando_past_node *then, *now; /* one may be NULL */
-	bool follows_interim; /* an earlier step has given the node an ACL for the time of its writes */
-	/* Of a create or a set. Clients fence with versions, so a node that was deleted must not start again at 0. */
+	bool follows_interim; /* an earlier step has given the node a temporary ACL */
+	/* For a create or a set. Clients fence with versions, so a deleted node must not start again at 0. */
 	bool can_amend;
 	bool persists;             /* it is a container now, and was persistent */
-	int32_t version, aversion; /* at least; 0 if the node has not been deleted since */
+	int32_t version, aversion; /* lower bounds; 0 if the node has not been deleted since */
 };
 
 /* A parent whose next sequence number must be raised, or it would issue names again that it issued before. */
@@ -229,10 +230,10 @@ struct past_counter {
 };
 
 struct past_plan {
-	struct past_step *steps; /* the writes in the order of their doing, then the others */
+	struct past_step *steps; /* the writes in execution order, then the other steps */
 	size_t write_count;
 	size_t step_count;
-	size_t unknown_count; /* of those, with PAST_SKIP_UNKNOWN: the restore is then incomplete */
+	size_t unknown_count; /* PAST_SKIP_UNKNOWN steps, which make the restore incomplete */
 	size_t conflict_count;
 	struct past_counter *counters; /* the permitted ones first */
 	size_t counter_count;
@@ -261,7 +262,7 @@ enum past_plan_flag {
 /* Whether a plan gives the node its old type without replacing it. */
 bool past_can_persist(
 	unsigned flags, const struct pando_past_node *then, const struct pando_past_node *now);
-/* Whether the node was created again, and has a lower version than it had. Not of keys, which go by revisions. */
+/* Whether the node was recreated, and has a lower version than before. False for keys, whose clients use revisions. */
 bool past_has_lower_version(const struct pando_past_node *then, const struct pando_past_node *now);
 /* Raises the versions of a create or a set, given those of a node at its path that has been deleted since. */
 void past_step_outrank(struct past_step *step, const struct pando_stat *deleted);
@@ -277,7 +278,7 @@ static inline bool past_amends(const struct past_step *step)
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
 	const struct past_state *now, unsigned flags);
 void past_plan_done(struct past_plan *plan);
-/* Adds the steps and counters of a plan for a separate subtree, which must outlive the sum. That starts zeroed. */
+/* Adds the steps and counters of a plan for a separate subtree. `sum` starts zeroed, and `part` must outlive it. */
 void past_plan_append(struct past_plan *sum, const struct past_plan *part);
 
 /* Whether the step creates or sets a key, or creates a directory of a keyspace. It then also gives a key

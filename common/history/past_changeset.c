@@ -112,7 +112,7 @@ static unsigned kinds_of(const struct past_changeset *changeset)
 	       (changeset->changed > 0 ? CHANGES : 0U);
 }
 
-/* Where one session has made the same kind of change before, nothing says at which of them the mistake began. */
+/* If one session has made the same kind of change before, the mistake may have begun with any of those changes. */
 bool past_changeset_is_candidate(
 	const struct past_changeset *changeset, const struct past_changeset *newest)
 {
@@ -261,7 +261,7 @@ static struct past_changeset *append_pending(struct past_changesets *changesets)
 	ASSERT(slot != NULL); /* out of memory, as in rt_alloc */
 	struct past_changeset *later = *slot;
 	*slot = changeset;
-	/* An id is its first author's. */
+	/* A command's id belongs to its first author. A later changeset that claims it gets a range of zxids. */
 	if (later != changeset && later->verb != NULL) {
 		later->who.id = (struct past_id){ .after_zxid = later->first_zxid - 1,
 			.last_zxid = later->last_zxid };

@@ -22,7 +22,7 @@ struct past_changeset {
 	int64_t first_zxid, last_zxid, first_ms, last_ms;
 	size_t created, deleted, changed;
 	bool has_several_nodes;
-	/* It has done more than lead up to the newest changeset, as by creating the nodes that that one changes. */
+	/* False if it only prepared for the newest changeset, for example by creating the nodes changed there. */
 	bool stands_apart;
 };
 
@@ -32,7 +32,7 @@ bool past_is_lasting(const struct pando_change *change);
 /* Begins the changeset of this id and of the change's author. It does not count the change. */
 void past_changeset_init(
 	struct past_changeset *changeset, struct past_id id, const struct pando_change *change);
-/* Takes its lasting changes, in any order. */
+/* Counts one of the changeset's lasting changes. They may come in any order. */
 void past_changeset_count(struct past_changeset *changeset, const struct pando_change *change);
 /* Appends "mv: created 2 and deleted 2 nodes in /app" or "changed /app/rate", unescaped. */
 void past_changeset_describe(struct rt_buf *out, const struct past_changeset *changeset);
@@ -52,8 +52,8 @@ struct past_changesets {
 	struct past_places parents;          /* of ephemeral nodes, by their sessions */
 };
 
-/* Whether the change would be the newest changeset, but may only be a client that makes a path which it needs. The
- * caller then leaves it out if past_recreates_parent says so. */
+/* Whether the change would begin the newest changeset, but might only be a client creating a parent node that it needs.
+ * The caller then leaves it out if past_recreates_parent says so. */
 bool past_changesets_needs_parent_check(
 	const struct past_changesets *changesets, const struct pando_change *change);
 /* Given two successive changes of one node: whether the later only puts back a parent that another had deleted. */

@@ -234,7 +234,7 @@ static void put_nodes(struct block *b, struct rt_reader *body, struct pando_hist
 	}
 }
 
-/* A gap above the chroot hides all of it, and one beside it nothing. */
+/* A gap at or above the chroot is reported for "/". One outside the chroot is left out. */
 static void put_subtree_gaps(struct block *b, struct rt_reader *body, struct pando_history *h)
 {
 	struct wire_history_subtree_gaps w = { 0 };

@@ -27,7 +27,7 @@ bool past_is_bare_create(const struct pando_change *change)
 
 static bool same_data(const struct pando_past_node *a, const struct pando_past_node *b)
 {
-	/* A directory has none, which is null or empty by who made it. */
+	/* A directory has no data. Whether that is null or empty depends on who created it. */
 	if (a->key_role == PANDO_ROLE_DIRECTORY && b->key_role == PANDO_ROLE_DIRECTORY)
 		return true;
 	if (a->data == NULL || b->data == NULL)

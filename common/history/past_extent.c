@@ -6,7 +6,7 @@
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 
-/* Each region costs queries, so beyond this it is quicker to read their parents whole. */
+/* Each region costs queries. With more regions than this, it is quicker to read their parents' subtrees. */
 enum { REGIONS_MAX = 500 };
 
 /* ---- Regions ---- */
@@ -54,7 +54,7 @@ static void merge_regions(struct past_extent *e)
 		e->paths[i] = e->regions[i].path;
 }
 
-/* How many levels it lies below the subtree that was searched. */
+/* How many levels the region lies below the subtree that was searched. */
 static size_t depth_of(const struct past_region *r)
 {
 	size_t depth = 0;

@@ -14,17 +14,17 @@
 #define PAST_ELSEWHERE_NAMED 10
 
 struct past_extent {
-	/* The caller's. The subtrees must outlive the search, and selects_arg the extent. */
+	/* Set by the caller. `subtrees` must outlive the search, and selects_arg must outlive the extent. */
 	struct past_id id;
 	int64_t base; /* the newest zxid */
-	/* The subtrees to search, in path_order. One within another is searched only if that one is denied. */
+	/* The subtrees to search, in path_order. A nested one is searched only if the outer one is denied. */
 	char *const *subtrees;
 	size_t subtree_count;
 	bool has_system_nodes;
 	bool (*selects)(const void *arg, const char *path); /* the changes to undo; NULL for all */
 	const void *selects_arg;
 
-	/* Of the scope COMMAND if the id is a command's, and otherwise WRITER. */
+	/* The query to run. Its scope is COMMAND if the id is a command's, and otherwise WRITER. */
 	struct past_extent_query {
 		const char *path;
 		int64_t key; /* its session_id */
@@ -45,7 +45,7 @@ struct past_extent {
 	size_t elsewhere_count; /* lasting changes that are not selected */
 	char *elsewhere[PAST_ELSEWHERE_NAMED];
 	bool deletes_elsewhere;
-	/* Those that get nodes back come first, so that wherever the undo of a move stops, each value is somewhere. */
+	/* Regions that regain nodes come first, so that an interrupted undo of a move loses no value. */
 	struct past_region {
 		char *path;
 		size_t top_len;
@@ -70,13 +70,13 @@ bool past_extent_next(struct past_extent *e);
 bool past_extent_take(struct past_extent *e, const struct pando_change *change);
 /* Whether the id is that of a recorded mv. */
 bool past_extent_is_move(const struct past_extent *e);
-/* Whether it is, and the selected changes create more nodes than they delete. */
+/* Whether the id is that of a mv whose selected changes create more nodes than they delete. */
 bool past_extent_lacks_sources(const struct past_extent *e);
 /* Whether the region's parent is selected, and within the subtree that was searched. */
 bool past_extent_may_widen(const struct past_extent *e, size_t region);
 /* Replaces the region with its parent's subtree. That changes the paths, but never adds to their number. */
 void past_extent_widen(struct past_extent *e, size_t region);
-/* Zeroed memory may be done too. */
+/* Also accepts a zeroed struct. */
 void past_extent_done(struct past_extent *e);
 
 #endif

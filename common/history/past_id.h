@@ -21,7 +21,7 @@ struct past_id_text {
 bool past_id_parse(const char *text, struct past_id *ret);
 struct past_id_text past_id_format(struct past_id id);
 
-/* Of the change's command, or else of its transaction. */
+/* The id of the change's command or, if it has none, of its transaction. */
 struct past_id past_id_of(const struct pando_change *change);
 /* Whether the change claims to be of that command, or lies in that range, whoever made it. */
 bool past_id_covers(struct past_id id, const struct pando_change *change);

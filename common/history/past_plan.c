@@ -27,7 +27,7 @@ struct entry {
 	bool pinned;       /* it is ephemeral now, or has an ephemeral descendant */
 	bool blocked;      /* it is ephemeral now, or has an ephemeral ancestor */
 	bool unknown;      /* it is within a subtree of which the history knows nothing */
-	bool frozen;       /* that, or its data is unknown, so it is not written */
+	bool frozen;       /* it or its data is unknown, so it is not written */
 	bool deleted;      /* by the plan */
 	bool created;      /* by the plan */
 	bool has_sequence; /* a child had a sequence number then */
@@ -54,7 +54,7 @@ static bool has_role(const struct pando_past_node *node, enum pando_key_role rol
 	return node != NULL && node->key_role == role;
 }
 
-/* Who has locked a key, then or now, is no difference to restore. */
+/* A key that differs only in who has locked it needs no restore. */
 static void disregard_lock(struct past_difference *d)
 {
 	if (!(d->what & PAST_DIFF_ATTRIBUTES) ||
@@ -164,7 +164,7 @@ bool past_needs_force(const struct past_plan *plan, const char *path)
 	return plan->deletes_root || (plan->write_count > 0 && strcmp(path, "/") == 0);
 }
 
-/* After its children. */
+/* Must be called for a node's children before the node. */
 static void link_keyspace_entry(struct planner *p, size_t i)
 {
 	const struct past_difference *d = &p->diff[i];
@@ -239,7 +239,7 @@ static bool depends_on_hidden(const struct past_difference *d, const struct entr
 	return sets_acl && past_is_masked(d->from);
 }
 
-/* The old version suits clients that remember it. But if there has been a later one, the old value is news. */
+/* The version to restore: the old one, unless clients have seen a later one. Then it must be higher than that. */
 static int32_t outranking(int32_t least, int32_t then, int32_t seen)
 {
 	int32_t version = seen > then ? seen + (seen < INT32_MAX) : then;
@@ -291,7 +291,7 @@ static bool is_acl_late(const struct past_difference *d)
 	       (world & PANDO_READ && (world & WRITES) != WRITES);
 }
 
-/* Whether the present ACL will not do for the writes that a late one waits for: it would show the old data to new
+/* Whether a late ACL needs a temporary one before it. The present ACL will not do if it would show the old data to new
  * readers, or forbid the writes to somebody who may change it. */
 static bool needs_interim(const struct planner *p, size_t i)
 {

@@ -27,7 +27,7 @@ static void need(struct past_restore *x, enum past_need what, step_fn *next)
 	x->next = next;
 }
 
-/* With past_restore_continue, this ends it. */
+/* Sets an outcome that stops the restore. */
 static void object(struct past_restore *x, enum past_outcome outcome, const char *path)
 {
 	ASSERT(x->culprit == NULL);
@@ -66,7 +66,6 @@ static bool is_own(const struct past_restore *x, const struct pando_change *chan
 	       change->session_id == x->options.session_id;
 }
 
-/* A question about the current subtree. */
 static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool with_values)
 {
 	const struct past_extent *extent = x->options.extent;
@@ -75,7 +74,7 @@ static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool
 		.with_values = with_values };
 }
 
-/* Among the writes that are still to be made. */
+/* Counts only the writes that are still to be made. */
 static size_t count_lost_versions(struct past_restore *x)
 {
 	size_t count = 0;
@@ -200,7 +199,7 @@ static void on_written(struct past_restore *x)
 
 static void send_txn(struct past_restore *x) { need(x, PAST_NEED_WRITE, on_written); }
 
-/* A multi may raise one counter, so the others follow the restore. That has been made whatever becomes of them. */
+/* A multi can raise only one counter, so the others are raised afterwards. Their failure does not fail the restore. */
 static void raise_next(struct past_restore *x)
 {
 	if (x->raised == x->plan.counter_count)
@@ -215,7 +214,7 @@ static void write_next(struct past_restore *x)
 	x->txn = txn_at(x, x->done);
 	x->failed_step = NULL;
 	bool is_last = x->done + x->txn.step_count == x->plan.write_count;
-	/* So that a queue's producers never see it without its counter. */
+	/* The last transaction raises a counter too, so that a queue's producers never see it too low. */
 	if (is_last && x->plan.counter_count > 0 && x->plan.counters[0].permitted)
 		x->txn.counter = x->plan.counters;
 	if (x->txn.step_count == 0) {
@@ -237,7 +236,7 @@ static void write_next(struct past_restore *x)
 
 /* ---- The whole plan ---- */
 
-/* Somebody who asks for an undo expects all of it. By id, that includes the nodes that others keep in place. */
+/* An undo is expected to be complete. In an undo by id, a node that others keep in place is a conflict too. */
 static bool is_conflict(const struct past_restore *x, const struct past_step *step)
 {
 	if (step->action >= PAST_SKIP_HELD)
@@ -357,7 +356,7 @@ static void next_subtree(struct past_restore *x)
 		on_planned(x);
 }
 
-/* A parent that may not be read is left for the write to find. */
+/* If the parent may not be read, the write itself will show whether it exists. */
 static void on_parent(struct past_restore *x)
 {
 	struct past_extent *extent = x->options.extent;
@@ -428,7 +427,7 @@ static void read_now(struct past_restore *x)
 	need(x, PAST_NEED_STATE, x->options.by != NULL ? read_undone : plan_subtree);
 }
 
-/* An undo takes the old values from the changes. The old state only shows what is unknown, as an extent has done. */
+/* An undo takes old values from the changes. The old state only shows what is unknown, which an extent has checked. */
 static void read_subtree(struct past_restore *x)
 {
 	if (x->options.extent != NULL) {

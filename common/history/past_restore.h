@@ -14,14 +14,14 @@
 #include "common/history/past_txn.h"
 #include "common/history/past_undo.h"
 
-/* What it points to must outlive the restore. */
+/* Everything that the options point to must outlive the restore. */
 struct past_restore_options {
 	char *const *paths; /* of separate subtrees; several only with `is_undo` */
 	size_t path_count;
 	int64_t at, base;          /* the zxid to return to, and the newest */
 	int64_t unchanged_since;   /* -1 for no such condition */
 	const struct past_who *by; /* whose changes are taken back; NULL for the whole state */
-	bool (*selects)(const void *arg, const char *path); /* which of those; NULL for all */
+	bool (*selects)(const void *arg, const char *path); /* the paths to restore; NULL for all */
 	const void *selects_arg;
 	bool is_undo;               /* a node that somebody else has changed since is a conflict */
 	struct past_extent *extent; /* of an undo by id; see past_restore_aim */
@@ -29,7 +29,7 @@ struct past_restore_options {
 	int64_t session_id; /* that makes the writes */
 	bool can_amend;     /* as far as the caller knows */
 	size_t chroot_len;
-	size_t transaction_bytes; /* to try first */
+	size_t transaction_bytes; /* the size to try first */
 	size_t undo_bytes_max;
 };
 
@@ -59,15 +59,15 @@ enum past_outcome {
 	PAST_REFUSED, /* with `result`, and perhaps `failed_step` */
 };
 
-/* A question about the subtree at `path`. */
+/* A history query about the subtree at `path`. */
 struct past_read {
 	const char *path;
 	int64_t after_zxid; /* of changes */
 	int64_t zxid;       /* of the state, or of the last change; -1 for an open end */
 	bool is_one_node;   /* without its descendants */
 	bool with_values;   /* data and ACLs */
-	/* Newest first, folds included, and as many as can be had. Otherwise oldest first, and the caller gives up
-	 * unless it can get them all. */
+	/* A survey wants as many changes as are available, newest first, folds included. Any other read wants them
+	 * oldest first, and the caller gives up unless it can get them all. */
 	bool is_survey;
 	struct past_state *state;
 	bool is_incomplete;
@@ -108,24 +108,24 @@ struct past_restore {
 	void (*next)(struct past_restore *x);
 	void (*take)(struct past_restore *x, const struct pando_change *change);
 	struct past_subtree *subtrees;
-	size_t at; /* among those */
+	size_t at; /* the index of the current subtree */
 	size_t budget, raised;
 	int64_t checked_zxid, previous_zxid;
-	bool is_subtree_too_large; /* to compare */
+	bool is_subtree_too_large; /* for a transaction to compare all of it */
 };
 
 /* Makes the options those of an undo of the extent, which is complete and has regions. */
 void past_restore_aim(struct past_restore_options *options, struct past_extent *extent);
 void past_restore_init(struct past_restore *x, const struct past_restore_options *options);
-/* After the need has been met. Sets the next one. */
+/* Call this once x->need has been met. It sets the next need. */
 void past_restore_continue(struct past_restore *x);
 /* Returns whether more changes are wanted. */
 bool past_restore_take(struct past_restore *x, const struct pando_change *change);
-/* How many transactions it has made and still has to make. */
+/* The number of transactions, counting both those done and those still to do. */
 size_t past_restore_transactions(const struct past_restore *x);
-/* The memory that it holds of changes, roughly. */
+/* Roughly how much memory the stored changes take. */
 size_t past_restore_bytes(const struct past_restore *x);
-/* At any point. Zeroed memory may be done too. */
+/* May be called at any point, and on a zeroed struct. */
 void past_restore_done(struct past_restore *x);
 
 #endif

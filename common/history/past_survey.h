@@ -10,18 +10,18 @@ struct past_places {
 	void *root;
 	size_t bytes;
 };
-/* Returns whether it is new. A set takes no more once it has 16 MiB. */
+/* Returns whether the path was added. It is not if the set has it already, or has reached 16 MiB. */
 bool past_places_add(struct past_places *set, int64_t session_id, struct rt_slice path);
 bool past_places_has(const struct past_places *set, int64_t session_id, struct rt_slice path);
 void past_places_done(struct past_places *set);
 
 #define PAST_LOSSES_MAX 1000
 
-/* A session that has not replaced ephemeral nodes which another deleted. Most clients do so only in a new session. */
+/* A session that has not recreated ephemeral nodes which another deleted. Most clients do so only in a new session. */
 struct past_loss {
 	int64_t session_id;
 	size_t node_count;
-	char *path; /* of one */
+	char *path; /* of one of those nodes */
 };
 
 struct past_survey {
@@ -36,7 +36,7 @@ struct past_survey {
 void past_survey_init(struct past_survey *survey, struct past_plan *plan);
 /* Takes the changes newest first. `is_undone`: the restore takes this one back. */
 void past_survey_add(struct past_survey *survey, const struct pando_change *change, bool is_undone);
-/* Zeroed memory may be done too. */
+/* Also accepts a zeroed struct. */
 void past_survey_done(struct past_survey *survey);
 
 #endif

@@ -193,7 +193,7 @@ static void dequeue(struct replay *r, const struct pando_change *deletion)
 	}
 }
 
-/* One who joined before the first change has its name only in the change that overwrote it. */
+/* If a contender joined before the first change, only the change that overwrote its name still has that name. */
 static void note_revocation(struct replay *r, const struct pando_change *change)
 {
 	const struct pando_past_node *before = change->before;
@@ -232,7 +232,7 @@ static int by_number(const void *a, const void *b)
 	return x->place.number > y->place.number ? 1 : -1;
 }
 
-/* Those who were there before the first change: they are still there, or a change deletes them. */
+/* Adds the contenders that joined before the first change. They either still exist, or a change deletes them. */
 static void add_earlier(struct replay *r, const struct pando_change *const *changes,
 	size_t change_count, const struct pando_past_node *const *nodes, size_t node_count)
 {

@@ -86,8 +86,8 @@ static void guard_subtree(const struct past_txn *txn, past_guard_fn *guard, void
 	}
 }
 
-/* Only what an earlier transaction of the plan cannot have changed. A create guards itself, and a delete fails if
- * there is a new child. */
+/* Compares only what an earlier transaction of the plan cannot have changed. A create guards itself, and a delete fails
+ * if there is a new child. */
 static void guard_step(const struct past_step *step, past_guard_fn *guard, void *arg)
 {
 	if (step->action == PAST_CREATE)
@@ -106,7 +106,7 @@ void past_txn_guards(const struct past_txn *txn, past_guard_fn *guard, void *arg
 {
 	if (txn->subtree != NULL)
 		guard_subtree(txn, guard, arg);
-	/* That leaves leased keys out, like ephemeral nodes. */
+	/* guard_subtree skips leased keys, as it does ephemeral nodes. */
 	for (const struct past_step *step = txn->steps; step < txn->steps + txn->step_count; step++)
 		if (txn->subtree == NULL ||
 			(step->now != NULL && step->now->stat->ephemeral_owner != 0))

@@ -7,18 +7,18 @@
 struct past_txn {
 	const struct past_step *steps;
 	size_t step_count;
-	size_t bytes;                       /* at most, unless it compares a subtree */
+	size_t bytes; /* an upper bound, not counting the comparison of `subtree` */
 	const struct past_counter *counter; /* to raise after the steps, or NULL */
-	/* If not NULL, it compares all of this state of the subtree at `path`, not only what it writes. */
+	/* If not NULL, the whole subtree at `path` must be in this state, not only the nodes that are written. */
 	const struct past_state *subtree;
 	const char *path;
-	/* Ephemeral nodes change their parents' pzxid, so a busy lock defeats this. Without it, a new child of a node
-	 * that stays is missed, which is then as if it had been created just afterwards. */
+	/* Also compares each pzxid. That fails under a busy lock, whose ephemeral nodes change it. Without it, a new
+	 * child of a node that stays is missed, as if it had been created just after the transaction. */
 	bool compares_children;
 	size_t chroot_len;
 };
 
-/* The writes from `first` on that fit into so many bytes; at least one, unless none is left. */
+/* The writes from `first` on that fit into `budget` bytes; at least one, unless none is left. */
 struct past_txn past_txn_at(
 	const struct past_plan *plan, size_t first, size_t budget, size_t chroot_len);
 

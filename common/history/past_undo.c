@@ -30,7 +30,7 @@ struct past_track {
 	bool is_recreated; /* without a value after it was deleted; the server may have removed it again */
 	bool by_other_recreated;
 	bool is_unrecorded;     /* for part of the time, with all below it */
-	struct version *before; /* the author's first change */
+	struct version *before; /* the node before the author's first change */
 	struct version *retyped;
 	/* What the author left, once another has changed it, and whether the author has then changed it again. */
 	struct version *left;
@@ -268,7 +268,7 @@ static const struct pando_past_node *retyped(struct past_undo *undo, const struc
 	return &track->retyped->node;
 }
 
-/* After all of its descendants. A node of another type would be replaced, and its children with it. */
+/* Runs after the item's descendants. A change of type would replace the node, and its children with it. */
 static void choose_target(struct past_undo *undo, struct item *item)
 {
 	const struct past_track *track = item->track;
@@ -291,7 +291,7 @@ static void choose_target(struct past_undo *undo, struct item *item)
 	item->parent->has_left_child |= item->has_left_child || item->target == item->now;
 }
 
-/* After its ancestors. */
+/* Runs after the item's ancestors. */
 static void drop_orphan(struct item *item)
 {
 	const struct item *parent = item->parent;

@@ -24,7 +24,7 @@ bool past_parse_who(const char *text, struct past_who *ret);
 
 enum past_match { PAST_BY_OTHER, PAST_BY_AUTHOR, PAST_BY_REDACTED };
 
-/* Whose request made the change. What the server does by itself, such as an expiry, is another's. */
+/* Whose request made the change. What the server does by itself, such as an expiry, is PAST_BY_OTHER. */
 enum past_match past_match_who(const struct past_who *who, const struct pando_change *change);
 
 /* What past_put_author appends, for rt_free. */
@@ -55,7 +55,7 @@ struct past_authors {
 	size_t path_count;
 };
 
-/* `only` is the author of an undo, or NULL. It and the plan must outlive the list. Zeroed memory may be done too. */
+/* `only` is the author whose changes are undone, or NULL. It and the plan must outlive the list. */
 void past_authors_init(
 	struct past_authors *authors, const struct past_plan *plan, const struct past_who *only);
 /* Takes each change in the subtree between the plan's two zxids, in any order. Folds are fine. */
@@ -75,7 +75,7 @@ struct past_undo {
 	size_t track_count;
 };
 
-/* Zeroed memory may be done too. */
+/* past_undo_done also accepts a zeroed struct. */
 void past_undo_init(struct past_undo *undo, struct past_who who, unsigned flags);
 void past_undo_done(struct past_undo *undo);
 

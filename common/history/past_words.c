@@ -241,7 +241,7 @@ static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 		rt_buf_fmt(out, ", last heard by member %d", c->member);
 }
 
-/* Of a lease's own znode, its keys, their directories and their lock delays alike. */
+/* Describes the deletion of a lease's znode, or of its keys, their directories or their lock delays. */
 static void put_lease_end(struct rt_buf *out, const struct pando_change *c)
 {
 	if (c->cause == PANDO_CAUSE_LEASE_EXPIRED) {

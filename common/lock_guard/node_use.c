@@ -38,7 +38,7 @@ enum node_class live_node_exact_class(const struct live_node *node, int64_t leas
 		return NODE_CONTENDER;
 	if (class != NODE_LEASED || lease_czxid == LEASE_MISSING)
 		return class;
-	/* A team may not read leases, and must not break its locks for that. */
+	/* A team may not read leases. Its locks need protection all the same, so assume a contender. */
 	return lease_czxid == LEASE_UNREADABLE || past_lease_owner(lease_czxid) == node->owner
 		       ? NODE_CONTENDER
 		       : class;

@@ -13,7 +13,7 @@ struct live_node {
 	bool is_root_hidden;  /* the caller may not read the list of keyspaces */
 };
 
-/* By the node alone, which is enough to tell whether it is durable. */
+/* Classifies the node without reading others, which is enough to tell whether it is durable. */
 enum node_class live_node_class(const struct live_node *node);
 
 /* A key that is named by a short number is a contender if that is its own lease. For such a key, appends the path of
@@ -21,15 +21,15 @@ enum node_class live_node_class(const struct live_node *node);
 bool live_node_names_lease(const struct live_node *node, struct rt_buf *out);
 
 enum { LEASE_MISSING = 0, LEASE_UNREADABLE = -1 };
-/* The class with those keys and foreign contenders, given the czxid of that lease or one of these two. */
+/* Also recognises such keys and foreign contenders. lease_czxid may be LEASE_MISSING or LEASE_UNREADABLE. */
 enum node_class live_node_exact_class(const struct live_node *node, int64_t lease_czxid);
 
-/* Given that class: completes "PATH is ..." if a write of the node could break a lock, else NULL. Static. */
+/* Given the exact class, completes "PATH is ..." if writing the node could break a lock; else NULL. Static. */
 const char *live_node_objection(const struct live_node *node, enum node_class class);
 
 /* The key, in the directory of a semaphore of Consul's, whose value lists the sessions that hold it. */
 #define SEMAPHORE_KEY_NAME ".lock="
-/* Whether a lock's contender holds, given its rank by creation, its lease's id, and that value if there is one. */
+/* Whether a contender holds, given its rank by creation, its lease's id, and the value of any SEMAPHORE_KEY_NAME. */
 bool key_contender_holds(
 	struct key_root root, size_t rank, struct rt_slice id, struct rt_slice semaphore);
 

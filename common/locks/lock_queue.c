@@ -44,8 +44,8 @@ static int by_creation(const void *a, const void *b)
 	return (x->czxid > y->czxid) - (x->czxid < y->czxid);
 }
 
-/* Who is next at a semaphore keeps its place among those who wait while its lease already stands among the others.
- * Ours give both nodes one UUID; Curator's have only the session in common. */
+/* A semaphore's next contender has both a waiter's node and a lease that is not yet granted. Our recipes give both
+ * nodes one UUID; Curator's have only the session in common. */
 static bool is_next(const struct rc_place *lease, const struct rc_place *waiter)
 {
 	const size_t len = sizeof "/_c_00000000-0000-0000-0000-000000000000" - 1;

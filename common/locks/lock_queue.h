@@ -23,7 +23,7 @@ size_t lock_arrange(struct rc_place *all, size_t *inout_count);
 
 /* What a contender knows of those ahead of it that block it (rc_blocking_infixes). */
 struct lock_blockers {
-	size_t found;   /* and not known to have left */
+	size_t found;   /* blockers that were seen and are not known to have left */
 	bool unread;    /* there may be others */
 	size_t watched; /* how many of the nearest it wants to watch; at least 1 */
 	size_t leases;  /* of a semaphore; 0 for a lock */
@@ -32,7 +32,7 @@ struct lock_blockers {
 enum lock_step {
 	LOCK_HOLD,
 	LOCK_WAIT, /* until a blocker leaves */
-	LOCK_READ  /* the queue, for more blockers */
+	LOCK_READ  /* read the queue for more blockers */
 };
 
 /* To be asked after each page of the queue, and whenever a blocker has left. */

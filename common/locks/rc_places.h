@@ -1,4 +1,4 @@
-/* Nodes that stand in a line, by their names. The server's HTTP API reads them with the same code. */
+/* Recognising and ordering a lock's contenders by their names. The recipes and the HTTP API share this code. */
 #ifndef PANDO_RC_PLACES_H
 #define PANDO_RC_PLACES_H
 
@@ -14,7 +14,7 @@ enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_NO_FAMILY };
  * still being committed, a negative one. pandod counts on. */
 #define RC_LAST_NUMBER 2147483647LL
 
-/* The child of a semaphore's path that has its holders, and the lock for which the others wait. */
+/* The children of a semaphore's path: the directory of its holders, and the lock at which the others wait. */
 #define RC_LEASES "leases"
 #define RC_GATE "locks"
 
@@ -43,27 +43,26 @@ struct rc_place rc_place_of(const char *name);
  * are. Such a node is a contender only if it is ephemeral, which the caller has to check. cversion is the parent's, and
  * tells a sequence number from a time or an id; with 0 nothing is foreign, and with -1 any number will do. */
 struct rc_place rc_contender_of(const char *name, int cversion);
-/* The names that rc_contender_of gives any mark but RC_OTHER, by number, and a writer before a reader
- * with its number; malloc'd, NULL for none or no memory (ret_count tells). */
+/* Returns the contenders among the names (see rc_contender_of), for free(). They are sorted by number, and a writer
+ * precedes a reader with the same number. NULL if there are none or no memory; *ret_count tells which. */
 struct rc_place *rc_places(const char *const *names, size_t count, int cversion, size_t *ret_count);
 /* That order, for qsort. */
 int rc_place_compare(const void *a, const void *b);
-/* Whether a page of children by sequence has every older contender before this one. If not, it must not hold. */
+/* Whether a page in sequence order lists all older contenders before this one. If not, it must not take the lock. */
 bool rc_place_is_ordered(struct rc_place place);
 
-/* The infixes of the places that a contender with this mark waits for, for the marks of a page of
- * children. The list ends with NULL. */
+/* The infixes of the names that a contender with this mark waits for, as the NULL-terminated `marks` of a page. */
 const char *const *rc_blocking_infixes(enum rc_mark mark);
-/* Those of the contenders that may not wait for one of this family, in the same form. */
+/* Likewise, the infixes of the contenders that might not wait for one of this family. */
 const char *const *rc_foreign_infixes(enum rc_family family);
-/* In the same form: all children but the contenders of a lock that have a family; all with a number. */
+/* Likewise. The first selects all children except a lock's known contenders, the second all numbered children. */
 const char *const *rc_unknown_infixes(void);
 const char *const *rc_any_infix(void);
 /* The family of a name that has this infix. */
 enum rc_family rc_family_of(const char *infix);
 /* Who uses a family's names, for messages. */
 const char *rc_family_users(enum rc_family family);
-/* The one with which kazoo would name an exclusive or a shared contender. */
+/* The infix with which kazoo would name an exclusive or a shared contender. */
 const char *rc_kazoo_infix(enum rc_mark mark);
 
 #endif

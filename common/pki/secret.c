@@ -59,7 +59,7 @@ int secret_read(const char *path, const char *what, enum secret_form form, struc
 {
 	secret_forbid_core_dumps();
 	*ret = (struct secret){ 0 };
-	/* Full size at once: growing it would leave copies in freed memory. */
+	/* Allocate the full size at once: growing the buffer would leave copies in freed memory. */
 	struct secret whole = { .p = rt_alloc(SECRET_BYTES_MAX + 1) };
 	int error = read_all(path, &whole);
 	const char *text = whole.p;

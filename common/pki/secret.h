@@ -19,12 +19,12 @@ enum secret_form {
 struct secret {
 	char *p; /* len bytes and a NUL; NULL in a zeroed or released secret */
 	size_t len;
-	bool world_readable; /* of its file: worth a warning */
+	bool world_readable; /* everybody may read its file, which deserves a warning */
 };
 
-/* Reads a file or pipe of 1 to SECRET_BYTES_MAX bytes, after secret_forbid_core_dumps. `what` starts
- * the error message, such as "--key-file"; no message quotes the contents. Returns 0, and then the
- * caller owes secret_done; or PANDO_ENOENT, PANDO_EACCES, PANDO_EIO, PANDO_ELIMIT or PANDO_EINVAL. */
+/* Reads a file or pipe of 1 to SECRET_BYTES_MAX bytes, after secret_forbid_core_dumps. `what` starts the error message,
+ * such as "--key-file"; no message quotes the contents. Returns 0, and then the caller must call secret_done; or
+ * PANDO_ENOENT, PANDO_EACCES, PANDO_EIO, PANDO_ELIMIT or PANDO_EINVAL. */
 __attribute__((warn_unused_result)) int secret_read(const char *path, const char *what,
 	enum secret_form form, struct secret *ret, struct rt_err *ret_err);
 

@@ -12,9 +12,9 @@ enum { TLS_KEYS_MAX = 100 };
 /* What a file holds, in its order. */
 struct tls_bundle {
 	STACK_OF(X509) * certificates;
-	/* Those of them that the file vouches for when it serves as a trust store. For PKCS12 they are,
-	 * as in Java, the entries that are marked as trusted and each key's own certificate, but not the
-	 * rest of its chain. A store with neither marks nor keys can only be a list of CAs, as PEM is. */
+	/* The certificates that the file vouches for when it serves as a trust store. For PKCS12 they are, as in Java,
+	 * the entries that are marked as trusted and each key's own certificate, but not the rest of its chain. A store
+	 * with neither marks nor keys can only be a list of CAs, as PEM is. */
 	STACK_OF(X509) * trusted;
 	STACK_OF(X509_CRL) * crls;
 	EVP_PKEY *keys[TLS_KEYS_MAX];
@@ -34,7 +34,7 @@ struct tls_source {
 	unsigned needs, wants;
 };
 
-/* Reads the source's file. The caller owes tls_bundle_done either way. */
+/* Reads the source's file. Call tls_bundle_done even after a failure. */
 bool tls_bundle_read(
 	const struct tls_source *source, struct tls_bundle *ret, struct tls_error *ret_error);
 /* The same for the contents of a file, which it overwrites. */

@@ -1,4 +1,4 @@
-/* Between tls_bundle.c and tls_pkcs12.c. */
+/* What tls_bundle.c and tls_pkcs12.c share. */
 #ifndef PANDO_PKI_TLS_BUNDLE_INT_H
 #define PANDO_PKI_TLS_BUNDLE_INT_H
 
@@ -18,7 +18,7 @@ struct tls_decoder {
 bool tls_decoder_add_certificate(struct tls_decoder *d, X509 *certificate, bool trusted);
 bool tls_decoder_add_key(struct tls_decoder *d, EVP_PKEY *key);
 
-/* Fail because the password is wrong or missing, and because memory ran out. */
+/* These report a wrong or missing password, and a lack of memory. */
 bool tls_decoder_fail_password(struct tls_decoder *d);
 bool tls_decoder_fail_memory(struct tls_decoder *d);
 

@@ -14,8 +14,7 @@ struct tls_file {
 	bool world_readable;
 };
 
-/* Reads a regular file that is not empty. `what` starts the message of an error. The caller owes
- * tls_file_done either way. */
+/* Reads a non-empty regular file. `what` starts an error's message. Call tls_file_done even after a failure. */
 bool tls_file_read(
 	const char *path, const char *what, struct tls_file *ret, struct tls_error *ret_error);
 /* Overwrites and frees the bytes. */

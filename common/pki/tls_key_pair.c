@@ -4,7 +4,7 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
-#define CHAIN_MAX 100 /* OpenSSL verifies no longer one */
+#define CHAIN_MAX 100 /* OpenSSL's default limit */
 
 uint64_t tls_seconds_of(const ASN1_TIME *when)
 {

@@ -13,8 +13,7 @@ enum { TLS_FOR_SERVER = 1, TLS_FOR_CLIENT = 2 };
 struct tls_key_pair {
 	EVP_PKEY *key;
 	X509 *certificate;
-	/* Seconds since 1970 from which the choice may be another, as certificates expire or become
-	 * valid; 0 for never. */
+	/* When to choose again because a certificate expires or becomes valid, in seconds since 1970; 0 for never. */
 	uint64_t choose_again_s;
 };
 

@@ -10,7 +10,7 @@
 
 struct reader {
 	struct tls_decoder *d;
-	/* Those to try. PKCS12 derives different keys from no password and from an empty one. */
+	/* The passwords to try. PKCS12 derives different keys from no password and from an empty one. */
 	const char *passwords[3];
 	int password_count;
 	bool password_verified;

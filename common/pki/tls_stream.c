@@ -37,7 +37,7 @@ struct tls_stream {
 	size_t unsent_bytes; /* of the write that OpenSSL expects to be repeated */
 	bool more_follows;   /* another record comes at once, and can share the packet */
 
-	/* Of a queued stream. */
+	/* The rest are used only by a queued stream. */
 	BIO *backlog; /* owned by ssl */
 	void *early;  /* accepted during the handshake */
 	size_t early_len;
@@ -241,7 +241,7 @@ ssize_t tls_recv(struct tls_stream *stream, int fd, void *out, size_t room)
 			break;
 	}
 	tls_flush(stream);
-	/* An end that came behind data is reported by the next call. */
+	/* If the stream ended after this data, the next call reports that. */
 	stream->buffered = got > 0 &&
 			   (has_stopped(stream) || (got == room && SSL_has_pending(stream->ssl)));
 	return got > 0 || stream->status.ended ? (ssize_t)got : nothing_moved(stream);

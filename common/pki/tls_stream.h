@@ -50,7 +50,7 @@ bool tls_stream_buffered(const struct tls_stream *stream);
 
 /* Whether encrypted bytes of a queued stream are waiting for room in the socket. False for NULL. */
 bool tls_has_backlog(const struct tls_stream *stream);
-/* Sends as much of them as fits. If the socket is broken they are dropped, and tls_recv reports it. */
+/* Sends as much of the backlog as fits. If the socket is broken the backlog is dropped, and tls_recv reports it. */
 void tls_flush(struct tls_stream *stream);
 
 /* What has happened on a stream, from which its owner explains a failure. */
@@ -60,9 +60,9 @@ struct tls_status {
 	bool got_data;              /* application data, so the peer has accepted this side */
 	bool certificate_requested; /* by the server, of this client */
 	bool socket_ended;          /* recv returned 0 */
-	bool ended;                 /* in order: there is nothing more to read */
+	bool ended;                 /* the stream has ended without an error */
 	int error;                  /* an errno; once set, the result of every call */
-	unsigned long tls_error;    /* OpenSSL's, if that is EPROTO */
+	unsigned long tls_error;    /* OpenSSL's error, if `error` is EPROTO */
 	/* If verification failed: the peer's certificate, and the one at fault, which is the same or
 	 * one of its CAs. */
 	X509 *refused, *culprit;

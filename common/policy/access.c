@@ -39,10 +39,10 @@ struct access access_begin(const struct access_caller *who, uint32_t rights, str
 struct access access_begin_read(
 	const struct access_caller *who, bool has_accounts, uint32_t rights, struct rt_slice path)
 {
-	/* Not left to its ACL, which skipACL would open. */
+	/* The node's ACL is not enough protection, because skipACL bypasses it. */
 	if (has_accounts && !who->is_super && rt_slice_is(path, ACCOUNTS_PATH))
 		return (struct access){ .caller = who, .roles = POLICY_REFUSED };
-	/* Without that list, a team could not tell its keys and their locks from ordinary nodes. */
+	/* Without the list of keyspaces, a team could not tell its keys and their locks from ordinary nodes. */
 	if (who->has_account && (rights == WIRE_PERM_READ || rights == POLICY_LOOKUP) &&
 		path_is_within(path, rt_slice_str(KEYSPACES_PATH)))
 		return access_begin(who, POLICY_LOOKUP, rt_slice_str("/"));
@@ -111,7 +111,7 @@ static bool admits_address(struct rt_slice entries, uint32_t perms, struct rt_sl
 	return false;
 }
 
-/* With the scheme, or an ACL could name every identity under another one. */
+/* The hash depends on the scheme. Otherwise an ACL could force collisions by naming each id under another scheme. */
 static uint64_t id_hash(struct rt_slice scheme, struct rt_slice id, uint64_t hash_seed)
 {
 	return rt_hash(id.p, id.len, hash_seed + (scheme.len > 0 ? scheme.p[0] : 0u));
@@ -164,8 +164,7 @@ static bool admits(const struct access *request, uint32_t perms, struct rt_slice
 	return false;
 }
 
-/* A memo is an exact table and no cache: what a cache with collisions saves would depend on how a client numbers its
- * ACLs. */
+/* A memo never evicts a verdict. If it did, a client could defeat it by choosing ACLs that collide. */
 struct acl_verdict {
 	const uint8_t *entries; /* NULL in a free slot */
 	uint64_t who;
@@ -175,7 +174,7 @@ struct acl_verdict {
 	bool granted;
 };
 
-/* Where the key is, or belongs. */
+/* The slot that has the key, or the free slot for it. */
 static struct acl_verdict *slot_of(const struct acl_memo *m, const struct acl_verdict *key)
 {
 	ASSERT(m->count < m->size); /* or the search would not end */

@@ -19,7 +19,7 @@ struct acl_memo {
 	struct acl_verdict *slots;
 	uint32_t size;
 	uint32_t count;
-	/* Of ACLs and identities, for the verdicts that were not known. */
+	/* The bytes of ACLs and identities that were compared for verdicts not yet in the memo. */
 	uint64_t checked_bytes;
 };
 
@@ -32,7 +32,7 @@ struct access {
 	enum policy_verdict roles;
 	/* Whether an ACL's entry for role:any admits it. */
 	bool matches_any_role;
-	/* That gives the right, whatever the mode. NULL if none does, and for the super user. */
+	/* The rule that gives the right, whatever the mode. NULL if none does, and for the super user. */
 	const struct policy_rule *grant;
 
 	/* Both may be set later. The bytes that ACLs cost go to the memo, or without one to the counter. */
@@ -41,7 +41,7 @@ struct access {
 };
 
 struct access_acl {
-	/* A run of wire_acl. Null for an unknown ACL, which admits those whom any would. */
+	/* Encoded wire_acl entries. Null for an unknown ACL, which admits only callers that pass every ACL. */
 	struct rt_slice entries;
 	/* Permissions that everybody is known to have, and that cost nothing to check. */
 	uint32_t world_perms;
@@ -50,7 +50,7 @@ struct access_acl {
 /* A request for any of `rights` on a path; the empty one is the root. Without a policy the roles allow everything.
  * With one, only the super user has rights on POLICY_PATH, in every mode. */
 struct access access_begin(const struct access_caller *who, uint32_t rights, struct rt_slice path);
-/* The same outside the log, where two more of the servers' nodes have rules of their own. */
+/* The same for a request that is not applied from the log. The accounts and keyspace list then have special rules. */
 struct access access_begin_read(
 	const struct access_caller *who, bool has_accounts, uint32_t rights, struct rt_slice path);
 /* A request for a range of etcd's keys. `directory` is the deepest one that holds all of it. */

@@ -68,7 +68,7 @@ void account_put_id(struct rt_buf *out, const struct account_entry *account)
 		rt_buf_fmt(out, "#%u", account->number);
 }
 
-/* NULL, or what is wrong; likewise below. */
+/* This function and the parsers below return NULL, or what is wrong. */
 static const char *parse_line(struct rt_slice rest, struct account_entry *e)
 {
 	struct rt_slice verb = policy_take_until(&rest, ' ');
@@ -137,7 +137,7 @@ static const char *attach(struct parser *q, struct account_entry *e)
 	return NULL;
 }
 
-/* Kinds that share their keys. */
+/* Kinds in one class share a namespace of keys. */
 static int class_of(enum account_kind kind)
 {
 	return (int)(kind == ACCOUNT_DELETED    ? ACCOUNT_USER
@@ -210,7 +210,7 @@ static struct policy_error compile(struct accounts *all, struct rt_slice text)
 	if (text.p[text.len - 1] != '\n')
 		return (struct policy_error){ 0, "the last line has no end" };
 	all->text = memcpy(rt_alloc(text.len), text.p, text.len);
-	size_t lines = 1; /* parsing ends at the first that is too short */
+	size_t lines = 1; /* parsing stops at a line that is too short */
 	for (uint32_t i = 0; i < text.len && lines <= text.len / SHORTEST_LINE_BYTES; i++)
 		lines += text.p[i] == '\n';
 	all->entries = rt_calloc(lines, sizeof *all->entries);
@@ -269,7 +269,7 @@ uint32_t accounts_level(const struct accounts *all)
 
 bool accounts_are_required(const struct accounts *all) { return all != NULL && all->required; }
 
-/* Its time may tell a guesser the beginning of a hash, which is no help in finding the token. */
+/* The search's timing may reveal the beginning of a hash, which does not help to find the token. */
 const struct account_entry *accounts_find(
 	const struct accounts *all, enum account_kind kind, struct rt_slice key)
 {
@@ -354,7 +354,6 @@ struct rt_vec accounts_effective_acl(
 	return (struct rt_vec){ room->p, acl.bytes, acl.count };
 }
 
-/* Empty for NULL. */
 static struct rt_slice lines_of(const struct account_entry *account)
 {
 	if (account == NULL)

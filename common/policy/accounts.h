@@ -20,7 +20,7 @@
 
 #define ACCOUNTS_PATH "/zookeeper/accounts"
 #define ACCOUNTS_LEVEL 7u            /* the first apply level with that node and this scheme */
-#define ACCOUNT_CERTIFICATE_LEVEL 9u /* and with that line */
+#define ACCOUNT_CERTIFICATE_LEVEL 9u /* the first with `certificate` lines */
 #define ACCOUNT_SCHEME "user"
 #define ACCOUNT_TOKEN_USER "token" /* the name with which tokens log in; no account has it */
 
@@ -47,7 +47,7 @@ struct account_entry {
 	struct rt_slice key;    /* a name, a hash or a digest id */
 	struct rt_slice detail; /* a salt or a label */
 	struct rt_slice line;   /* with its LF */
-	/* The account's own line, and the entry after its last. Only the former has `end` and `map_hash`. */
+	/* The account's first line, and the entry after its last. Only a first line has `end` and `map_hash` set. */
 	const struct account_entry *account, *end;
 	uint64_t map_hash; /* changes with the account's identities */
 };
@@ -67,7 +67,7 @@ bool accounts_text_requires(struct rt_slice text);
 bool accounts_text_key(struct rt_slice text, struct accounts_key *ret);
 /* Appends the lines with the mode and the key. */
 void accounts_put_head(struct rt_buf *out, bool required, const struct accounts_key *key);
-/* The lines after those, in order. */
+/* The lines after the mode and the key, in order. */
 const struct account_entry *accounts_entries(const struct accounts *all, uint32_t *ret_count);
 /* The first apply level that knows all of the lines. */
 uint32_t accounts_level(const struct accounts *all);

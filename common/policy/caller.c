@@ -18,7 +18,7 @@ bool caller_is_own_digest(struct rt_slice scheme)
 	return take_value(scheme, CALLER_OWN_DIGEST, &id) && id.len > 0;
 }
 
-/* False if it is no marker. */
+/* False if the scheme is not a marker. */
 static bool take_marker(struct access_caller *who, struct rt_slice scheme)
 {
 	_Static_assert(CALLER_CLOSED_ROOTS == 2, "the next root is the first or the second");

@@ -27,7 +27,7 @@ struct access_caller {
 	struct rt_vec identities;
 	struct rt_slice address;
 	bool is_super, has_account;
-	/* It came through one of the HTTP ports. Only entries say so. */
+	/* The request came through one of the HTTP ports. Only log entries record this. */
 	bool is_http;
 	/* Its member has skipACL, or has turned the digest scheme off. */
 	bool skips_acls, lacks_digest_scheme;
@@ -40,7 +40,7 @@ struct access_caller {
 
 	/* The rules of older feature versions. Set the first before caller_assign_roles. */
 	bool ignores_own_digest, any_role_needs_enforce;
-	/* Any that no client knows. It only affects the time that a check takes. */
+	/* Any value that no client knows. It only affects the time that a check takes. */
 	uint64_t hash_seed;
 	/* Tells apart the callers that share an acl_memo. */
 	uint64_t number;
@@ -56,7 +56,7 @@ struct caller_identity {
 
 /* Decodes the identities. The result has no policy, and the newest rules. */
 struct access_caller caller_of(struct rt_vec identities);
-/* Gives it the roles that it has under a policy, which may be NULL, in place of any others. */
+/* Gives the caller the roles that it has under a policy, which may be NULL, in place of any others. */
 void caller_assign_roles(struct access_caller *who, const struct policy *p);
 
 /* Reads the next identity that ACLs and bindings are compared with, from a reader of who->identities. */
@@ -66,7 +66,7 @@ bool caller_next_identity(
 bool caller_is_marker(struct rt_slice scheme);
 bool caller_is_own_digest(struct rt_slice scheme);
 
-/* Whether no ACL can keep it out, so that it also passes one that is not known. */
+/* Whether no ACL can keep the caller out, so that it also passes an unknown one. */
 static inline bool caller_passes_any_acl(const struct access_caller *who)
 {
 	return who->is_super || who->skips_acls;

@@ -75,7 +75,7 @@ static bool begins_with(struct rt_slice text, struct rt_slice start)
 
 bool policy_covers(struct rt_slice prefix, struct rt_slice path)
 {
-	/* Requests can name what is no path: the root covers that too, and an empty one is above all others. */
+	/* A request can name an invalid path, which the root covers too. An empty prefix covers every valid path. */
 	return rt_slice_is(prefix, "/") ||
 	       path_is_within(path, prefix.len > 0 ? prefix : rt_slice_str("/"));
 }
@@ -100,7 +100,7 @@ const struct policy_rule *policy_grant_above(const struct policy *p,
 	return r;
 }
 
-/* On the path or one of its descendants. */
+/* Finds a grant on the path or one of its descendants. */
 static const struct policy_rule *grant_below(const struct policy *p,
 	const struct policy_subject *who, uint32_t rights, struct rt_slice path)
 {

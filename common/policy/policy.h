@@ -30,7 +30,7 @@
 #define POLICY_BYTES_MAX 262144
 #define POLICY_ROLES_MAX 1024
 #define POLICY_GRANTS_MAX 4096
-/* Every request may be compared with all of these. */
+/* Kept small, because every request may be compared with every range. */
 #define POLICY_RANGES_MAX 256
 #define POLICY_BINDINGS_MAX 4096
 /* The addresses in all bindings together. Every request may be compared with each of them. */
@@ -69,7 +69,7 @@ struct policy_range {
 struct policy_rule {
 	struct rt_slice role;
 	struct rt_slice target; /* a grant's prefix; a binding's SCHEME:ID */
-	struct rt_slice line;   /* all of it, without its end */
+	struct rt_slice line;   /* without its line ending */
 	uint32_t rights;        /* 0 for a binding */
 	uint32_t role_number;
 	/* Empty, unless the grant is only on these keys of the keyspace whose root is its target. */
@@ -90,7 +90,7 @@ struct policy_limits {
 	uint64_t most[POLICY_LIMITS]; /* 0: no limit */
 };
 
-/* What a policy makes of some identities. It is valid only with that policy. */
+/* The roles that a policy gives to a set of identities. They are valid only with that policy. */
 struct policy_subject {
 	uint64_t roles[POLICY_ROLES_MAX / 64]; /* bits, by role_number */
 };
@@ -124,11 +124,11 @@ bool policy_covers(struct rt_slice prefix, struct rt_slice path);
 const struct policy_rule *policy_rules(const struct policy *p, uint32_t *ret_count);
 /* The roles that have limits, in the policy_order of their names. p may be NULL. */
 const struct policy_limits *policy_limits(const struct policy *p, uint32_t *ret_count);
-/* Whether they bind the subject, whatever the mode. */
+/* Whether the limits apply to the subject, whatever the mode. */
 bool policy_limits_apply(const struct policy_limits *l, const struct policy_subject *who);
 /* The first apply level that knows all of the policy's statements. */
 uint32_t policy_level(const struct policy *p);
-/* As memcmp, with a text before those that begin with it. */
+/* Compares as memcmp does. A prefix sorts before the longer text. */
 int policy_order(struct rt_slice a, struct rt_slice b);
 
 /* --- words of the text */

@@ -7,7 +7,7 @@
 #define POLICY_EMPTY_TEXT "mode off"
 
 struct policy_draft {
-	struct policy *policy; /* as it was */
+	struct policy *policy; /* before the edit */
 
 	enum policy_mode mode;
 	struct policy_rule *rules; /* by role, grants first; then those that were added */
@@ -24,14 +24,14 @@ void policy_draft_done(struct policy_draft *r); /* a zeroed one is fine */
 /* Appends the new text, which may be over a limit. */
 void policy_draft_print(const struct policy_draft *r, struct rt_buf *text);
 
-/* Whether a rule or a limit names it. */
+/* Whether a rule or a limit names the role. */
 bool policy_draft_has_role(const struct policy_draft *r, struct rt_slice role);
 /* The role's limits, or NULL. */
 struct policy_limits *policy_draft_limits_of(const struct policy_draft *r, struct rt_slice role);
 /* Whether two rules differ at most in the rights that they grant. */
 bool policy_rule_is_same(const struct policy_rule *x, const struct policy_rule *y);
 
-/* Adds a rule, whose texts it borrows, or adds its rights to the same one. */
+/* Adds a rule, whose texts it borrows. If the draft has the same rule already, the rights are merged. */
 void policy_draft_add(struct policy_draft *r, const struct policy_rule *rule);
 void policy_draft_remove(struct policy_draft *r, uint32_t index);
 void policy_draft_delete_role(struct policy_draft *r, struct rt_slice role);

@@ -46,14 +46,14 @@ void policy_add_roles(const struct policy *p, struct rt_slice scheme, struct rt_
 	struct policy_subject *who);
 
 /* The next three return a grant that gives the subject any of the rights, or NULL. */
-/* On the path or one of its ancestors. */
+/* Looks for a grant on the path or one of its ancestors. */
 const struct policy_rule *policy_grant_above(const struct policy *p,
 	const struct policy_subject *who, uint32_t rights, struct rt_slice path);
-/* On the last of the keys, if grants leave no gap among them. */
+/* If the grants cover all of `keys` without a gap, returns the grant on the last key. */
 const struct policy_rule *policy_cover_range(const struct policy *p,
 	const struct policy_subject *who, uint32_t rights, struct rt_slice root,
 	struct policy_range keys);
-/* Through ranges, on all keys of the path; or with any of rights_within, on some key at or below it. */
+/* Looks for range grants with `rights` on all keys of the path, or with rights_within on any key at or below it. */
 const struct policy_rule *policy_range_on_path(const struct policy *p,
 	const struct policy_subject *who, uint32_t rights, uint32_t rights_within,
 	struct rt_slice path);

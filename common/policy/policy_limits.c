@@ -43,7 +43,7 @@ uint32_t policy_level(const struct policy *p)
 	return p->limited_count > 0 ? POLICY_LIMITS_LEVEL : POLICY_LEVEL;
 }
 
-/* 0 for what is no number of a limit. */
+/* 0 if the text is not a valid limit. */
 static uint64_t parse_number(struct rt_slice text)
 {
 	uint64_t number = 0;

@@ -88,7 +88,7 @@ static bool has_control(struct rt_slice text)
 	return false;
 }
 
-/* Nobody would see it at the end of a line. */
+/* A trailing space would be invisible in the policy's text. */
 static bool ends_in_space(struct rt_slice text)
 {
 	return text.len > 0 && text.p[text.len - 1] == ' ';

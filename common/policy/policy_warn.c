@@ -142,7 +142,7 @@ static const char *binding_warning(struct rt_slice scheme, struct rt_slice id)
 	return NULL;
 }
 
-/* Whether the role has more on an ancestor, so that the grant reads like a restriction. */
+/* Whether the role has more rights on an ancestor, so that the grant reads like a restriction. */
 static bool is_narrowing(const struct policy *p, const struct policy_rule *grant)
 {
 	struct policy_subject role = { 0 };

@@ -17,7 +17,7 @@ typedef void policy_warning_fn(void *arg, const struct policy_warning *warning);
 /* Calls `each` once for each such line, in the order of the text. */
 void policy_each_warning(const struct policy *p, policy_warning_fn *each, void *arg);
 
-/* Why no certificate has this subject, as servers spell subjects (static); or NULL. */
+/* Why no certificate can match this subject, given how servers spell subjects; or NULL. Static. */
 const char *policy_subject_warning(struct rt_slice subject);
 
 #endif

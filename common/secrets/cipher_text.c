@@ -29,7 +29,7 @@ bool cipher_name_ok(const char *name, size_t len)
 	return good;
 }
 
-/* `middle` runs from the root's end into the node's name. */
+/* `middle` is the text that follows the root, such as "/layers/". */
 static bool has_root(const char *path, size_t len, const char *middle, size_t *ret_root_len)
 {
 	const char *name = len > 0 ? memrchr(path, '/', len) : NULL;

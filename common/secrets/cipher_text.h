@@ -31,7 +31,7 @@ struct cipher_text {
 	char key[CIPHER_NAME_MAX + 1];
 };
 
-/* Whether the text claims to be one of pando's encrypted values. It may still be malformed. NULL is none. */
+/* Whether the text claims to be one of pando's encrypted values. It may still be malformed. False for NULL. */
 bool cipher_is_secret(const char *text, size_t len);
 /* Whether these characters can name a key. */
 bool cipher_name_ok(const char *name, size_t len);

@@ -141,7 +141,7 @@ static bool take_line(struct parser *p)
 static bool take_lines(struct parser *p, const char *text, size_t len)
 {
 	for (size_t at = 0; at < len; at += p->line.len) {
-		/* on any line, because rings get concatenated */
+		/* Any line may have a byte order mark, because rings get concatenated. */
 		if (len - at >= 3 && memcmp(text + at, "\xef\xbb\xbf", 3) == 0)
 			at += 3;
 		size_t end = at;
@@ -165,7 +165,7 @@ static bool take_lines(struct parser *p, const char *text, size_t len)
 bool keyring_parse(const char *name, const char *text, size_t len, struct keyring *ret,
 	struct cipher_error *ret_error)
 {
-	/* Full size at once: growing it would leave keys in freed memory. */
+	/* Allocate the full size at once: growing the array would leave keys in freed memory. */
 	*ret = (struct keyring){ .keys = calloc(KEYRING_KEYS_MAX, sizeof *ret->keys) };
 	if (ret->keys == NULL)
 		return cipher_fail_memory(ret_error);
@@ -184,7 +184,7 @@ bool keyring_read(const char *path, struct keyring *ret, struct cipher_error *re
 	struct tls_error error;
 	struct stat seen = { .st_ino = 0 };
 	*ret = (struct keyring){ .keys = NULL };
-	/* Before the read, so that a change in between is read again. The read reports a failure. */
+	/* stat comes first, so that a change during the read causes another read. The read reports any failure. */
 	(void)stat(path, &seen);
 	bool good = tls_file_read(path, path, &file, &error)
 			    ? keyring_parse(path, file.bytes, file.len, ret, ret_error)

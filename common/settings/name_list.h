@@ -7,7 +7,7 @@
 
 #define NAME_LIST_MAX 256u
 
-/* All zeros is an empty one. */
+/* A zeroed list is empty. */
 struct name_list {
 	char **v; /* ends with NULL, unless nothing was ever added */
 	size_t count;
@@ -22,7 +22,7 @@ void name_list_join(struct name_list *list, const struct name_list *more);
 /* The name's position, or the list's count if it has none. */
 size_t name_list_find(const struct name_list *list, const char *name);
 bool name_list_has(const struct name_list *list, const char *name);
-/* Leaves it empty. */
+/* Leaves the list empty. */
 void name_list_done(struct name_list *list);
 
 #endif

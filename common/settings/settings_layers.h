@@ -30,9 +30,9 @@ const char *pairs_get(const struct pairs *p, const char *key);         /* NULL: 
 const struct pair *pairs_find(const struct pairs *p, const char *key); /* likewise */
 /* value NULL takes the key out. False: no memory. */
 bool pairs_set(struct pairs *p, const char *key, const char *value);
-/* One line of a layer, without its end. What is none is passed over. False: no memory. */
+/* Adds one line of a layer, given without its line ending. Skips it unless it is a pair. False without memory. */
 bool pairs_line(struct pairs *p, const char *line, size_t len);
-/* A layer's whole text. False: no memory. */
+/* Adds all lines of a layer's text. False without memory. */
 bool pairs_read(struct pairs *p, const char *text, size_t len);
 /* False: no memory. */
 bool pairs_write(const struct pairs *p, FILE *out);
@@ -42,12 +42,12 @@ struct pair *pairs_in_order(const struct pairs *p);
 int pair_position_order(const void *a, const void *b);
 /* Whether they have the same keys and values, and the same positions if they keep their order. */
 bool pairs_equal(const struct pairs *a, const struct pairs *b);
-/* Takes out the keys for which fn is true, or which the other has. */
+/* These remove the keys for which fn is true, and the keys that `other` has. */
 void pairs_remove_if(
 	struct pairs *p, bool (*fn)(const char *key, const void *arg), const void *arg);
 void pairs_subtract(struct pairs *p, const struct pairs *other);
 
-/* What may be a layer, and a key of an ordinary one. */
+/* Whether the text is valid as a layer's name, and as a key of an ordinary layer. */
 bool layer_name_ok(const char *name);
 bool key_ok(const char *key);
 
@@ -73,7 +73,7 @@ struct table {
 	struct pairs spellings, shadowed; /* see spring_merge */
 };
 void table_done(struct table *t);
-/* The nearest value, and which layer has it (ret_layer may be NULL). NULL: none has. */
+/* The nearest value, and which layer has it (ret_layer may be NULL). NULL if no layer has the key. */
 const char *table_get(const struct table *t, const char *key, size_t *ret_layer);
 /* References can multiply a text without bound, so expanding them has a budget of bytes to look at: for one value, and
  * for all of a program's. pando-config(1) states both. */

@@ -29,7 +29,7 @@ static const char *control_escape(uint32_t point)
 
 /* --- properties ------------------------------------------------------------------------------- */
 
-/* As java.util.Properties reads it, whose files are Latin-1. */
+/* Escapes the text for java.util.Properties, whose files are Latin-1. */
 static void put_property_text(const char *text, bool is_key, FILE *out)
 {
 	for (const char *at = text; *at != 0;) {
@@ -103,7 +103,7 @@ static int by_structure(const void *a, const void *b)
 	return rank(*x) - rank(*y);
 }
 
-/* Neighbours in that order whose keys share their first `shared` bytes. */
+/* A run of pairs, sorted by_structure, whose keys share their first `shared` bytes. */
 struct branch {
 	struct pair *v;
 	size_t count, shared;
@@ -198,7 +198,7 @@ static void put_scalar(const char *value, FILE *out)
 
 static bool put_members(struct branch b, bool sequence, FILE *out);
 
-/* start: of its name in its keys. */
+/* `start` is the offset of the member's name in its keys. */
 static bool put_member(struct branch member, size_t start, bool in_sequence, FILE *out)
 {
 	int indent = ((int)member.depth - 1) * 2;

@@ -28,7 +28,7 @@ bool view_scope_ok(const char *applications, const char *const *profiles, const 
 	return good;
 }
 
-/* An application's layers before the shared ones; the last profile first; each with the label before it without. */
+/* An application's layers precede shared ones, later profiles earlier ones, and labelled layers plain ones. */
 static void ordinary_order(const struct layer_view *view, struct name_list *out)
 {
 	for (size_t a = view->applications.count; a > 0; a--)

@@ -19,7 +19,7 @@ struct layer_view {
 /* Whether these can be parts of layers' names. Any may be NULL. applications is separated by commas, and profiles ends
  * with NULL. */
 bool view_scope_ok(const char *applications, const char *const *profiles, const char *label);
-/* For such a scope. False without memory, or for too many names. *ret needs view_done in any case. */
+/* The arguments must pass view_scope_ok. False without memory, or for too many names. Always call view_done. */
 bool view_init(const char *applications, const char *const *profiles, const char *label,
 	struct layer_view *ret);
 void view_done(struct layer_view *view);

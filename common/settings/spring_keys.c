@@ -3,7 +3,7 @@
 #include "common/settings/spring_root.h"
 
 #define NAME_BYTES 2048u /* a longer key has only one spelling */
-#define INDEXES_MAX 8u   /* of one key, that are looked at */
+#define INDEXES_MAX 8u   /* further indexes in a key are ignored */
 
 /* False if the key is too long. */
 static bool normalize(const char *key, char ret[NAME_BYTES])

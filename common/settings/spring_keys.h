@@ -10,7 +10,7 @@
  * memory. */
 bool spring_merge(struct table *table);
 bool spring_is_shadowed(const struct table *table, const char *key);
-/* The spelling that such a table has of a key; the key itself if it has that or none. */
+/* How a merged table spells the key. Returns `key` itself if the table has that spelling, or lacks the key. */
 const char *spring_spelling(const struct table *table, const char *key);
 /* The key that ${name} refers to. Only a name in Spring's canonical form, such as max-rows, finds other spellings, so
  * ${PORT} is not the key port. */

@@ -62,7 +62,7 @@ static void finish(struct search *s, struct name_list *list)
 	name_list_done(list);
 }
 
-/* Empty if it has not been read yet. */
+/* The layer is empty if it has not been read yet. */
 static struct pairs *layer_called(struct search *s, const char *name)
 {
 	name_list_add(s->needed, "%s", name);
@@ -155,7 +155,7 @@ static int weakest_first(const void *a, const void *b)
 	return order ?: (x->file > y->file) - (x->file < y->file);
 }
 
-/* Returns their number. */
+/* Returns the number of files found. */
 static size_t find_in_folders(
 	struct search *s, const struct name_list *files, struct found ret[NAME_LIST_MAX])
 {
@@ -331,7 +331,7 @@ static void find_active_profiles(struct search *s, struct name_list *out)
 	finish(s, &chosen);
 }
 
-/* An application loads the default profile, and then its active ones. What is new then ranks above all the rest. */
+/* An application loads the default profile, and then its active ones. Documents that those add rank above the rest. */
 static void order_application(struct search *s, struct name_list *out)
 {
 	struct name_list initial = { 0 }, active = { 0 }, first = { 0 }, second = { 0 };

@@ -22,7 +22,7 @@
 #define SPRING_DOCUMENTS SPRING_NOTE "documents"
 /* Says that values which look like numbers or booleans have those types. */
 #define SPRING_TYPED SPRING_NOTE "types"
-#define SPRING_TEXT SPRING_NOTE "text." /* before a key: except this one */
+#define SPRING_TEXT SPRING_NOTE "text." /* followed by a key whose value stays a string */
 /* In the default branch's `application`: the label of the Git branch that was last imported there. */
 #define SPRING_CHECKOUT SPRING_NOTE "checkout"
 /* In a branch's `application`: see spring_search.h. */
@@ -33,7 +33,7 @@
 #define SPRING_ON_PROFILE "spring.config.activate.on-profile"
 #define SPRING_DEFAULT_PROFILE "default"
 #define SPRING_DEFAULT_BRANCH "main"
-/* What Spring serves in its place if it is missing. */
+/* Spring serves this branch if the default one is missing. */
 #define SPRING_FALLBACK_BRANCH "master"
 #define SPRING_SLASH "(_)"
 #define SPRING_DOCUMENTS_MAX 64u
@@ -61,7 +61,7 @@ size_t spring_document_count(const struct pairs *first);
 char *spring_layer_name(const char *folder, const char *file, size_t document, const char *label);
 
 /* For view_take. Adds the layers that it has looked at to `needed`, and those that the view sees to `order`, the
- * strongest first. The latter is valid only if all the former were read. False if the branch does not exist. */
+ * strongest first. `order` is valid only if all of `needed` was read. False if the branch does not exist. */
 bool spring_order(const struct layer_view *view, struct pairs *read, struct name_list *needed,
 	struct name_list *order);
 

@@ -15,7 +15,7 @@
 #define DIGITS "0123456789"
 #define PRINT(ret, ...) ((void)snprintf(ret, SPRING_SCALAR_BYTES, __VA_ARGS__))
 
-/* words: each between two spaces. */
+/* Each of the words has a space on both sides. */
 static bool is_among(const char *text, const char *words)
 {
 	char word[SPRING_SCALAR_BYTES];
@@ -35,7 +35,7 @@ static const char *skip_sixtieths(const char *at)
 
 /* ---- Integers ---- */
 
-/* Of any length, as Java's are. False unless the text is digits of that base, with underscores anywhere. */
+/* Converts an integer of any length, as Java does. False unless the text is digits of that base and underscores. */
 static bool read_digits(const char *text, unsigned base, bool is_negative, char *ret)
 {
 	uint8_t decimal[SPRING_SCALAR_BYTES - 2] = { 0 }; /* the lowest first */

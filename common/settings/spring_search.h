@@ -10,7 +10,7 @@
 
 #include "common/settings/name_list.h"
 
-/* Of all patterns together. It also bounds the recursion. */
+/* The limit for all patterns together. It also bounds the recursion. */
 #define SPRING_SEARCH_BYTES_MAX 1024u
 #define SPRING_SEARCH_STEPS ((size_t)4 << 20)
 #define SPRING_NOT_SEARCHED SIZE_MAX
@@ -20,7 +20,7 @@ struct spring_search {
 	/* An empty list, or a label of NULL, matches any name. */
 	struct name_list applications, profiles;
 	const char *label;
-	/* What matching may still cost. Once it is 0, no result is valid. */
+	/* The remaining budget for matching. Once it is 0, no result is valid. */
 	size_t steps;
 };
 

@@ -5,8 +5,8 @@
 #include "schema/wire_gen.h"
 
 #define COMMAND_SCHEME "command"
-/* In an entry of the log, the encoded command follows this in the scheme of an identity. That has no id, so it grants
- * nothing. */
+/* In a log entry, a command is an identity whose scheme is this prefix followed by the encoded command. The identity
+ * has no id, so it grants nothing. */
 #define COMMAND_MARKER "command="
 #define COMMAND_BYTES_MAX (20 + WIRE_COMMAND_VERB_BYTES)
 #define COMMAND_NONCE_MASK ((1U << WIRE_COMMAND_NONCE_BITS) - 1)
@@ -60,7 +60,7 @@ static inline bool command_of_change(const struct wire_history_change *change, i
 	return true;
 }
 
-/* A change's identities without any but its command. */
+/* Reduces a change's identities to its command. Empty if it has none. */
 static inline struct rt_vec command_alone(struct rt_vec identities)
 {
 	struct rt_vec rest = identities;

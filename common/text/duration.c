@@ -8,7 +8,7 @@
 
 static bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
-/* 0 if there is none. */
+/* Returns the unit in milliseconds, or 0 if there is none. */
 static double take_unit(char **at)
 {
 	static const struct {

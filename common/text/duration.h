@@ -6,13 +6,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Longer ones come out as this, for the caller's own bound to refuse. */
+/* Longer durations are clamped to this, which the caller's own bound then refuses. */
 #define DURATION_MAX_MS INT64_C(9000000000000000000)
 
 /* Reads the duration at the start of the text, and returns what follows it. NULL if there is none. */
 const char *duration_read(const char *text, int64_t *ret_ms);
 
-/* The whole text. A number alone counts in plain_unit_ms; if that is 0, only zero may go without a unit. */
+/* Parses the whole text. A bare number is in units of plain_unit_ms; if that is 0, only zero may lack a unit. */
 bool duration_parse(const char *text, int64_t plain_unit_ms, int64_t *ret_ms);
 
 #endif

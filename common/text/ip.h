@@ -6,13 +6,13 @@
 
 struct ip_range {
 	uint8_t bytes[16]; /* of an IPv6 address; IPv4 ones are mapped into it */
-	uint32_t bits;     /* that count */
-	bool v6;           /* written as one */
+	uint32_t bits;     /* the prefix length */
+	bool v6;           /* it was written as IPv6 */
 };
-/* An address, with /bits behind it or without. */
+/* Parses ADDRESS or ADDRESS/BITS. */
 bool ip_parse(struct rt_slice text, struct ip_range *ret);
 bool ip_within(const struct ip_range *range, const struct ip_range *address);
-/* For an address as the server prints it. */
+/* The address must be in the form that the server prints. */
 bool ip_is_loopback(const char *address);
 
 #endif

@@ -184,7 +184,7 @@ bool key_path_is_reserved(struct rt_slice root, struct rt_slice path)
 	       path_is_within(rest, rt_slice_str("/" KEY_DELAYS_NAME));
 }
 
-/* They print the id with Go's %x, which may have a sign. */
+/* etcd's locks print the id with Go's %x, which may have a sign. */
 int64_t key_path_lease(struct rt_slice path)
 {
 	enum { DIGITS_MAX = 16 };

@@ -11,7 +11,7 @@
 /* Children of a root that no key maps to. A lease's name is its id in 16 hexadecimal digits. */
 #define KEY_LEASES_NAME "%leases"
 #define KEY_DELAYS_NAME "%delays"
-#define KEY_DELAY_SLASH "%2F" /* in no path of a key */
+#define KEY_DELAY_SLASH "%2F" /* occurs in no key's path */
 /* The directory of the keys that lack the usual slash. */
 #define KEY_UNSLASHED_NAME "~"
 
@@ -22,13 +22,13 @@ struct key_root {
 
 /* Appends the path of a key, which is not empty. */
 void key_path(struct key_root root, struct rt_slice key, struct rt_buf *out);
-/* Appends the path of the directory that holds the key, or would hold one that begins so. It may be empty. */
+/* Appends the path of the directory that holds the key. The key may be only a prefix, or empty. */
 void key_directory_path(struct key_root root, struct rt_slice key, struct rt_buf *out);
 
 /* Whether the path is that of the root's leases or lock delays, or of one of them. */
 bool key_path_is_reserved(struct rt_slice root, struct rt_slice path);
 
-/* The lease after which etcd's locks would name the key at this path; 0 if its name is no such number. */
+/* etcd's locks name a key after its lease. Returns the lease id that the path's name spells, or 0 if it spells none. */
 int64_t key_path_lease(struct rt_slice path);
 
 enum key_path_kind {

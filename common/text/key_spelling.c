@@ -4,7 +4,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 
-/* Whether it is outside the part of a keyspace to which keys map. */
+/* Whether the path is outside the part of a keyspace to which keys map. */
 static bool is_literal(struct key_root root, const char *path)
 {
 	return root.path.len == 0 || key_path_is_reserved(root.path, rt_slice_str(path));

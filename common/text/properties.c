@@ -38,7 +38,7 @@ static void skip_eol(struct properties *r)
 static bool find_line(struct properties *r)
 {
 	while (r->p != r->end) {
-		/* Not only on the first line: files get concatenated. */
+		/* Any line may have a byte order mark, because files get concatenated. */
 		if (r->end - r->p >= 3 && memcmp(r->p, "\xef\xbb\xbf", 3) == 0)
 			r->p += 3;
 		skip_blanks(r);

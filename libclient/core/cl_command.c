@@ -61,7 +61,7 @@ bool command_holds_back(struct cl *cl, const struct cl_request *r)
 		announce(cl);
 		return true;
 	}
-	/* A record of only its later writes would pass for the whole command. */
+	/* This server cannot record commands. Stop recording, or the later writes would pass for the whole command. */
 	c->record.verb.len = 0;
 	return false;
 }

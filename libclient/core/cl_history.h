@@ -1,4 +1,4 @@
-/* History queries in the client's machine. */
+/* History queries in the client's state machine. */
 #ifndef PANDO_LIBCLIENT_CL_HISTORY_H
 #define PANDO_LIBCLIENT_CL_HISTORY_H
 

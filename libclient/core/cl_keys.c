@@ -11,7 +11,7 @@ bool keys_frame_fits(size_t bytes, size_t value_bytes, size_t limit)
 	return bytes <= limit || (bytes - value_bytes <= limit && bytes <= KEYS_REQUEST_BYTES);
 }
 
-/* The space is good until temp_done, which is due in any case. */
+/* *ret is valid until temp_done, which must be called even after a failure. */
 static int space_get(struct temp *t, const struct cl_config *config, const char *root,
 	enum pando_dialect dialect, struct keys_space *ret)
 {

@@ -121,8 +121,8 @@ int64_t lease_ping_due_ms(const struct cl *cl)
 	return due_ms < idle_ms ? due_ms : idle_ms;
 }
 
-/* With a grace period, a third of it, so that another member can renew the lease in time. But a slow link or a slow
- * request must get through in the end, so the patience doubles with every connection that was given up. */
+/* How long to wait for an answer: with a grace period, a third of it, so that another member can renew the lease in
+ * time. A slow link or request must get through in the end, so the time doubles with every abandoned connection. */
 static int64_t patience_ms(const struct cl *cl)
 {
 	/* A round of syncs begins with only half of the lease left. */
@@ -153,7 +153,7 @@ void lease_note_latency(struct cl *cl, int64_t sent_ms)
 void lease_ping_answered(struct cl *cl)
 {
 	lease_extend(cl, cl->ping_ms);
-	if (rt_list_empty(&cl->sent)) /* or else the slow request may be behind it */
+	if (rt_list_empty(&cl->sent)) /* otherwise a slow request may follow the ping */
 		lease_note_latency(cl, cl->ping_ms);
 }
 
@@ -166,7 +166,7 @@ static bool grace_may_be_running(const struct cl *cl)
 int64_t lease_limit_handshake_ms(const struct cl *cl, int64_t ms)
 {
 	ASSERT(cl->lease.grace_ms != 0 || !cl->lease.announced);
-	/* Only once for each of the other servers: after that, they may all be slow. */
+	/* Hurry only once for each of the other servers: after that, they may all be slow. */
 	bool hurry = grace_may_be_running(cl) && cl->failures < cl->config.servers;
 	return hurry && ms > cl->lease.grace_ms / 2 ? cl->lease.grace_ms / 2 : ms;
 }

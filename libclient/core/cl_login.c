@@ -45,8 +45,8 @@ static bool has_identity(const struct cl *cl)
 	return false;
 }
 
-/* No call is waiting for that refusal. If the session went on, it would keep its locks, and its watches would fall
- * silent, without the program ever learning why. */
+/* No call is waiting to hear that the login was revoked. If the session went on, it would keep its locks, and its
+ * watches would fall silent, without the program ever learning why. */
 void login_revoked(struct cl *cl)
 {
 	if (cl->config.login_fn != NULL || has_identity(cl) || cl->told_session != cl->session_id)

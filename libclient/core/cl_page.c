@@ -65,7 +65,7 @@ int cl_make_page(const struct cl_config *config, const char *path, const struct 
 		wire_children_page_request_encode(&w, &body);
 		r->page_len = r->body_len;
 		if (watch_first) {
-			watch_ref(watch); /* the answer says on which path */
+			watch_ref(watch); /* the reply gives the watch its path */
 			r->watch = watch;
 			r->watch_kind = WATCH_DATA;
 		} else {

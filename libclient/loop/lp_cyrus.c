@@ -22,7 +22,7 @@ struct lp_mechanism {
 
 static pthread_mutex_t library_lock = PTHREAD_MUTEX_INITIALIZER;
 
-/* The thread that held it at a fork does not exist in the child, which may make clients of its own. */
+/* The thread that held the lock at a fork does not exist in the child, which may make clients of its own. */
 static void reset_lock(void) { pthread_mutex_init(&library_lock, NULL); }
 static void watch_forks(void) { (void)pthread_atfork(NULL, NULL, reset_lock); }
 
@@ -39,7 +39,7 @@ __attribute__((destructor)) static void stop_logins(void)
 
 bool lp_sasl_is_built(void) { return true; }
 
-/* The name to log in as; and none to act as. */
+/* Gives the authentication name, and an empty authorization name. */
 static int get_name(void *context, int id, const char **ret_name, unsigned *ret_len)
 {
 	const struct lp_mechanism *mechanism = context;

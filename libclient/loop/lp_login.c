@@ -1,4 +1,4 @@
-/* Connects the machine's SASL login (core/cl_login.c) with an exchange (lp_sasl.h). */
+/* Connects the state machine's SASL login (core/cl_login.c) with an exchange (lp_sasl.h). */
 #include "libclient/loop/lp.h"
 #include "libclient/loop/lp_sasl.h"
 

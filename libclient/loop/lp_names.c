@@ -1,5 +1,5 @@
-/* The addresses of the servers' names. To the machine each address is a server, numbered through all names in order.
- * A name that has none yet counts as one. */
+/* The addresses of the servers' names. To the state machine each address is a server, numbered through all names in
+ * order. A name that has none yet counts as one. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,7 +18,7 @@ static uint32_t slots_before(const struct lp *lp, uint32_t server)
 uint32_t lp_names_locate(const struct lp *lp, uint32_t number, uint32_t *ret_address)
 {
 	uint32_t server = 0;
-	/* It wraps around if the machine had no memory for a new count. */
+	/* The number wraps around if the state machine had no memory for a new count. */
 	for (; number >= slots_of(&lp->servers[server]); server = (server + 1) % lp->servers_count)
 		number -= slots_of(&lp->servers[server]);
 	*ret_address = number;

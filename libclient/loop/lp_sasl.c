@@ -44,7 +44,7 @@ void lp_credentials_free(struct lp_credentials *credentials)
 
 enum exchange_state {
 	EXCHANGE_WORKING, /* the thread owns the token and the outcome */
-	EXCHANGE_READY,   /* from here on the client does */
+	EXCHANGE_READY,   /* in this and later states the client owns them */
 	EXCHANGE_TAKEN,
 };
 
@@ -108,7 +108,7 @@ static void *exchange_main(void *arg)
 				   !set_token(exchange, step.token);
 		exchange->complete = step.complete;
 		over = exchange->failed || exchange->complete;
-		if (over) { /* now, because the program may exit as soon as it knows */
+		if (over) { /* clean up now: the program may exit as soon as it knows */
 			lp_mechanism_free(mechanism);
 			mechanism = NULL;
 		}

@@ -29,7 +29,7 @@ bool lp_sasl_is_built(void);
  * NULL without memory or a thread. */
 struct lp_exchange *lp_exchange_new(
 	const struct lp_credentials *credentials, const char *server, int wake_fd);
-/* Also while it runs. NULL is fine. */
+/* May be called while the exchange runs. NULL is fine. */
 void lp_exchange_free(struct lp_exchange *exchange);
 
 /* Answers the last outcome with the server's token, which is copied. False without memory. */

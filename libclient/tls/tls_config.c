@@ -120,7 +120,7 @@ static bool copy(char **ret, const char *text)
 	return text == NULL || *ret != NULL;
 }
 
-/* After the first load, whose errors name the files as the user did. */
+/* Runs after the first load, so that its errors name the files as the user did. */
 static bool anchor_paths(struct tls_config *config)
 {
 	bool ok = true;

@@ -1,4 +1,4 @@
-/* The ACL of a record of the history, which holds copies of layers: only those may read it who may read all of them. */
+/* The ACL of a history record. A record holds copies of layers, so its readers must be readers of all those layers. */
 #ifndef PANDO_SETTINGS_ACL_H
 #define PANDO_SETTINGS_ACL_H
 

@@ -16,7 +16,7 @@ struct protect {
 	struct layer *layers, *layer; /* of the current record; the one whose ACL is read next */
 	struct common_acl acl;
 	int32_t aversion;
-	bool was_refused; /* some record */
+	bool was_refused; /* some record could not be closed */
 	int64_t closed;
 	pando_settings_number_fn *done;
 	void *arg;

@@ -38,17 +38,17 @@ struct prune {
 	bool *bases;       /* likewise, whether they are base records */
 	size_t count;
 	size_t read;          /* how many were read; the last of them is the cutoff so far */
-	char *cutoff_text;    /* its record */
-	struct layer *layers; /* its state */
+	char *cutoff_text;    /* the cutoff's record */
+	struct layer *layers; /* the state at the cutoff */
 	/* The next layer whose record's ACL is compared; NULL for the cutoff's own record. */
 	struct layer *checked;
 	struct common_acl cutoff_acl;
 	bool readers_differ;
-	bool fold;          /* the next multi writes cutoff_text */
-	bool complete;      /* the cutoff lacks no layer, so that multi only checks it */
-	bool another_round; /* follows this one */
-	size_t left;        /* older records that are still to be deleted or made base records */
-	size_t sent;        /* those of them in the multi in flight */
+	bool fold;     /* the next multi writes cutoff_text */
+	bool complete; /* the cutoff lacks no layer, so that multi only checks it */
+	bool another_round;
+	size_t left; /* older records that are still to be deleted or made base records */
+	size_t sent; /* those of them in the multi in flight */
 
 	int64_t pruned;
 	pando_settings_number_fn *done;
@@ -261,7 +261,7 @@ static int step_after(struct prune *p, const struct pando_reply *reply)
 	case LIST:
 		return records_listed(p, reply);
 	case READ_TIME:
-		/* The server's time of the change just made: no writer's wrong clock may wipe the history. */
+		/* Use the server's time of the latest change: a writer's wrong clock must not wipe the history. */
 		p->now_ms = reply->stat->ctime;
 		p->phase = READ;
 		return PANDO_OK;

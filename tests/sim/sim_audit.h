@@ -9,11 +9,11 @@
 
 #include "tests/sim/sim.h"
 
-/* With a new disk, which has no audit log. */
+/* Called for a new disk, which has no audit log. */
 void audit_new(struct sim_server *s);
 void audit_free(struct sim_server *s);
 
-/* A process's life: before recovery, once it has an ensemble, and at its end. */
+/* Called before a process's recovery, once it has an ensemble, and at its end, respectively. */
 void audit_open(struct sim_server *s, struct data *data, bool may_be_corrupt);
 void audit_start(struct sim_server *s);
 void audit_close(struct sim_server *s);

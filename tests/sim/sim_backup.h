@@ -9,13 +9,13 @@
 #include "daemon/disk/data/data.h"
 #include "tests/sim/sim.h"
 
-/* After each turn of a shard. */
+/* Called after each turn of a shard. */
 void backup_poll(struct sim_server *s);
 /* Passes a SRV_BACKUP on. */
 void backup_ask(struct sim_server *s, const struct srv_message *m);
 /* Takes the store worker's answer. */
 void backup_answer(struct sim_server *s, struct backup_message *m);
-/* Before the server's process goes. */
+/* Called before the server's process ends. */
 void backup_end(struct sim_server *s);
 
 #endif

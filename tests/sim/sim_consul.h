@@ -71,7 +71,7 @@ struct consul_lock {
 };
 
 struct consul_model {
-	bool exists; /* the keyspace does */
+	bool exists; /* the keyspace exists */
 	struct consul_state *states;
 	struct consul_session *sessions; /* the first has the id 1 */
 	struct consul_outcome *outcomes;
@@ -91,7 +91,7 @@ struct consul_model *consul_model_new(const struct sim *sim);
 void consul_model_free(struct consul_model *m);
 /* An id for a session that is yet to be created. */
 int64_t consul_new_session_id(struct consul_model *m);
-/* After that entry, or at that revision. Valid until the next entry. */
+/* The keys after that entry, or at that revision. Valid until the next entry. */
 const struct consul_state *consul_state_at(const struct consul_model *m, int64_t zxid);
 /* NULL if that entry has not run a write. */
 const struct consul_outcome *consul_outcome_of(const struct consul_model *m, int64_t zxid);

@@ -1,4 +1,4 @@
-/* The tap holds bytes against the model. This covers the rest of the way through libpando: the request in the log is
+/* The tap checks bytes against the model. This covers the rest of the way through libpando: the request in the log is
  * the one that the caller made, and what the caller is handed is what the model's reply says. */
 #ifndef PANDO_SIM_INTENT_H
 #define PANDO_SIM_INTENT_H

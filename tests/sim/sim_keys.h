@@ -23,7 +23,7 @@
 
 /* Whether this run has a keyspace, whose znodes the model's tree cannot count. */
 bool keys_are_used(const struct sim *sim);
-/* Whether the client is to be one of its clients. */
+/* Whether the client uses the keyspace. */
 bool keys_are_used_by(const struct sim_client *c);
 /* For sim_client.c. keys_end takes any client. */
 void keys_begin(struct sim_client *c);
@@ -57,7 +57,7 @@ struct locker *locker_new(const struct sim_client *c);
 void locker_free(struct locker *l);
 /* Appends its next request and returns the operation; 0 for none. */
 int32_t locker_request(struct sim_client *c, struct locker *l, struct rt_buf *body);
-/* What follows the reply's header, which is nothing after an error. */
+/* Takes what follows the reply's header, which is nothing after an error. */
 void locker_take_answer(struct sim_client *c, struct locker *l, struct rt_reader answer);
 void locker_take_notice(struct locker *l, int64_t id);
 void locker_hung_up(struct locker *l);

@@ -44,7 +44,7 @@ struct kmodel_compaction {
 };
 
 struct kmodel {
-	bool exists; /* its root does */
+	bool exists; /* the keyspace's root exists */
 	struct kmodel_event *events;
 	struct kmodel_key *keys; /* all that there have been, in order */
 	struct kmodel_lease *leases;
@@ -71,7 +71,7 @@ size_t kmodel_first_event(const struct kmodel *m, int64_t revision);
 const struct keys_pair *kmodel_previous(const struct kmodel *m, const struct kmodel_event *event);
 /* NULL if the key did not exist at that revision. Valid until the next write. */
 const struct keys_pair *kmodel_get(const struct kmodel *m, struct rt_slice key, int64_t revision);
-/* NULL if there was no such lease after that entry. Likewise. */
+/* NULL if there was no such lease after that entry. Valid until the next write. */
 struct kmodel_lease *kmodel_lease(const struct kmodel *m, int64_t id, int64_t zxid);
 bool kmodel_covers(struct keys_span span, struct rt_slice key);
 

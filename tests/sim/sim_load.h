@@ -46,7 +46,7 @@ struct load_request {
 void load_draw(struct sim_client *c, struct load_request *ret);
 /* In some runs, turns some of the writes that were drawn into ones that need feature version 5. */
 void load_add_transactions(struct sim_client *c, struct load_request *q);
-/* Of a create: its enum wire_create_mode. */
+/* The enum wire_create_mode of a create. */
 int32_t load_mode(const struct load_op *o);
 /* Appends the operation as a stock client sends it, without a header. `variant` is ignored. */
 void load_encode(struct rt_buf *b, const struct load_op *o, bool watch);

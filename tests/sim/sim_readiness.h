@@ -6,9 +6,9 @@
 
 #define SATURATED_TURN_US (700 * MS)
 
-/* After each turn of a server. */
+/* Called after each turn of a server. */
 void readiness_check(struct sim_server *s, const struct node_status *st);
-/* Work that begins in that directory within this time waits for its end. */
+/* Stalls the directory for for_us. Work that begins meanwhile waits until the stall ends. */
 void readiness_stall(struct sim_server *s, enum sim_directory directory, int64_t for_us);
 /* All directories become equally slow, give or take a quarter: saturated, or with 0 fast. */
 void readiness_set_pace(struct sim *sim, int64_t turn_us);

@@ -100,7 +100,7 @@ static inline bool program_all_is_well(const struct program *p)
 	return p->sim->check.healed_us != 0;
 }
 static inline void program_serve(struct program *p) { p->served_us = p->sim->now_us; }
-/* A program that has been served since all is well leaves the field to the others. */
+/* Once the faults have ended, a program that has been served stops, so that the others get their turn. */
 static inline bool program_rests(const struct program *p)
 {
 	return program_all_is_well(p) && p->served_us > p->sim->check.healed_us;

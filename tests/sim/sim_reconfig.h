@@ -10,11 +10,11 @@
 
 /* Connects, to send that request for that member once it has a session. False if the last one is still under way. */
 bool reconfig_begin(struct sim_server *s, uint32_t id, const struct wire_reconfig_request *q);
-/* After each turn of a shard. */
+/* Called after each turn of a shard. */
 void reconfig_poll(struct sim_server *s);
-/* Before the server's process goes. */
+/* Called before the server's process ends. */
 void reconfig_end(struct sim_server *s);
-/* For each committed change of /zookeeper/config. */
+/* Called for each committed change of /zookeeper/config. */
 void reconfig_note_members(struct sim *sim, const struct change *ch);
 
 #endif

@@ -7,7 +7,7 @@
 
 struct data;
 
-/* What has happened to a history that allows it not to know. */
+/* The events that excuse a history for missing something. */
 struct past_excuses {
 	int64_t lost_zxid;    /* earlier states may be refused */
 	int64_t blurred_zxid; /* paths may be unknown in the states up to this one */
@@ -24,16 +24,16 @@ static inline bool recorder_is_on(const struct sim *sim)
 	return script != NULL ? script->workload == SCENARIO_HISTORY : sim->seed % 5 == 3;
 }
 
-/* With the server's disk. */
+/* These are called when the server's disk is created and freed. */
 void recorder_new(struct sim_server *s);
 void recorder_free(struct sim_server *s);
-/* A process's life: before start_recover; once it has an ensemble; its last turn; its end. */
+/* Called before start_recover, once the process has an ensemble, in its last iteration, and at its end. */
 void recorder_open(struct sim_server *s, struct data *data);
 void recorder_start(struct sim_server *s);
 void recorder_end(struct sim_server *s, bool is_orderly);
 void recorder_close(struct sim_server *s);
 
-/* What was done to the disk. */
+/* These tell the recorder what was done to the disk. */
 void recorder_loses_writes(struct sim_server *s);
 /* The server has an empty disk, and so owes no history of what it had applied. */
 void recorder_loses_disk(struct sim_server *s);

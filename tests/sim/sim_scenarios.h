@@ -16,7 +16,7 @@ struct sim_scenario {
 const struct sim_scenario *scenario_find(const char *name);
 /* Whether the run is a scenario whose clients use a keyspace of etcd's. */
 bool scenario_has_keys(const struct sim *sim);
-/* Instead of plan_draw. */
+/* Replaces plan_draw in a scripted run. */
 void scenario_plan(struct sim *sim);
 
 #endif

@@ -1,4 +1,4 @@
-/* A tap on a client's connection: it pairs requests with replies and holds every reply against the model
+/* A tap on a client's connection: it pairs requests with replies and checks every reply against the model
  * (sim_model.h), whichever kind of client is behind it. All clients connect and send through it. */
 #ifndef PANDO_SIM_TAP_H
 #define PANDO_SIM_TAP_H

@@ -58,7 +58,7 @@ void mtree_done(struct mtree *t);
 
 /* The node as of that zxid, or NULL if there was none. Valid until the next write. */
 const struct mtree_state *mtree_get(const struct mtree *t, struct rt_slice path, int64_t zxid);
-/* Its Stat for clients that are shown containers and TTLs. */
+/* The node's Stat for clients that are shown containers and TTLs. */
 struct wire_stat mtree_marked_stat(const struct mtree_state *node);
 /* The first zxid after `after` that created, deleted or set the node; INT64_MAX if none has. */
 int64_t mtree_next_change(const struct mtree *t, struct rt_slice path, int64_t after);

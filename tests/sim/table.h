@@ -17,7 +17,7 @@ struct row {
 	void *(*open)(struct pando *c);
 	/* Starts a single call, which ends in table_result. It is repeated until it has succeeded in this stage. */
 	int (*call)(struct pando *c);
-	bool waits;             /* that call does, throughout stage 0 */
+	bool waits;             /* the call blocks throughout stage 0 */
 	void (*tick)(void);     /* what else goes on */
 	bool (*is_right)(void); /* what the program has been told agrees with the tree */
 	void (*close)(void *object);

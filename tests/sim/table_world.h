@@ -22,9 +22,9 @@ struct world {
 		struct sim_conn conn;
 		struct rt_buf out; /* not passed on yet */
 		bool greeted;
-		bool refused;      /* its connections are */
+		bool refused;      /* the network refuses its connections */
 		unsigned requests; /* passed on, without pings */
-		unsigned stall_at; /* no more than so many are */
+		unsigned stall_at; /* no more requests than this are passed on */
 	} clients[WORLD_CLIENTS];
 	/* Before a request of the subject reaches the server, and after, when the reply is still to be read. */
 	void (*on_request)(bool served);
@@ -42,7 +42,7 @@ _Noreturn void world_fail(const char *file, int line, const char *what);
 /* Connects it at the first call. */
 struct pando *world_client(unsigned id);
 void world_disconnect(unsigned id);
-/* Until nothing more happens without time passing. */
+/* Runs until nothing more happens without time passing. */
 void world_settle(void);
 void world_run(int64_t ms);
 static inline int64_t world_now_ms(void) { return world.sim->now_us / MS; }
@@ -61,7 +61,7 @@ void admin_put(const char *path, const char *text);
 void admin_delete(const char *path);
 bool admin_exists(const char *path);
 bool admin_has(const char *path, const char *text);
-/* For everybody but the super user. */
+/* Sets the permissions of everybody but the super user. */
 void admin_allow(const char *path, int perms);
 void admin_expire(unsigned id);
 

@@ -35,8 +35,8 @@ struct config_file {
 	struct rt_buf warnings; /* each ends with a NUL */
 };
 
-/* In place of a layer: reads YAML or properties as Spring does, with its types and its encoding. Each document becomes
- * a nameless layer of a Spring root. */
+/* Passed as `layer`, this reads YAML or properties as Spring does, with its types and its encoding. Each document
+ * becomes a nameless layer of a Spring root. */
 #define CONFIG_AS_SPRING NULL
 
 /* Puts the keys into `layer`, and those of a document for certain profiles into that layer's

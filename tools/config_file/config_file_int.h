@@ -37,20 +37,20 @@ void config_enter_index(struct config_reader *r, size_t index);
 bool config_check_depth(struct config_reader *r, unsigned line, unsigned depth);
 /* Gives the current key a value. */
 bool config_put(struct config_reader *r, unsigned line, struct rt_slice value);
-/* Gives it Spring's value for null, with a warning. */
+/* Gives the current key Spring's value for null, with a warning. */
 bool config_put_null(struct config_reader *r, unsigned line);
 /* Takes an empty list or mapping, as Spring does. */
 bool config_put_empty(struct config_reader *r, unsigned line, bool list);
 /* Moves the document's entries to their layers. */
 bool config_end_document(struct config_reader *r);
-/* Its part for CONFIG_AS_SPRING. */
+/* Does config_end_document's work under CONFIG_AS_SPRING. */
 bool config_store_for_spring(struct config_reader *r);
 /* Whether the key names the profiles that its document is for, alone or as a list's element. */
 bool config_selects_profiles(const char *key);
 /* Takes a profile off such an entry's value. *inout_at is NULL after the last. */
 bool config_next_profile(struct config_reader *r, const struct config_entry *selector,
 	const char **inout_at, struct rt_slice *ret);
-/* Refuses the other conditions of documents. */
+/* Fails if the entry makes its document depend on anything other than profiles. */
 bool config_check_condition(struct config_reader *r, const struct config_entry *e);
 
 /* Reads a whole text of that format, which is UTF-8 with \n for line ends, and followed by a NUL. */

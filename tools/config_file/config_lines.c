@@ -11,7 +11,7 @@ static bool enter_key(struct config_reader *r, unsigned line, struct rt_slice ke
 	return config_enter(r, line, key);
 }
 
-/* What other formats would drop from the ends of a value, Java keeps. */
+/* Java keeps trailing spaces and surrounding quotes, which other formats drop. */
 static void warn_of_edges(struct config_reader *r, unsigned line, struct rt_slice value)
 {
 	uint8_t last = value.p[value.len - 1];
@@ -48,7 +48,7 @@ static bool put_property(
 		return false;
 	if (!r->as_spring || p->key.len < 2 || memcmp(p->key.p + p->key.len - 2, "[]", 2) != 0)
 		return config_put(r, line, p->untrimmed);
-	if (escapes_commas) /* the value no longer shows which */
+	if (escapes_commas) /* the value no longer shows which commas were escaped */
 		return config_fail(r, line,
 			"a document with \\, cannot have name[]; write name[0], name[1] and so on");
 	return put_list(r, line, p->untrimmed);

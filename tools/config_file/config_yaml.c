@@ -74,7 +74,7 @@ static yaml_node_t *visit(struct walk *w, int id)
 	return count_node(w->r, line_of(node), &w->nodes) ? node : NULL;
 }
 
-/* Such as 404, -1 or 0.95. */
+/* Whether the text is a number such as 404, -1 or 0.95. */
 static bool is_decimal(struct rt_slice text)
 {
 	static const char digits[] = "0123456789";
@@ -85,7 +85,7 @@ static bool is_decimal(struct rt_slice text)
 	return end > first && end == start + text.len;
 }
 
-/* Whether Spring takes it for a number or a boolean. If so, writes its text. */
+/* Whether Spring takes the scalar for a number or a boolean. If so, writes its text. */
 static bool is_typed(const yaml_node_t *node, char ret[SPRING_SCALAR_BYTES])
 {
 	const char *text = (const char *)node->data.scalar.value;
@@ -144,7 +144,7 @@ struct members {
 static bool add_member(struct walk *w, struct members *all, size_t first, struct member member)
 {
 	size_t key_len = w->r->key.len;
-	if (!enter_key(w->r, member.key)) /* so that it is short, and has no NUL */
+	if (!enter_key(w->r, member.key)) /* checks that the key is short, and has no NUL */
 		return false;
 	w->r->key.len = key_len;
 	const char *name = (const char *)member.key->data.scalar.value;
@@ -286,7 +286,7 @@ static const yaml_char_t *given_tag(const yaml_char_t *tag)
 	return tag != NULL && strcmp((const char *)tag, "!") != 0 ? tag : NULL;
 }
 
-/* Text in the plain style is read by its looks, so a tag overrides the style. */
+/* Only a plain scalar gets its type from its text, so an explicit tag is turned into the matching style. */
 static int add_scalar(yaml_document_t *document, const yaml_event_t *event)
 {
 	static const char *const unquoting[] = { YAML_INT_TAG, YAML_BOOL_TAG, YAML_NULL_TAG,
@@ -343,7 +343,7 @@ static int find_anchor(struct walk *w, const char *name, unsigned line)
 
 static int compose(struct walk *w, const yaml_event_t *event, unsigned depth);
 
-/* Up to the end of a sequence or a mapping. */
+/* Adds children up to the end of a sequence or a mapping. */
 static bool compose_children(struct walk *w, int parent, bool is_mapping, unsigned depth)
 {
 	int key = 0;

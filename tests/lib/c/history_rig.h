@@ -40,9 +40,9 @@ void rig_done(struct rig *r);
 
 /* Starts with a state file that has the log up to stored_zxid, and replays the rest. */
 void rig_start(struct rig *r, int64_t stored_zxid);
-/* Entries that are applied afterwards do not reach the history. Killed, the file keeps only what was committed. */
+/* Later entries do not reach the history. If `killed`, the file keeps only what was committed. */
 void rig_stop(struct rig *r, bool killed);
-/* Forgets the log's entries after zxid; while stopped. */
+/* Forgets the log's entries after zxid. The history must be stopped. */
 void rig_truncate_log(struct rig *r, int64_t zxid);
 
 static inline int64_t rig_zxid(const struct rig *r) { return state_zxid(r->state); }
@@ -64,9 +64,9 @@ void rig_send(struct rig *r, int32_t op, struct rt_slice body);
 /* Lets the shard and the history work, without taking the queue. False if there is no reply yet. The body is valid
  * until the next reply. */
 bool rig_poll(struct rig *r, int32_t *ret_err, struct rt_reader *ret_body);
-/* Only the first part of that: the shard serves what it can, and the history gets its queries. */
+/* The first half of rig_poll: the shard serves what it can, and the history gets its queries. */
 void rig_submit(struct rig *r);
-/* Both, with the queue taken in between. Codes zk. */
+/* Calls rig_send and rig_poll, and records the queue in between. Returns a ZooKeeper result code. */
 int32_t rig_ask(struct rig *r, int32_t op, struct rt_slice body, struct rt_reader *ret_body);
 
 int32_t rig_status(struct rig *r, int64_t time_ms, struct wire_history_status_response *ret);
@@ -77,7 +77,7 @@ int32_t rig_nodes(struct rig *r, const struct wire_history_nodes_request *q,
 
 /* The size of the history's files. */
 uint64_t rig_disk_bytes(const struct rig *r);
-/* The content of one of them ("", "-wal" or "-values"), appended; and the reverse. */
+/* These read and write one of the history's files, whose suffix is "", "-wal" or "-values". */
 void rig_read_file(const struct rig *r, const char *suffix, struct rt_buf *out);
 void rig_write_file(const struct rig *r, const char *suffix, struct rt_slice bytes);
 

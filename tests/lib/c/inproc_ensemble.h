@@ -40,9 +40,9 @@ void ensemble_raise_version(struct ensemble *e);
 void ensemble_work(struct ensemble *e);
 /* One message delay. Returns false if nothing was in flight. */
 bool ensemble_hop(struct ensemble *e);
-/* Everything that can happen without time passing. */
+/* Runs everything that can happen without time passing. */
 void ensemble_settle(struct ensemble *e);
-/* Time passes, and the network is instant. */
+/* Lets time pass, on a network without delay. */
 void ensemble_live(struct ensemble *e, int64_t ms);
 
 /* The id of the leader among the servers that are not away; 0 for none. */

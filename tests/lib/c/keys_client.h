@@ -18,7 +18,7 @@ struct keys_reply {
 	int64_t zxid;
 	int32_t err;
 	struct keys_header header;
-	struct rt_slice body;      /* behind the header; lives until more is received */
+	struct rt_slice body;      /* after the header; lives until more is received */
 	struct keys_notice notice; /* the same, decoded */
 };
 
@@ -32,7 +32,7 @@ struct keys_client {
 /* digest_id: NULL for no login. */
 struct keys_client *keys_client_new(
 	struct inproc *p, uint32_t shard, const char *name, const char *digest_id);
-/* The connection goes with inproc_free. */
+/* inproc_free frees the connection. */
 void keys_client_free(struct keys_client *c);
 
 /* A span of C strings. end: NULL for the key alone, "" for all keys from it on. */
@@ -45,10 +45,9 @@ void keys_add_range(struct make_list *ops, const struct keys_range *q);
 void keys_add_put(struct make_list *ops, const struct keys_put *q);
 void keys_add_delete(struct make_list *ops, struct keys_span span);
 
-/* Requests. */
 void keys_send(struct keys_client *c, int32_t op, struct rt_slice body);
 void keys_send_txn(struct keys_client *c, int32_t op, const struct keys_txn *txn);
-/* A transaction of these operations alone. Frees the list. */
+/* Sends a transaction of these operations alone. Frees the list. */
 void keys_send_ops(struct keys_client *c, int32_t op, struct make_list *ops);
 void keys_send_range(struct keys_client *c, const struct keys_range *q);
 void keys_send_put(struct keys_client *c, const char *key, const char *value);
@@ -56,7 +55,7 @@ void keys_send_delete(struct keys_client *c, const char *key, const char *end);
 void keys_send_watch(struct keys_client *c, int64_t id, struct keys_span span,
 	int64_t start_revision, uint8_t flags);
 void keys_send_grant(struct keys_client *c, int64_t id, int64_t ttl_ms);
-/* Of any operation whose request is a space and a number. */
+/* Sends any operation whose request is a space and a number. */
 void keys_send_number(struct keys_client *c, int32_t op, int64_t number);
 
 /* The next frame. */

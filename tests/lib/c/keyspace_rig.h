@@ -1,5 +1,5 @@
-/* A state with a keyspace in the hands of a test: it applies requests, keeps the rows that a state file would have,
- * and has a second member that applies the same entries and is never reloaded. */
+/* A state with a keyspace for tests: it applies requests, keeps the rows that a state file would have, and has a second
+ * member that applies the same entries and is never reloaded. */
 #ifndef PANDO_TESTS_KEYSPACE_RIG_H
 #define PANDO_TESTS_KEYSPACE_RIG_H
 
@@ -46,14 +46,14 @@ const struct keyspace *rig_keyspace(const struct keyspace_rig *r);
 struct state *rig_load(const struct keyspace_rig *r, void (*edit)(struct disk_nodes *row));
 /* Replaces the state by what the rows give, and asserts that nothing differs. */
 void rig_reload(struct keyspace_rig *r);
-/* As a restore does, at that zxid. A new session follows. */
+/* Restores the state at that zxid, as from a backup, and opens a new session. */
 void rig_restore(struct keyspace_rig *r, int64_t zxid);
 
 /* Applies a request with any body. */
 struct rig_reply rig_request(struct keyspace_rig *r, int32_t op, struct rt_slice body);
 /* Applies a PRUNE. */
 void rig_prune(struct keyspace_rig *r);
-/* Applies the leader's finding. */
+/* Applies the leader's decision that a lease has expired. */
 void rig_expire(struct keyspace_rig *r, const struct disk_entry_lease_expire *e);
 
 /* Each applies one request of schema/keys.def. */
@@ -61,35 +61,27 @@ struct rig_reply rig_txn(struct keyspace_rig *r, struct keys_txn txn);
 struct rig_reply rig_grant(struct keyspace_rig *r, struct keys_lease lease);
 /* op: KEYS_REVOKE or KEYS_RENEW. */
 struct rig_reply rig_lease(struct keyspace_rig *r, int32_t op, int64_t id);
-/* KEYS_COMPACT. */
 struct rig_reply rig_compact(struct keyspace_rig *r, int64_t revision);
-/* KEYS_OPEN. */
 struct rig_reply rig_open(struct keyspace_rig *r, int64_t min_revision);
 
-/* Each applies one of ZooKeeper's. */
+/* Each applies one of ZooKeeper's requests. */
 struct rig_reply rig_create(
 	struct keyspace_rig *r, const char *path, const char *data, int32_t flags);
-/* setData. */
 struct rig_reply rig_set(struct keyspace_rig *r, const char *path, const char *data);
-/* Of any version. */
+/* Deletes the node, whatever its version. */
 struct rig_reply rig_delete(struct keyspace_rig *r, const char *path);
-/* Gives everybody those permissions, and the user of rig_login, unless that is NULL, all. */
+/* Gives world_perms to everybody, and all permissions to `user` (as in rig_login) unless that is NULL. */
 struct rig_reply rig_set_acl(
 	struct keyspace_rig *r, const char *path, int32_t world_perms, const char *user);
 
-/* Parts of transactions. What they return lives until rig_done, or rig_forget. */
+/* These build parts of transactions. Their results live until rig_done or rig_forget. */
 struct keys_op rig_put(struct keys_put put);
-/* Likewise. */
 struct keys_op rig_range(struct keys_range range);
-/* Likewise. */
 struct keys_op rig_remove(struct keys_delete delete);
-/* Likewise. */
 struct keys_op rig_nest(struct keys_txn txn);
-/* Likewise. */
 struct rt_vec rig_ops(const struct keys_op *ops, size_t count);
-/* Likewise. */
 struct rt_vec rig_compares(const struct keys_compare *compares, size_t count);
-/* Likewise, as rt_buf_fmt; a zero byte follows it. */
+/* Formats as rt_buf_fmt does. A NUL follows the text, which lives as long as those parts. */
 __attribute__((format(printf, 1, 2))) struct rt_slice rig_text(const char *format, ...);
 /* Frees all of those. */
 void rig_forget(void);

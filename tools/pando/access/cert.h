@@ -35,7 +35,7 @@ int cert_renew(struct app *a, const char *ca_dir, const char *path, int64_t life
 /* When the first certificate of a file expires. A file that cannot be read has at_s 0, and counts as expired. */
 struct cert_expiry {
 	uint64_t at_s;
-	/* Within CERT_WARNING_S or over, and over. */
+	/* is_near: it expires within CERT_WARNING_S, or has expired. is_over: it has expired. */
 	bool is_near, is_over;
 	/* For people; it names the file. */
 	char text[512];

@@ -69,7 +69,7 @@ __attribute__((format(printf, 4, 5))) static void report(
 	out_char(o, '\n');
 }
 
-/* In the notation of RFC 2253. Returns ret. */
+/* Formats the name in the notation of RFC 2253. Returns ret. */
 static const char *name_text(const X509_NAME *name, char ret[TEXT_BYTES])
 {
 	BIO *text = BIO_new(BIO_s_mem());

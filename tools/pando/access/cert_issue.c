@@ -115,7 +115,7 @@ static bool set_validity(struct app *a, X509 *cert, const struct request *reques
 	return X509_set1_notAfter(cert, limit) == 1;
 }
 
-/* The caller owes identity_done either way. */
+/* Call identity_done even after a failure. */
 static bool make(struct app *a, const struct request *request, struct identity *ret)
 {
 	*ret = (struct identity){ X509_new(), EVP_EC_gen("P-256") };
@@ -233,7 +233,7 @@ static int create_ca(struct app *a, const char *dir, int64_t lifetime_s, bool qu
 	char name[NAME_BYTES_MAX];
 	struct request request = { .common_name = name, .lifetime_s = lifetime_s, .quiet = quiet };
 	secret_forbid_core_dumps();
-	/* A name of its own, so that an old and a new CA can be trusted side by side. */
+	/* Each CA gets a unique name, so that an old and a new one can be trusted side by side. */
 	uint32_t tag;
 	if (RAND_bytes((unsigned char *)&tag, sizeof tag) != 1)
 		return app_fail(a, FAILED, "no random numbers: %s", tls_reason());
@@ -281,7 +281,7 @@ static int load_ca(struct app *a, const char *dir, struct tls_bundle *certs,
 	return OK;
 }
 
-/* Safe as a file name, and needs no escaping in an x509 identity. */
+/* Whether the name is safe as a file name, and needs no escaping in an x509 identity. */
 static bool is_plain_name(const char *name)
 {
 	size_t len =

@@ -182,7 +182,7 @@ static int check_role(struct app *a, const char *name)
 	return wrong == NULL ? OK : app_fail(a, USAGE, "the first argument is no role: %s", wrong);
 }
 
-/* ROLE RIGHTS PATH. all: what that word stands for. */
+/* Reads the arguments ROLE RIGHTS PATH. `all` is the rights that the word "all" stands for. */
 static int read_grant(struct app *a, const struct call *c, uint32_t all, struct policy_rule *ret)
 {
 	const char *letters = c->args[1], *prefix = c->args[2];
@@ -222,7 +222,7 @@ static void warn_of_missing_parent(struct app *a, const char *prefix)
 	ask_free(k);
 }
 
-/* A grant outlasts the keys of the moment, so those do not decide what its prefix means. */
+/* A grant outlasts today's keys, so its prefix is taken literally. Another spelling only gets a warning. */
 static void warn_of_spelling(struct app *a, const char *prefix)
 {
 	char *path;
@@ -308,7 +308,7 @@ static int access_bind(struct app *a, const struct call *c)
 	return r;
 }
 
-/* ROLE ID, or ROLE alone for all of its rules. */
+/* The arguments are ROLE ID to remove a binding, or ROLE alone to remove all of the role's rules. */
 static int remove_rules(struct app *a, struct policy_draft *roles, const void *arg)
 {
 	const struct call *c = arg;

@@ -1,4 +1,4 @@
-/* access close: both switches that keep strangers out, after a look at who is connected. */
+/* access close: enforces roles and requires accounts, after checking which clients that would shut out. */
 #include "tools/pando/access/roles.h"
 #include "tools/pando/access/team.h"
 #include "tools/pando/access/users.h"
@@ -25,14 +25,14 @@ static void show_client(struct out *o, const char *client, const char *server)
 	}
 }
 
-/* A port's client has several lines, and its recent calls have one with the port 0. */
+/* An HTTP port's client has several lines in cons, and its recent calls have one with the port 0. */
 static size_t list_clients(struct app *a, const struct four *server)
 {
 	struct path_set others;
 	rt_set_init(&others.set);
 	struct cons_line line;
 	for (size_t at = 0; cons_next(server, &at, &line);) {
-		/* Neither this command's connections, nor the server's own. */
+		/* Skip this command's connections, and the server's own. */
 		bool is_own = line.has_session ? line.session_id == pando_session_id(a->main.client)
 					       : line.sent == 0;
 		if (!is_own && !line.is_admitted && strcmp(line.client, "internal") != 0)

@@ -26,8 +26,7 @@ struct finding {
 	struct rt_slice digest_id;
 };
 
-/* The identity as it was given, and with the hashes that the policy knows for a digest user. That of an account which
- * is gone stands for nobody. */
+/* Adds the given identity and, for a digest user, the hashes that the policy knows. A missing account adds nothing. */
 static void assume_identities(
 	struct app *a, struct trial *t, const char *pattern, const char *address)
 {
@@ -78,7 +77,7 @@ static struct finding judge(const struct trial *t, const struct access_caller *w
 	struct access request = access_begin_read(
 		who, t->users.has_key || t->users.count > 0, right, rt_slice_str(t->path));
 	struct finding f = { .right = right, .grant = request.grant };
-	/* As if a role granted it, to show whether the ACL is a second obstacle. */
+	/* Pretend that a role grants the right, to show whether the ACL is a second obstacle. */
 	request.roles = POLICY_ALLOWED;
 	request.matches_any_role = true;
 	if (acl_for(t, right) != NULL && !cross_decide(&request, right, acl_for(t, right)))

@@ -29,7 +29,7 @@ struct edit {
 	struct rt_slice password;
 	struct clear_text input;
 	struct account_password compared[ACCOUNT_PASSWORDS_MAX];
-	/* For the digests of its old passwords. */
+	/* ACLs and roles have been searched for the digests of its old passwords. */
 	bool has_searched;
 };
 
@@ -128,7 +128,6 @@ static int put_token(struct app *a, struct edit *edit, struct rt_slice token)
 	return check_name(a, edit->call->args[1]);
 }
 
-/* NULL adds nothing. */
 static int put_map(struct app *a, struct edit *edit, const char *identity)
 {
 	if (identity == NULL)
@@ -179,7 +178,7 @@ static int add_account(struct app *a, struct accounts_draft *u, void *arg)
 	if (old != NULL && old->kind == ACCOUNT_USER)
 		return app_fail(a, NODE_EXISTS,
 			"the account %s exists; pando user passwd changes its password", name);
-	/* Keeping them would give the old rights to the new account, and dropping them to the old password. */
+	/* Keeping its digests would give their rights to the new account; dropping them, to the old password. */
 	if (old != NULL && old->end > old + 1)
 		return app_fail(a, NOT_EMPTY,
 			"the deleted account %s still has digest identities; take them out of ACLs and roles, and "
@@ -215,7 +214,7 @@ static bool replaces_password(const struct edit *edit, const struct account_entr
 	return has_any;
 }
 
-/* A rotation promises that clients go on working, so it is refused. A revocation may be urgent, and only warns. */
+/* Old digests in ACLs stop a rotation, which must keep clients working. A revocation may be urgent, and only warns. */
 static int check_digests(struct app *a, const struct accounts_draft *u, struct edit *edit)
 {
 	if (edit->has_searched || call_has(edit->call, OPT_FORCE))
@@ -342,7 +341,7 @@ static void print_added(struct app *a, struct edit *edit, const char *identity)
 	explicit_bzero(&edit->generated, sizeof edit->generated);
 }
 
-/* Its tokens or digest identities. */
+/* Lists an account's tokens or digest identities. */
 static void list_entries(
 	struct out *o, const struct account_entry *account, enum account_kind kind, const char *key)
 {

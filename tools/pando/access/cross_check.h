@@ -12,14 +12,14 @@ void cross_read_accounts(struct app *a, struct accounts_draft *ret);
 bool cross_check_identity(struct app *a, const struct accounts *all, struct rt_slice identity);
 /* Appends SCHEME:ID as a connection has it, and the digest identities of its account, if it has one. */
 void cross_put_identities(const struct accounts *all, struct rt_slice identity, struct rt_buf *out);
-/* Appends only that one. */
+/* Appends one identity, without those of its account. */
 void cross_put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id);
 /* The name of the account with that SCHEME:ID if it has a password; otherwise empty. */
 struct rt_slice cross_name_with_password(const struct accounts *all, struct rt_slice identity);
 /* Whether an identity could be the digest of a password of that name, which only a login with it would match. */
 bool cross_may_be_own_digest(const struct accounts *all, struct rt_slice name,
 	struct rt_slice scheme, struct rt_slice id);
-/* Such identities with their roles. It borrows both arguments. */
+/* A caller with these identities and their roles. It borrows both arguments. */
 struct access_caller cross_caller(const struct rt_buf *identities, const struct policy *policy);
 /* access_decide for an ACL as clients have it. */
 bool cross_decide(const struct access *request, uint32_t perms, const struct pando_acl *acl);

@@ -16,7 +16,7 @@ struct side {
 	const struct policy *policy;
 	const struct accounts *accounts;
 	const struct pando_acl *acl;
-	/* The one that is being compared. */
+	/* The caller whose access is being compared. */
 	struct access_caller caller;
 };
 
@@ -24,7 +24,7 @@ struct comparison {
 	struct side before, after;
 	/* The node whose ACL has changed; or NULL, to compare at the target of every grant. */
 	const char *path;
-	/* Its descendants have got that ACL too. They are taken to have had its old one. */
+	/* The node's descendants got the new ACL too. They are assumed to have had the node's old one. */
 	bool is_recursive;
 };
 

@@ -5,7 +5,7 @@
 
 #include "tools/pando/access/cross_check.h"
 
-/* Before the roles get that mode. OK, or a status after a message if a dry run would not serve the teams. */
+/* Call this before changing the mode. OK, or a status after a message if a dry run would shut the teams out. */
 int shut_out_check_mode(struct app *a, enum policy_mode before, enum policy_mode after);
 
 /* These warn after a change of the roles, or of the accounts' digest identities. */
@@ -14,7 +14,7 @@ void shut_out_by_accounts(struct app *a, const struct accounts *before);
 
 /* Reads an ACL that is about to change. NULL unless the caller is the super user, who alone can read the roles. */
 struct ask *shut_out_read_acl(struct app *a, const char *path);
-/* Compares it with the present one, and frees it. NULL is fine. */
+/* Warns of those whom the node's new ACL shuts out, and frees `before`, which may be NULL. */
 void shut_out_by_acl(struct app *a, const char *path, bool is_recursive, struct ask *before);
 
 #endif

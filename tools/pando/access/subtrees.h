@@ -10,7 +10,7 @@
 struct path_list subtrees_below(struct app *a, const char *path);
 /* The same for the root, with those that do not exist now. */
 struct path_list subtrees_of_history(struct app *a);
-/* Names the existing ones, after the path has been refused. */
+/* After access to the path has been refused, names the subtrees that the caller may read. */
 void subtrees_suggest(struct app *a, const char *path);
 
 #endif

@@ -23,10 +23,10 @@ struct super_node {
 	struct ask *data;
 };
 
-/* Reads its current state. *ret needs super_node_done either way. */
+/* Reads the node's current state. *ret needs super_node_done either way. */
 int super_node_read(struct app *a, const struct super_node_kind *kind, struct super_node *ret);
 void super_node_done(struct super_node *node);
-/* Says that this program cannot parse its text. */
+/* Says that this program cannot parse the node's text. */
 int super_node_unparsable(struct app *a, const struct super_node *node, struct policy_error error);
 /* Writes a text that needs that feature version, unless the node has it already. *ret_raced: somebody else was first,
  * and nothing was written. */

@@ -139,7 +139,7 @@ int team_plan(struct app *a, const char *name, const char *prefix, struct team *
 	return find_paths(a, ret, prefix != NULL ? prefix : usual) ?: rehearse(a, ret);
 }
 
-/* A client with a chroot cannot create it, and the role does not cover its ancestors. */
+/* A client with a chroot cannot create its root, and the role does not cover its ancestors. */
 static int create_znode(struct app *a, const char *prefix)
 {
 	int r = OK;

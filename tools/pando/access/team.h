@@ -17,8 +17,8 @@ int team_plan(struct app *a, const char *name, const char *prefix, struct team *
 int team_establish(struct app *a, struct team *team, const char *identity);
 void team_done(struct team *team);
 
-/* For enforced roles, under which no team may do it: creates the missing keyspaces of the servers' ports, as their
- * first write would. A failure is only reported. */
+/* Creates the missing keyspaces of the servers' ports, as their first write would, because no team may do that under
+ * enforced roles. A failure is only reported. */
 void team_create_keyspaces(struct app *a);
 
 #endif

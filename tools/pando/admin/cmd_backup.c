@@ -70,7 +70,7 @@ static void show_progress(
 	struct job *j, const struct backup_header *h, const struct backup_position *at)
 {
 	if (at->chunks == 0)
-		j->progress.shown_ms = 0; /* at once: it shows that the server has begun */
+		j->progress.shown_ms = 0; /* show progress at once: the server has begun */
 	j->progress.in_bytes = true;
 	j->progress.total = h->origin.state_bytes;
 	progress_show(&j->progress, at->state_bytes);
@@ -108,7 +108,7 @@ static int check(struct job *j, bool allow_expansion)
 	return r;
 }
 
-/* ---- taking one ---- */
+/* ---- Taking a backup ---- */
 
 static int refused(struct app *a, int result)
 {
@@ -156,7 +156,7 @@ static int copy_part(struct job *j, struct backup_writer *w, int64_t part, bool 
 	return r;
 }
 
-/* Tells the server, for its metrics, that the file is safe. It is so whatever becomes of this request. */
+/* Tells the server, for its metrics, that the file is safe. The backup is good even if this request fails. */
 static void confirm(struct app *a, int64_t part)
 {
 	struct ask *k = ask_new();

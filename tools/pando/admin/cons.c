@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-/* What follows the name; "" without one. */
+/* The text after `name` in the fields; "" if the name is missing. */
 static const char *value_of(const char *fields, const char *name)
 {
 	const char *at = strstr(fields, name);

@@ -108,7 +108,7 @@ static void print_json(struct out *o, const struct doctor *d, enum verdict worst
 	js_end(o);
 }
 
-/* Nothing if the finding holds for all. */
+/* Prints nothing if the finding holds for all. */
 static void print_servers(struct out *o, const struct doctor *d, const struct finding *f)
 {
 	int count = 0;

@@ -4,7 +4,7 @@
 
 enum { ID_MAX = 255 };
 
-/* By its own account, or by the leader's, which also covers servers that were not asked. */
+/* Uses both the member's own metric and the leader's, which also covers servers that were not asked. */
 static bool lines_differ(const struct health *h, int id)
 {
 	char key[64];

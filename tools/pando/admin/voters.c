@@ -7,7 +7,7 @@
 
 enum { VOTERS_BYTES = 512 };
 
-/* As in "[1,2,3]", or empty. */
+/* Sets `ret` to the voters' ids, as in "[1,2,3]", or to "" if they are unknown. */
 static void ask_voters(struct app *a, char ret[VOTERS_BYTES])
 {
 	char server[400];

@@ -173,8 +173,8 @@ static void remove_node(struct lock_run *run, const char *path)
 		fail(run, result, path);
 }
 
-/* Writes a second with one in flight, equally at each server in use. A hand-off needs one write, so
- * this is the limit. */
+/* Measures writes per second with one in flight, at each server in turn. A hand-off needs a write, so this bounds
+ * it. */
 static double lone_write_rate(struct lock_run *run, double seconds)
 {
 	const struct conf *conf = run->report->conf;

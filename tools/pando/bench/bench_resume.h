@@ -13,7 +13,7 @@ void resume_enable(struct bench *b, bool on);
  * *turns counts the turns so far, and starts at 0. */
 void resume_some(struct worker *w, uint64_t began_ns, uint64_t *turns);
 
-/* Goes on with that until every session has been answered once more, so that no loss is missed. */
+/* Keeps reconnecting until every session has been answered once more, so that no loss is missed. */
 void resume_all(struct worker *w, uint64_t began_ns, uint64_t *turns);
 
 /* Prints the result of a period that ends now. result->own_cpu holds minus the CPU time at its start. */

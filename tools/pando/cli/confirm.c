@@ -7,7 +7,7 @@
 
 bool confirm_is_possible(const struct app *a) { return a->err.terminal && isatty(STDIN_FILENO); }
 
-/* Sets *ret_answer, to NULL at the end of the input. lines_close either way. */
+/* Sets *ret_answer, to NULL at the end of the input. The caller always calls lines_close. */
 static int read_answer(struct app *a, struct lines *input, char **ret_answer)
 {
 	size_t len;

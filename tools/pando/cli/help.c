@@ -7,7 +7,7 @@
 
 enum { LEFT_COLUMNS = 32, SCREEN_COLUMNS = 80 };
 
-/* With the rest of the overview, these fill one screen of 24 lines. */
+/* With the rest of the overview, these commands fill one screen of 24 lines. */
 static const char *const everyday[] = { "ls", "tree", "find", "get", "set", "edit", "create", "cp",
 	"mv", "delete", "watch", "why", "undo", "lock", "elect", "locks", "status", "shell", "cd" };
 

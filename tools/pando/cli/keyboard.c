@@ -1,4 +1,3 @@
-/* The characters that arrive at the shell's prompt. */
 #include "tools/pando/cli/keyboard.h"
 
 #include <errno.h>

@@ -2,7 +2,7 @@
 
 bool level_warn_below_8(struct app *a, const char *consequence)
 {
-	/* Only pandod has the first feature, and it announces the second from that version on. */
+	/* Only pandod has PANDO_EXACTLY_ONCE, and it announces PANDO_AMEND from feature version 8 on. */
 	unsigned features = pando_features(a->main.client);
 	if ((features & PANDO_EXACTLY_ONCE) == 0 || (features & PANDO_AMEND) != 0)
 		return false;

@@ -8,7 +8,7 @@
 
 /* If the server is a pandod below feature version 8, warns of that consequence and returns true. */
 bool level_warn_below_8(struct app *a, const char *consequence);
-/* Whether it is at exactly that version. */
+/* Whether the ensemble is at exactly feature version 8. */
 bool level_is_8(struct app *a);
 
 #endif

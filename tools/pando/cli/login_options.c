@@ -5,7 +5,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* By the row of the option. */
+/* The environment variable of each global option. */
 static const char *const variables[OPTS_MAX] = {
 	[CMD_GLOBAL_AUTH_FILE] = "PANDO_AUTH_FILE",
 	[CMD_GLOBAL_SASL_USER] = "PANDO_SASL_USER",
@@ -84,7 +84,6 @@ int login_options_take(struct app *a, const struct call *c)
 	return OK;
 }
 
-/* What the names of its options begin with. */
 static const char *prefix(const struct login *login)
 {
 	return login->of_source ? "--source-" : "--";

@@ -22,7 +22,7 @@ void login_options_done(void);
 /* Takes the options that were given. OK, or USAGE after a message. */
 int login_options_take(struct app *a, const struct call *c);
 
-/* Those of the global options. */
+/* The login that the global options describe. */
 struct login *login_options(void);
 
 /* Sets up a new client's SASL login, and *auth if that comes from a file. Files are read at the first
@@ -36,7 +36,7 @@ void login_done(struct login *login);
 
 /* Whether the client has stopped because its SASL login failed. */
 bool login_failed(const struct login *login, struct pando *client);
-/* Says why. Returns NOT_ALLOWED. */
+/* Prints why the login failed. Returns NOT_ALLOWED. */
 int login_options_explain(struct app *a, struct pando *client);
 
 #endif

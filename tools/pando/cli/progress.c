@@ -24,7 +24,7 @@ void progress_show(struct progress *p, uint64_t done)
 		(void)snprintf(unit, sizeof unit, " %s", p->unit);
 	format(nodes, done);
 	format(rate, (uint64_t)((double)done / seconds));
-	out_wrap(e, false); /* "\r" only comes back from the same line */
+	out_wrap(e, false); /* "\r" cannot go back over a wrapped line */
 	out_control(e, "\r");
 	if (p->total == 0) {
 		out_fmt(e, "%s %s%s, %s/s", p->what, nodes, unit, rate);

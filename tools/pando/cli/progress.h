@@ -1,4 +1,4 @@
-/* A line on a terminal's standard error, a few times a second. */
+/* A progress line on standard error, if that is a terminal. It is redrawn a few times a second. */
 #ifndef PANDO_TOOL_PROGRESS_H
 #define PANDO_TOOL_PROGRESS_H
 
@@ -10,12 +10,12 @@ struct progress {
 	uint64_t total; /* 0: unknown */
 	int64_t began_ms, shown_ms;
 	bool in_bytes;
-	const char *unit; /* of what it counts otherwise; "nodes" at first */
+	const char *unit; /* what is counted unless in_bytes; "nodes" by default */
 };
 
 void progress_begin(struct progress *p, struct app *a, const char *what, uint64_t total);
 void progress_show(struct progress *p, uint64_t done);
-/* Takes the line away. */
+/* Erases the line. */
 void progress_end(struct progress *p);
 
 #endif

@@ -1,4 +1,3 @@
-/* The shell's command history. */
 #include "tools/pando/cli/shell_history.h"
 
 #include <ctype.h>
@@ -18,8 +17,8 @@
 /* Every command rewrites the file, so one pasted megabyte would slow down the next thousand. */
 enum { HISTORY_LINES = 1000, SAVED_LINE_BYTES_MAX = 4096 };
 
-/* What holds a password is not kept. That includes mistyped commands, and passwords where a hash belongs, so this
- * looks for the schemes anywhere in the line. */
+/* A line that holds a password is not kept. That includes mistyped commands, and passwords where a hash belongs, so
+ * this looks for the schemes anywhere in the line. */
 static bool is_secret(const char *line)
 {
 	static const char *const marks[] = { "addauth", "aclid", "--auth", "pando_auth", "digest",

@@ -43,7 +43,7 @@ int tls_options_export(struct app *a, const struct call *c)
 	return OK;
 }
 
-/* Not realpath: a certificate is often renewed by pointing a link elsewhere. */
+/* This avoids realpath, because a certificate is often renewed by pointing a link elsewhere. */
 void tls_options_make_absolute(void)
 {
 	char here[PATH_MAX], path[PATH_MAX];

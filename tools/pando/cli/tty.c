@@ -1,4 +1,3 @@
-/* Job control for code that changes the terminal's modes. */
 #include "tools/pando/cli/tty.h"
 
 #include <errno.h>

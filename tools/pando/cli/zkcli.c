@@ -1,4 +1,3 @@
-/* Compatibility with ZooKeeper's zkCli.sh. */
 #include "tools/pando/cli/zkcli.h"
 
 #include <string.h>

@@ -7,7 +7,6 @@
 
 #include "tools/pando/cli/app.h"
 
-/* For a node's data. */
 void clear_copies_of_node(struct app *a, const char *path);
 /* For the properties of those edits whose values are secrets. Edits of one layer should be neighbours. */
 void clear_copies_of_edits(

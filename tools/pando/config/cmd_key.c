@@ -44,7 +44,7 @@ static int open_file(
 	return keyring_file_open(a, path, may_miss, ret);
 }
 
-/* By default the date, and enough of the id that the names of different rings hardly ever clash. */
+/* The default name is the date, and enough of the id that names from different rings hardly ever clash. */
 static int name_key(struct app *a, const char *name, struct keyring_key *key)
 {
 	if (name != NULL && !cipher_name_ok(name, strlen(name)))

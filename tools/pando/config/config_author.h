@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The user's name. */
 static inline const char *config_author(void)
 {
 	const char *user = getenv("USER");

@@ -20,8 +20,8 @@ struct import_secrets {
 int import_secrets_convert(struct app *a, const struct import_secrets *options,
 	struct config_layer *layers, size_t count);
 
-/* No two encryptions are equal. So that this is no change, a secret in `values` gets its stored text back if both have
- * the same clear text under the ring's encrypting key. */
+/* Encrypting a text twice gives different results, which would look like a change. So a secret in `values` gets its
+ * stored text back if both have the same clear text under the ring's encrypting key. */
 void import_secrets_keep_unchanged(const struct app *a, const struct keyring *ring,
 	const char *root, const struct config_layer *stored, struct pairs *values);
 

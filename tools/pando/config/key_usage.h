@@ -5,7 +5,7 @@
 #include "common/secrets/keyring.h"
 #include "tools/pando/cli/app.h"
 
-/* Any writer can make up names. The ring's always fit. */
+/* Any writer can make up key names, so their number is bounded. The ring's own names always fit. */
 enum { KEY_USAGE_NAMES_MAX = 2 * KEYRING_KEYS_MAX };
 
 struct key_count {

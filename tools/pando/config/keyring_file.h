@@ -21,7 +21,7 @@ int keyring_file_open(struct app *a, const char *path, bool may_miss, struct key
  * status after a message. */
 int keyring_file_replace(
 	struct app *a, const struct keyring_file *f, struct keyring_line line, const char *lines);
-/* Unlocks it, and overwrites the keys in memory. */
+/* Unlocks the file, and overwrites the keys in memory. */
 void keyring_file_close(struct keyring_file *f);
 
 #endif

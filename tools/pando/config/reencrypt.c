@@ -14,10 +14,10 @@
 
 enum { ATTEMPTS = 100 }; /* at a node whose secrets others keep changing */
 
-/* What is to become of one version of a node. Its whole data has the empty key. */
+/* The planned changes to one version of a node. A secret that is the node's whole data has the empty key. */
 struct plan {
 	const char *path;
-	char *full;                   /* its place */
+	char *full;                   /* the path with any chroot */
 	const struct spellings *from; /* of the subtree that it was in; none unless rebinding */
 	bool is_layer;
 	struct pairs stored, fresh;
@@ -50,7 +50,7 @@ static void plan_value(const struct reencryption *job, struct plan *p, const cha
 		     (job->from != NULL || (cipher_text_parse(text, text + len, &value) &&
 						   strcmp(value.key, encrypting->name) == 0));
 	struct cipher_error as_former;
-	/* The old key may be gone, so only the ciphertext can tell how it was spelled. */
+	/* The original node may be gone, so try each spelling of its path until one decrypts the value. */
 	for (size_t i = 0; !good && i < p->from->count; i++) {
 		char *former = former_path(job, p->from->path[i], p->path);
 		good = cipher_decrypt(job->ring, (struct cipher_place){ former, place.property },

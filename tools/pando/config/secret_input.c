@@ -11,7 +11,7 @@
 
 enum { TERMINAL_LINE_BYTES = 4095 }; /* Linux drops what is typed beyond that */
 
-/* To the end of the input, or with `one_line` of a terminal's line. The session lives meanwhile. */
+/* Reads to the end of the input or, with `one_line`, of a terminal's line. The session stays alive meanwhile. */
 static int read_secret(
 	struct app *a, int fd, const char *name, bool one_line, struct clear_text *ret)
 {
@@ -69,7 +69,7 @@ static int prompt(struct app *a, const char *what, struct clear_text *ret)
 		return app_fail(a, FAILED, "the terminal: %s; use -f FILE", strerror(errno));
 	quiet = usual;
 	quiet.c_lflag = (quiet.c_lflag & ~(tcflag_t)ECHO) | ECHONL | ICANON;
-	/* These would leave the terminal without its echo, or the prompt with it. */
+	/* Ctrl-Z and Ctrl-\ would leave the terminal without its echo, or resume the prompt with it. */
 	quiet.c_cc[VSUSP] = quiet.c_cc[VQUIT] = _POSIX_VDISABLE;
 	app_catch();
 	if (tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet) != 0)
@@ -77,7 +77,7 @@ static int prompt(struct app *a, const char *what, struct clear_text *ret)
 	if (a->script != NULL) /* like the flush: the rest of a paste may be the secret */
 		a->script->at = a->script->buf.len;
 	int r = ask_twice(a, what, ret);
-	/* Flushed, or further lines of a pasted secret would go to a shell as commands. */
+	/* Discard pending input, or further lines of a pasted secret would go to a shell as commands. */
 	(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &usual);
 	return r;
 }

@@ -56,7 +56,7 @@ char *full_path(const char *chroot, const char *path)
 	return full;
 }
 
-/* Returns what is wrong with it as a property's value, or NULL. */
+/* Returns what is wrong with the text as a property's value, or NULL. */
 static const char *narrow_to_value(struct clear_text *text)
 {
 	if (text->len >= 3 && memcmp(text->p, "\xef\xbb\xbf", 3) == 0) {
@@ -75,7 +75,7 @@ static int encrypt_input(struct app *a, const struct keyring_key *key, struct ci
 {
 	struct cipher_error error;
 	const char *wrong = place.property != NULL ? narrow_to_value(&text) : NULL;
-	/* Both happen when the first half of a pipe fails, or has no key ring. */
+	/* An empty or encrypted input usually means that the command before the pipe failed, or had no key ring. */
 	if (wrong == NULL && text.len == 0)
 		wrong = "the secret is empty";
 	if (wrong == NULL && cipher_is_secret(text.p, text.len))

@@ -137,7 +137,7 @@ static void warn_of_other_readers(struct plan *p, const char *checkout, const ch
 	pairs_done(&notes);
 }
 
-/* Without its search paths, a service would get only the shared files. A root that has never had any goes on so. */
+/* Without its search paths, a service would get only the shared files. A root imported without them needs none. */
 static int check_search_paths(const struct plan *p, const struct spring_repository *repository,
 	const struct pairs *notes, bool is_marked)
 {
@@ -208,7 +208,7 @@ static void keep_documents(const struct pairs *before, struct pairs *after)
 			pairs_set(after, SPRING_DOCUMENTS, pairs_get(before, SPRING_DOCUMENTS)));
 }
 
-/* By file, with `application` last, since that makes a new branch visible. */
+/* Sorts by file, with `application` last, since writing that layer makes a new branch visible. */
 static int file_order(const char *a, const char *b)
 {
 	struct rt_slice x = rt_slice_of(a, strcspn(a, "#@")), y = rt_slice_of(b, strcspn(b, "#@"));
@@ -230,7 +230,7 @@ static void find_steps(struct plan *p, struct spring_repository *repository)
 	for (size_t i = 0; i < p->stored.count; i++)
 		keep_documents(&p->stored.layers[i].values,
 			spring_repository_layer(repository, p->stored.layers[i].name));
-	ASSERT(p->stored.count == repository->count); /* so neither moves any more */
+	ASSERT(p->stored.count == repository->count); /* so neither array is reallocated again */
 	p->steps = rt_calloc(p->stored.count, sizeof *p->steps);
 	for (size_t i = 0; i < p->stored.count; i++) {
 		const struct config_layer *old = &p->stored.layers[i];
@@ -269,7 +269,7 @@ static void add_edits(struct edits *edits, const struct step *step)
 	free(all);
 }
 
-/* The keys that only the first has. */
+/* Counts the keys of `layer` that `except` lacks, other than notes. */
 static size_t count_keys(const struct pairs *layer, const struct pairs *except)
 {
 	size_t count = 0;
@@ -313,7 +313,7 @@ static size_t find_split(const struct step *steps, size_t count)
 	return split;
 }
 
-/* As one change if that fits into a request, and otherwise in halves. */
+/* Writes the steps as one change if that fits into a request, and otherwise in halves. */
 static int write_steps(struct plan *p, const struct step *steps, size_t count)
 {
 	int rc = write_change(p, steps, count);

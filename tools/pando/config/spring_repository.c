@@ -15,11 +15,11 @@
 #define LAYERS_MAX 10000u
 #define FOLDERS_MAX 100000u
 #define DEPTH_MAX 16u
-/* How deep a forgotten --search-paths is noticed, as in services/mail. */
+/* How deep to look for files that suggest a forgotten --search-paths, as in services/mail. */
 #define SERVICE_DEPTH 2u
 #define BLANKS " \t\r\n"
 
-/* Of files with one name, the weakest first. */
+/* Among files with the same stem, a later extension takes precedence. */
 static const struct {
 	const char *extension;
 	enum config_format format;
@@ -38,7 +38,7 @@ struct reading {
 };
 
 struct folder {
-	/* From the top, for which it is empty. */
+	/* The path relative to the repository's top; empty for the top itself. */
 	const char *path;
 	size_t depth;
 	bool is_searched;
@@ -149,7 +149,7 @@ static int read_documents(
 	return status;
 }
 
-/* KINDS for any other file. */
+/* The index in `kinds` of the file's extension, or KINDS if it is not there. */
 static size_t kind_of(const char *name)
 {
 	const char *dot = strrchr(name, '.') ?: "";
@@ -159,7 +159,7 @@ static size_t kind_of(const char *name)
 	return kind;
 }
 
-/* mail/mail-prod.yml or mail/application.yml, but not k8s/deployment.yml. */
+/* True for mail/mail-prod.yml and mail/application.yml, but not for k8s/deployment.yml. */
 static bool looks_like_service(const char *folder, const char *stem)
 {
 	const char *name = strrchr(folder, '/') != NULL ? strrchr(folder, '/') + 1 : folder;
@@ -282,7 +282,7 @@ static bool has_only_known_placeholders(const char *name)
 	return true;
 }
 
-/* Appends it without the blanks around it, and without needless slashes and dots, so it does not grow. */
+/* Appends the pattern without surrounding blanks and needless slashes and dots. The result is never longer. */
 static int add_search_path(struct reading *r, char *pattern)
 {
 	char *to = strchr(r->search_paths, '\0');

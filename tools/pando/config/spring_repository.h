@@ -5,7 +5,7 @@
 #include "tools/config_file/config_file.h"
 #include "tools/pando/cli/app.h"
 
-/* All zeros is an empty one. */
+/* A zeroed repository is empty. */
 struct spring_repository {
 	struct config_layer *layers;
 	size_t count;
@@ -13,7 +13,7 @@ struct spring_repository {
 	struct pairs index;
 	/* The label of the branch that is checked out, or NULL. */
 	char *checkout;
-	/* Whether the user gave any; if not, a skipped file that looks like a service's, or NULL. */
+	/* If the user gave no search paths, service_file is a skipped file that looks like a service's, or NULL. */
 	bool has_search_paths;
 	char *service_file;
 };

@@ -1,4 +1,3 @@
-/* The authors' part of restore. */
 #include "tools/pando/history/authors.h"
 
 #include "tools/pando/history/change.h"

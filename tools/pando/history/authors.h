@@ -5,7 +5,7 @@
 #include "common/history/past_undo.h"
 #include "tools/pando/cli/out.h"
 
-/* As lines, or as the keys "authors" and "authorsComplete". */
+/* Prints the authors as lines, or as the JSON keys "authors" and "authorsComplete". */
 void authors_show(struct out *o, const struct past_authors *authors);
 
 #endif

@@ -10,7 +10,7 @@
 #include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/tree.h"
 
-/* Changes that are read beyond the newest changeset, and beyond the last changeset that is wanted. */
+/* How many changes are read beyond the newest changeset, and beyond the last changeset that is wanted. */
 enum { SEARCHED_MAX = 100000, TRAILING_MAX = 1000 };
 
 /* ---- Areas ---- */

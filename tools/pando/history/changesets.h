@@ -23,7 +23,7 @@ struct changeset_search {
 	const struct area *area;
 	const struct past_who *by;
 	int64_t base;
-	int64_t reach_ms;  /* before the newest changeset; 0 for any time */
+	int64_t reach_ms;  /* how far to look back from the newest changeset; 0 for no limit */
 	size_t wanted;     /* changesets; 0 for any number */
 	bool skips_denied; /* a subtree that the caller may not read is no error */
 
@@ -37,9 +37,8 @@ int changesets_find(struct app *a, struct changeset_search *search);
 int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret);
 
-/* Its time, what it did and its author, as the rest of a line. */
+/* Prints the changeset's time, description and author, as the rest of a line. */
 void changeset_show(struct out *o, const struct past_changeset *changeset);
-/* As a JSON object. */
 void changeset_json(struct out *o, const struct past_changeset *changeset);
 
 #endif

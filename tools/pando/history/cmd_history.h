@@ -36,10 +36,10 @@ struct lock_history {
 	size_t count;
 	bool incomplete; /* the caller may not read every contender */
 };
-/* As of a zxid, at which the node had so many children. lock_history_done either way. */
+/* Loads the contenders as of `zxid`, when the node had child_count children. Always call lock_history_done. */
 int lock_history_load(
 	struct app *a, const char *path, int64_t zxid, int child_count, struct lock_history *ret);
-/* The current contenders, and at most `limit` tenures that have ended. In JSON that is the key "tenures". */
+/* Prints the current contenders, and at most `limit` tenures that have ended. In JSON that is the key "tenures". */
 void lock_history_show(struct app *a, const struct lock_history *lock, int64_t limit);
 void lock_history_done(struct lock_history *lock);
 

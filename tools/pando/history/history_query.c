@@ -1,4 +1,3 @@
-/* Asking the servers about their history. */
 #include "tools/pando/history/history_query.h"
 
 #include <string.h>
@@ -94,14 +93,14 @@ static int ask_member(struct app *a, struct pando *client, struct question *q)
 	}
 	if (r == OK && q->result == PANDO_BAD_ARGUMENTS && q->query != NULL &&
 		q->query->flags & PANDO_PARTIAL) {
-		/* An older server has nothing to mark. */
+		/* An older server does not know this flag. */
 		q->query->flags &= ~(unsigned)PANDO_PARTIAL;
 		r = ask_once(a, client, q);
 	}
 	return r == OK ? OK : app_stopped(a, r);
 }
 
-/* A member without a quorum refuses the sync. Its present is stale, so its answers could be wrong. */
+/* A member without a quorum refuses the sync. Its state is stale, so its answers could be wrong. */
 static int catch_up(struct app *a, struct link *l)
 {
 	int r, result;
@@ -469,7 +468,7 @@ static int cross(struct app *a, const struct history_scan *scan, struct question
 	return gap ? fail_gap(a, scan->page->gaps[0]) : fail_question(a, q);
 }
 
-/* Sets *ret_ended instead if there is no further page. */
+/* Fetches the next page, or sets *ret_ended if there is none. */
 static int next_page(struct app *a, struct history_scan *scan, bool *ret_ended)
 {
 	struct pando_history_query query = scan->query;

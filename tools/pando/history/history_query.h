@@ -12,7 +12,7 @@
 enum { OPT_AT = OPT_LONG + 100, OPT_FROM, OPT_TO, OPT_HISTORY_NEXT };
 #define POINT "ZXID|TIME"
 
-/* The server's present. It includes every write acknowledged so far. */
+/* The server's current zxid and time. The zxid includes every write acknowledged so far. */
 struct history_clock {
 	int64_t zxid, time_ms;
 };
@@ -21,7 +21,7 @@ int history_clock(struct app *a, struct history_clock *ret);
 /* The zxid that an option's value stands for; NULL is now. */
 int history_point(struct app *a, const struct history_clock *clock, const char *option,
 	const char *text, int64_t *ret);
-/* history_clock and history_point. */
+/* Calls history_clock and then history_point. */
 int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret);
 
 /* What the connected member's history covers, for pando_history_free. */
@@ -60,7 +60,7 @@ int history_next(struct app *a, struct history_scan *scan, const struct pando_ch
 void history_scan_warn(struct app *a, const struct history_scan *scan, bool older_matter);
 void history_scan_done(struct history_scan *scan);
 
-/* Just after everything of this zxid. */
+/* The position just after all changes of this zxid. */
 static inline struct pando_position position_after(int64_t zxid)
 {
 	return (struct pando_position){ zxid + 1, 0 };
@@ -71,10 +71,10 @@ struct history_state {
 	struct past_state state;
 	struct history_pages pages;
 };
-/* history_state_done either way. */
+/* Call history_state_done even after a failure. */
 int history_state(struct app *a, struct pando_history_query query, struct history_state *ret);
 void history_state_done(struct history_state *s);
-/* For a node of such a state that is marked as unknown. `consequence` is empty, or begins with a comma. */
+/* Reports a node that the history marks as unknown. `consequence` is empty, or begins with a comma. */
 int history_fail_unknown(struct app *a, const char *path, const char *consequence);
 
 #endif

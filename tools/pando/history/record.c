@@ -13,7 +13,7 @@ enum {
 	ANCESTORS_MAX = 4,
 	PATIENCE_MS = 3000,
 	CHANGE_BYTES = 40,       /* compressed, besides its data */
-	SMALL_BYTES = 512 << 10, /* which any history holds */
+	SMALL_BYTES = 512 << 10, /* every history can hold this much */
 };
 
 /* ---- Whose command it is ---- */

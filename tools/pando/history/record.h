@@ -16,9 +16,9 @@ bool record_is_own(struct app *a, const struct past_changeset *changeset);
 
 /* The history's bound on its size; 0 if there is no history, or it does not answer within a few seconds. */
 int64_t record_capacity(struct app *a);
-/* About what a change of a node with so much data takes there. */
+/* Roughly how much space the history needs for one change of a node with this much data. */
 uint64_t record_bytes(size_t data_len);
-/* Warns, before a command writes, if the history cannot hold so many of those bytes. */
+/* Warns, before a command writes, if the history cannot hold `bytes`, a sum of record_bytes. */
 void record_check_size(struct app *a, uint64_t bytes);
 
 #endif

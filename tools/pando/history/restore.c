@@ -23,7 +23,7 @@ static void steps_json(struct out *o, const struct past_plan *plan)
 	js_close(o, ']');
 }
 
-/* The start of what the step changes, or of what it would have changed. */
+/* Prints the start of what the step changes, or of what it would have changed. */
 static void show_values(struct out *o, const struct past_step *step)
 {
 	enum { LINES_MAX = 10, LINE_BYTES_MAX = 160 };
@@ -99,7 +99,7 @@ static void report_json(
 	js_end(o);
 }
 
-/* The undo deletes a root that the restore has created. */
+/* Undoing a restore needs --force if that restore was of "/", or created its root. */
 static const char *undo_option(const struct past_restore *x)
 {
 	return x->creates_root || (x->options.path_count > 0 && x->options.paths[0][1] == 0)

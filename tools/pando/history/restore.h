@@ -11,7 +11,7 @@ int restore_check_path(struct app *a, const char *path);
 /* Fails if the history lacked something that the plan needed. */
 int restore_check_known(struct app *a, const struct past_plan *plan);
 
-/* As the keys "conflicts" and "steps", or as up to `limit` steps of each action. */
+/* Prints the plan as the JSON keys "conflicts" and "steps", or as up to `limit` steps of each action. */
 void restore_show_steps(
 	struct out *o, const struct past_plan *plan, size_t limit, bool with_values);
 

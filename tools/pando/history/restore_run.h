@@ -6,7 +6,7 @@
 #include "tools/pando/history/history_query.h"
 #include "tools/pando/tree/bulk.h"
 
-/* Starts zeroed, but for the first three. */
+/* The caller sets the first three members, and zeroes the rest. */
 struct restore_run {
 	struct app *app;
 	const char *name; /* stands for the paths in messages */
@@ -17,10 +17,10 @@ struct restore_run {
 	struct history_pages *pages; /* of each state */
 	size_t state_count;
 	bool has_warned;  /* that it is not atomic */
-	struct bulk bulk; /* for the caller to end, with its way to go on */
+	struct bulk bulk; /* the caller calls bulk_end, with advice on how to continue */
 };
 
-/* Of each action, above a question. */
+/* How many steps of each action are shown before the user is asked to confirm. */
 enum { STEPS_ASKED = 20 };
 
 /* Completes the options from the call and the connection. OK, or a status after a message; restore_run_done either

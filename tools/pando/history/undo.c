@@ -10,16 +10,16 @@
 #include "tools/pando/history/unrestored.h"
 
 enum {
-	/* Each costs queries, so beyond that it is quicker to read the subtrees whole. */
+	/* Each root costs queries. With more roots than this, it is quicker to read the subtrees whole. */
 	ROOTS_MAX = 200,
 	/* How long before the newest changeset another is still a candidate. */
 	CANDIDATE_AGE_MS = 3600 * 1000,
-	/* Candidates that are listed: of recorded commands and again of other changesets. */
+	/* How many recorded commands are listed as candidates, and also how many other changesets. */
 	LISTED_MAX = 8,
 };
 
 struct undo {
-	struct restore_run run; /* first, for the review */
+	struct restore_run run; /* must be first: the review casts it to the undo */
 	struct area area;
 	struct past_who by;
 	int64_t base;
@@ -27,7 +27,7 @@ struct undo {
 	char rest[100];        /* the arguments that select the same changes in a later call */
 	struct patterns roots; /* with --since: the matches that were changed */
 	struct past_extent extent;
-	/* Without an id or --since. */
+	/* The rest are used when there is neither an id nor --since. */
 	struct changeset_search search;
 	const struct past_changeset *listed[2 * LISTED_MAX], *chosen;
 	size_t listed_count;
@@ -67,7 +67,7 @@ static int find_roots(struct undo *u, const char *top, int64_t at)
 	return r;
 }
 
-/* What went last comes back first: a Kubernetes namespace before its contents. */
+/* What was deleted last is restored first, such as a Kubernetes namespace before its contents. */
 static int aim_since(struct undo *u, const struct history_clock *clock)
 {
 	const struct call *c = u->run.call;
@@ -131,7 +131,7 @@ static void list_candidates(struct undo *u, bool recorded)
 	}
 }
 
-/* All but the chosen one. The commands have lines of their own, so that nothing from the tree is pasted with them. */
+/* Lists all but the chosen one. Each command has its own line, so that no text from the tree is pasted with it. */
 static void show_candidates(const struct undo *u, struct out *o, bool numbered)
 {
 	for (size_t i = 0; i < u->listed_count; i++) {
@@ -185,7 +185,7 @@ static int ask_which(struct undo *u)
 	return r;
 }
 
-/* Only a record says where a changeset began. */
+/* A changeset without a command's record may have begun before the history does, or in a gap. */
 static int check_is_whole(const struct undo *u, const struct past_changeset *changeset)
 {
 	struct pando_history *h;
@@ -223,7 +223,7 @@ static int aim_at_mistake(struct undo *u)
 	if (u->chosen->verb == NULL)
 		r = check_is_whole(u, u->chosen);
 	r = r ?: aim_at_id(u, u->chosen->who.id, &u->area);
-	/* Either path of a move names all of it. */
+	/* Naming either the source or the destination of a move undoes the whole move. */
 	if (r == OK && past_extent_is_move(&u->extent) &&
 		u->extent.elsewhere_count + u->extent.unseen_count > 0)
 		r = aim_at_id(u, u->chosen->who.id, NULL);

@@ -14,7 +14,7 @@ struct connections {
 	int count;
 };
 
-/* For a session that is older than the history. */
+/* Finds the address of a session that is older than the history. */
 static void find_connection(
 	struct app *a, struct connections *all, int64_t id, char ret[ADDRESS_SIZE])
 {

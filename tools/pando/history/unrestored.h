@@ -5,8 +5,8 @@
 #include "common/history/past_restore.h"
 #include "tools/pando/cli/app.h"
 
-/* As lines, or as the keys "lostVersions" and "lostEphemerals". Asks which sessions still live, and where, as far as
- * the caller may know; it prints no error. */
+/* Prints lines, or the JSON keys "lostVersions" and "lostEphemerals". Asks which sessions still live, and where, as far
+ * as the caller may know; it prints no error. */
 void unrestored_show(struct app *a, struct out *o, const struct past_restore *x);
 
 #endif

@@ -7,9 +7,10 @@ struct view {
 	struct walk *walk; /* NULL with --at */
 	struct app *app;
 	int status;
-	const struct pando_past_node *unknown; /* the first that is, in something that is shown */
+	/* The first node for which the history lacks something that is shown. */
+	const struct pando_past_node *unknown;
 	struct history_state past;
-	bool *last; /* for each node: of its siblings */
+	bool *last; /* for each node, whether it is the last of its siblings */
 	size_t at;
 	unsigned deepest;
 	struct walk_node node;

@@ -71,7 +71,7 @@ static int read_back(struct app *a, struct timeline *s, struct history_scan *sca
 	return r;
 }
 
-/* A node may have been set a million times, so the Stat's zxids lead to what the recent changes do not reach. */
+/* A node may have been set a million times, so older changes are found through the zxids in its Stat. */
 static int read_timeline(struct app *a, struct timeline *s, int64_t zxid)
 {
 	int r = history_state(

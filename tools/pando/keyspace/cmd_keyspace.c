@@ -11,7 +11,7 @@
 
 enum { OPT_ACL = OPT_IMPORT_NEXT, OPT_DIALECT };
 
-/* Loads the list, which these commands cannot do without. */
+/* Loads the list of keyspaces, which these commands cannot do without. */
 static int begin(struct app *a)
 {
 	if (*link_chroot(&a->main) != 0)
@@ -28,7 +28,7 @@ static int begin(struct app *a)
 
 /* ---- list ---- */
 
-/* *ret is -1 if the caller may not see them. */
+/* *ret is -1 if the caller may not see the leases. */
 static int count_leases(struct app *a, const struct keyspace *ks, int64_t *ret)
 {
 	char path[sizeof ks->root + sizeof KEY_LEASES_NAME];
@@ -43,7 +43,7 @@ static int count_leases(struct app *a, const struct keyspace *ks, int64_t *ret)
 	return r;
 }
 
-/* A negative one is unknown. */
+/* A negative figure is unknown. */
 static void show_figure(struct out *o, const char *key, int width, int64_t figure)
 {
 	if (o->json)
@@ -210,7 +210,7 @@ static int replace_acls(
 	struct ask *old_acl = shut_out_read_acl(a, root);
 	int r = keyspace_set_acl(a, root, acl, ret_count);
 	shut_out_by_acl(a, root, true, old_acl);
-	collect_admitted(a, root, 0, &admitted); /* for what `auth` has become */
+	collect_admitted(a, root, 0, &admitted); /* to learn what `auth` was expanded to */
 	bool by_roles = names(acl, rt_slice_str(POLICY_ROLE_SCHEME), rt_slice_str(POLICY_ANY_ROLE));
 	for (size_t i = 0; r == OK && i < before.count; i++) {
 		struct rt_slice scheme, id;

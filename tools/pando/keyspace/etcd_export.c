@@ -135,7 +135,7 @@ static bool take_number(const json_t *value, int64_t *ret)
 	return true;
 }
 
-/* An empty value is left out. */
+/* etcd leaves an empty value out of its JSON. */
 static bool take_bytes(const json_t *value, struct rt_buf *ret)
 {
 	rt_buf_clear(ret);
@@ -144,7 +144,7 @@ static bool take_bytes(const json_t *value, struct rt_buf *ret)
 								    json_string_length(value))));
 }
 
-/* Ignoring "Value" would import an empty key. */
+/* Ignoring a misspelt member such as "Value" would import the key without its value. */
 static bool has_known_members(json_t *pair)
 {
 	static const char *const known[] = { "key", "value", "lease", "version", "create_revision",

@@ -8,14 +8,14 @@
 #include "tools/pando/tree/transfer.h"
 #include "tools/pando/tree/tree.h"
 
-/* A request has the path twice, and about so much beside it and the value. */
+/* A request holds the path twice, the value, and about this many other bytes. */
 enum { REQUEST_OVERHEAD = 200 };
 
 struct import {
 	struct app *app;
 	struct keyspace keyspace;
 	bool resumes, keeps_leased;
-	int64_t min_revision; /* and the export's, once that has been read */
+	int64_t min_revision; /* raised to the export's once that is known */
 	bool is_open;
 	struct put *put; /* NULL while the file is only checked */
 	struct bulk bulk;
@@ -26,7 +26,7 @@ struct import {
 	char *first_leased; /* its path */
 };
 
-/* What a key's request needs again, if the key exists. */
+/* The value of a pending create, which is needed again if the key turns out to exist. */
 struct sent_value {
 	bool replaces;
 	size_t len;

@@ -1,4 +1,4 @@
-/* keyspace import: moves in from etcd. */
+/* keyspace import: loads an export of etcd's keys. */
 #ifndef PANDO_KEYSPACE_IMPORT_H
 #define PANDO_KEYSPACE_IMPORT_H
 

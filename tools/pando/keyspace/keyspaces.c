@@ -35,7 +35,7 @@ int keyspaces_load(struct app *a, struct link *l)
 	if (list->is_denied || list->is_chrooted || !link_has_keyspaces(l))
 		return OK;
 	list->count = 0;
-	/* Their ids count from 0, without gaps. */
+	/* Keyspace ids count from 0, without gaps. */
 	for (unsigned id = 0; id < KEYS_SPACES && r == OK && result == PANDO_OK; id++) {
 		char path[sizeof KEYSPACES_PATH + 12];
 		(void)snprintf(path, sizeof path, KEYSPACES_PATH "/%u", id);
@@ -279,7 +279,7 @@ int keyspace_figure(struct app *a, struct link *l, const struct keyspace *ks,
 
 /* ---- ACLs ---- */
 
-/* The paths of the nodes whose ACL is not the root's, or of all, each with its zero. An unreadable key counts. */
+/* Collects the NUL-terminated paths of all nodes, or of those whose ACL is unreadable or differs from the root's. */
 static int collect(struct app *a, const char *root, bool all, struct rt_buf *ret)
 {
 	struct walk *w = walk_new(a, &a->main, root, all ? 0 : WALK_ACL, WALK_ALL_DEPTHS);

@@ -19,10 +19,10 @@ struct keyspace {
 struct keyspaces {
 	struct keyspace all[KEYS_SPACES];
 	size_t count;
-	int result;       /* that ended the list: PANDO_NO_NODE or PANDO_OK if it is complete */
+	int result;       /* of the last read; PANDO_NO_NODE or PANDO_OK if the list is complete */
 	bool is_denied;   /* the caller may not read the list */
 	bool is_chrooted; /* the list is outside its chroot */
-	bool hides_flags; /* the server does, and the user has been told */
+	bool hides_flags; /* the server hides Consul's flags, and the user has been warned */
 };
 
 /* Whether the link's server and ensemble have keyspaces. */
@@ -47,7 +47,7 @@ static inline struct key_root keyspace_key_root(const struct keyspace *ks)
 	return (struct key_root){ rt_slice_str(ks->root), ks->dialect == PANDO_DIALECT_ETCD };
 }
 
-/* That of keyspace_of; zeroed for none. */
+/* The root of the keyspace that keyspace_of finds; zeroed for none. */
 static inline struct key_root keyspace_root_of(const struct link *l, const char *path)
 {
 	const struct keyspace *ks = keyspace_of(l, path);
@@ -58,7 +58,7 @@ static inline struct key_root keyspace_root_of(const struct link *l, const char 
 bool keyspace_has_flags(const struct link *l, const char *path);
 /* pando_keyspace_flags_async for such a path. */
 int keyspace_ask_flags(const struct link *l, const char *path, pando_done_fn *done, void *arg);
-/* Whether that result means a server which is too old to tell. Warns of it once. */
+/* Whether keyspace_ask_flags's result means that the server is too old to report flags. Warns of that once. */
 bool keyspace_hides_flags(struct link *l, int result);
 
 /* "etcd" or "consul". */
@@ -78,7 +78,7 @@ void keyspace_warn_if_missing(struct app *a, struct link *l, const char *path);
  * message. */
 int keyspace_open(struct app *a, const char *root, enum pando_dialect dialect, int64_t min_revision,
 	int *ret_result);
-/* Says what such a result means, and returns its status. */
+/* Explains a refusal of keyspace_open, and returns its exit status. */
 int keyspace_fail_open(struct app *a, const char *root, enum pando_dialect dialect, int result);
 
 /* pando_keyspace_query; *ret is -1 if the caller may not read the keys. OK, or a status after a message. */

@@ -8,9 +8,9 @@
 #include "tools/pando/history/history_query.h"
 #include "tools/pando/tree/walk.h"
 
-/* More take too long to read for one name. */
+/* Reading more leases than this takes too long, only to name one. */
 enum { LEASES_READ_MAX = 50000 };
-#define ZXID_MASK ((INT64_C(1) << 56) - 1) /* of an owner */
+#define ZXID_MASK ((INT64_C(1) << 56) - 1) /* the lease's czxid within an ephemeral owner */
 
 static void take_name(struct rt_slice note, struct lease_name *ret)
 {
@@ -20,7 +20,7 @@ static void take_name(struct rt_slice note, struct lease_name *ret)
 	json_decref(json);
 }
 
-/* From a lease's node. Its owner is 0 if the node is none. */
+/* Decodes a lease's node. The result's owner is 0 if the node is not a lease. */
 static struct lease_name decode(
 	const struct keyspace *ks, const struct pando_stat *stat, const void *data, size_t len)
 {

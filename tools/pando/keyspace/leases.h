@@ -20,17 +20,17 @@ struct leases {
 	bool is_loaded;
 };
 
-/* Names the lease of the key at `path`, as far as the caller may know it, and prints no error. The history is asked
- * for one that has ended, unless `zxid` is 0. Otherwise that is of a change in which the key had the lease. */
+/* Names the lease of the key at `path`, as far as the caller may know it, and prints no error. The history is asked for
+ * one that has ended, unless `zxid` is 0. `zxid` is that of a change in which the key had the lease. */
 struct lease_name lease_name_of(
 	struct app *a, struct leases *leases, const char *path, int64_t owner, int64_t zxid);
 void leases_done(struct leases *leases);
 /* After a revocation: names Consul's sessions that have no TTL. They have no owner either, so nothing ends them. */
 void leases_warn_of_endless(struct app *a);
 
-/* As in: lease 694d7a... with a TTL of 1 min, or: session 0b3c...-... "web-1". */
+/* Prints, for example: lease 694d7a... with a TTL of 1 min, or: session 0b3c...-... "web-1". */
 void lease_show(struct out *o, const struct lease_name *lease);
-/* The keys "lease" and "leaseName". */
+/* Prints the keys "lease" and "leaseName". */
 void lease_json(struct out *o, const struct lease_name *lease);
 
 /* lease_name_of and lease_show, for a key that exists. */

@@ -6,7 +6,7 @@
 #include "tools/pando/admin/four.h"
 #include "tools/pando/keyspace/keyspaces.h"
 
-/* By the server's configuration if it tells that, or else by the keyspaces that exist, or else the default. */
+/* Finds a port's keyspace in the server's configuration, or else among those that exist, or else gives the default. */
 struct keyspace port_keyspace(
 	struct app *a, const struct four *servers, int count, enum pando_dialect dialect);
 /* Whether a server says that it has that port. */

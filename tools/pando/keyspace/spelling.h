@@ -16,7 +16,7 @@ char *spelling_of_new(const struct link *l, const char *path, bool is_key, bool 
 
 /* Whether there is such a node, or with `with_past` a recorded change at or below it. */
 int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret);
-/* Sets *ret in any case, for rt_free: to the spelling that exists, or else to the first. `flags` are a command's. */
+/* Always sets *ret, for rt_free, to the spelling that exists, or else to the first. `flags` are a command's. */
 int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret);
 /* Likewise with CMD_KEY, but a path that matches no key means a new one. or_directory: unless it is a directory. */
 int spelling_find_key(struct app *a, const char *path, bool or_directory, char **ret);

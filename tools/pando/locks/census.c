@@ -16,7 +16,7 @@ const char *contender_name(const char *data)
 	return strcmp(data, PAST_REVOKE_TEXT) == 0 ? "(asked to release)" : data;
 }
 
-/* ---- Finding them ---- */
+/* ---- Finding locks ---- */
 
 /* Cuts the last name off a path if it is this one. */
 static bool cut_name(char *path, const char *name)
@@ -96,7 +96,7 @@ static int find_visible_locks(
 	return r;
 }
 
-/* ---- Reading one ---- */
+/* ---- Reading one lock ---- */
 
 struct reading {
 	struct ask *ask;

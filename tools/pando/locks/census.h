@@ -7,12 +7,12 @@
 /* One lock, election or semaphore. */
 struct lock_summary {
 	size_t holders, waiters;
-	/* Of the first holder: */
+	/* These describe the first holder. */
 	char id[200];
 	int64_t fence, since_ms;
 };
 
-/* A contender's data as its name. A revocation has overwritten that. */
+/* The name to show for a contender: its data, unless a request to release has overwritten that. */
 const char *contender_name(const char *data);
 
 /* The command locks. */

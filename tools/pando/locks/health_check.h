@@ -15,7 +15,7 @@ struct health_check_options {
 
 struct health_check {
 	struct health_check_options options;
-	/* The check gets the same environment as this. */
+	/* The check runs with this command's environment. */
 	const struct job_command *command;
 	int64_t next_ms, counts_from_ms;
 	/* Whether a check has been started and has yet to be judged. */

@@ -307,8 +307,8 @@ static int contend(const struct holding *h, struct term *t)
 	return OK;
 }
 
-/* A first refusal is the user's to deal with. One that meets a contender coming back may well pass: its own old node
- * can still be using up a quota. */
+/* A first refusal is reported to the user. When a contender rejoins, a refusal may be temporary: its own old node can
+ * still be using up a quota. */
 static bool should_retry(const struct holding *h, const struct term *t, int result)
 {
 	struct pando *client = h->app->main.client;

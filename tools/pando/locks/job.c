@@ -62,7 +62,7 @@ void job_kill_check(struct job *job)
 {
 	if (job->check_pid == 0)
 		return;
-	/* It may have yet to make its group. It is not reaped, so the number is still its own. */
+	/* The check may not have made its group yet. It has not been reaped, so its pid cannot have been reused. */
 	kill(job->check_pid, SIGKILL);
 	kill(-job->check_pid, SIGKILL);
 	job->check_pid = 0;
@@ -72,7 +72,7 @@ void job_reap(struct job *job)
 {
 	struct job_shared *s = job->shared;
 	for (;;) {
-		/* Recorded before it is reaped: if we are killed in between, the next supervisor sees it again. */
+		/* Record a child before reaping it: if we are killed in between, the next supervisor sees it again. */
 		siginfo_t child = { 0 };
 		if (waitid(P_ALL, 0, &child, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) != 0 &&
 			errno == ECHILD)
@@ -165,7 +165,7 @@ void job_forward(struct job *job, int sig, unsigned flags)
 	procs_done(&list);
 }
 
-/* Skips those in `stopped`, and adds to it. */
+/* Sends SIGTERM to the processes that are not in `stopped`, and adds them to it. */
 static void terminate(struct job *job, unsigned flags, struct procs *stopped)
 {
 	const struct job_shared *s = job->shared;
@@ -229,7 +229,7 @@ int job_enforce(struct job *job, int limit_ms)
 		for (size_t i = 0; i < list.count; i++)
 			job_signal(job, &list.items[i], SIGKILL);
 		procs_done(&list);
-		/* Soon, for those that were being forked; then less often, for those that cannot be killed. */
+		/* Repeat soon for processes that were being forked, then less often for unkillable ones. */
 		wait_ms = KILL_AGAIN_MS + (now_ms > kill_at_ms ? (now_ms - kill_at_ms) / 8 : 0);
 	}
 	return wait_ms < limit_ms ? (int)wait_ms : limit_ms;

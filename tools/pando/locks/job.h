@@ -57,7 +57,7 @@ struct job_shared {
 	atomic_bool helper_killed;
 	atomic_bool empty;           /* J2 */
 	_Atomic int64_t deadline_ms; /* J3 */
-	atomic_bool overdue;         /* the job has run into it */
+	atomic_bool overdue;         /* the deadline has passed */
 	_Atomic int64_t kill_at_ms;  /* the end of the grace period; 0 until job_stop */
 	atomic_bool stop_delegated;  /* to the innermost helper, */
 	atomic_uint stop_flags;      /* with these flags */
@@ -98,10 +98,10 @@ void job_kill_check(struct job *job);
 /* Whether nothing is left that job_stop would wait for. */
 bool job_is_over(const struct job *job);
 
-/* Its processes, parents first, for procs_done. */
+/* The job's processes, parents first, for procs_done. */
 struct procs job_processes(const struct job *job);
 
-/* Signals one of them. False if it was not sent, after a warning if that is for lack of permission. */
+/* Signals one of the job's processes. False if it was not sent, after a warning if that is for lack of permission. */
 bool job_signal(struct job *job, const struct proc *proc, int sig);
 
 enum {

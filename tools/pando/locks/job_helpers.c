@@ -88,7 +88,7 @@ static void freeze(struct helper *h)
 	procs_done(&list);
 }
 
-/* Children first, so that a shell within the job does not find them suspended. */
+/* Resumes children first, so that a shell within the job does not find them suspended. */
 static void thaw(struct helper *h)
 {
 	if (h->frozen.count + h->seized.count == 0 || h->job->shared->overdue)
@@ -178,7 +178,7 @@ static void close_unless_needed(const struct helper *h, int fd)
 		close(fd);
 }
 
-/* A copy of pando's socket, or of a pipe of the job's, would keep it open. */
+/* A helper's copy of pando's socket, or of one of the job's pipes, would keep that open. */
 static void close_inherited(const struct helper *h)
 {
 	DIR *fds = opendir("/proc/self/fd");
@@ -288,7 +288,7 @@ int job_helpers_start(struct job *job, const struct job_command *command)
 	}
 	sigset_t all, old;
 	sigfillset(&all);
-	pthread_sigmask(SIG_BLOCK, &all, &old); /* for good, in the helpers */
+	pthread_sigmask(SIG_BLOCK, &all, &old); /* the helpers never unblock them */
 	if (fork_role(job, JOB_WITNESS)) {
 		close(lifeline[1]);
 		job->lifeline = lifeline[0];

@@ -101,7 +101,7 @@ static void on_written(struct pando *c, int result, void *ask)
 	ask_done(c, &(struct pando_reply){ .result = result }, ask);
 }
 
-/* An enum pando_result. Waits for as long as the lock is held, unless a new signal arrives. */
+/* Returns an enum pando_result. Waits for as long as the lock is held, unless a new signal arrives. */
 static int write_record(
 	const struct last_run *run, struct pando_grant *lock, const char *path, int status)
 {

@@ -4,7 +4,7 @@
 
 #include "tools/pando/cli/app.h"
 
-/* How long to try. One that has given up waiting has been told to be quick, by -w or by a signal. */
+/* How long to wait for a release. A waiter gets less time, because -w or a signal has told it to give up. */
 enum { RELEASE_HOLDER_MS = 10000, RELEASE_WAITER_MS = 2000 };
 
 /* A recipe deletes its nodes in the background when it is freed, and closing a client does not reconnect. This waits

@@ -23,8 +23,8 @@ struct run {
 	enum { QUIET, GATHERING, ASKING } phase; /* of finding out who else got a signal */
 	int64_t ask_at_ms;
 	sigset_t asked;
-	bool ctrl_c;      /* the job has had a SIGINT, and decides for itself */
-	bool interrupted; /* pando alone has had one */
+	bool ctrl_c;      /* the job got a SIGINT, and decides for itself */
+	bool interrupted; /* only pando got a SIGINT */
 };
 
 /* ---- signals ---- */

@@ -29,7 +29,7 @@ struct ensemble_conf {
 /* The settings of a new ensemble, which has no hosts yet. */
 struct rt_slice ensemble_conf_template(void);
 
-/* Copies and parses the text of the file `path`. The caller owes ensemble_conf_done either way. */
+/* Copies and parses the text of the file `path`. Call ensemble_conf_done even after a failure. */
 int ensemble_conf_init(
 	struct app *a, struct ensemble_conf *conf, const char *path, struct rt_slice text);
 void ensemble_conf_done(struct ensemble_conf *conf);

@@ -21,10 +21,10 @@ int setup_certs_each(const struct setup_dir *dir, setup_cert_visitor *visit, voi
 /* What to do when such a certificate expires. Static. */
 const char *setup_cert_remedy(enum setup_cert_kind kind);
 
-/* Renews all that a CA in ca.crt has issued. Returns an exit status, after a message unless it is OK. */
+/* Renews the certificates that a CA in ca.crt has issued. Returns an exit status, after a message unless it is OK. */
 int setup_certs_renew(struct setup_dir *dir);
 
-/* Names those that expire soon or have expired. FAILED if a host's or the super user's cannot be used any more. */
+/* Names the certificates that have expired or soon will. FAILED if a host's or the super user's is unusable. */
 int setup_certs_check(const struct setup_dir *dir);
 
 #endif

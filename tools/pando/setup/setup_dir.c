@@ -33,7 +33,7 @@ struct setup_path setup_path_of(
 	return path;
 }
 
-/* In doubt it does, and reading it then says what is wrong. */
+/* True if in doubt, so that reading the file then reports what is wrong. */
 static bool exists(const char *path)
 {
 	struct stat st;
@@ -71,7 +71,7 @@ int setup_dir_put(struct setup_dir *dir, const struct setup_host *host, const ch
 	if (fd < 0)
 		return app_fail(
 			dir->app, FAILED, "cannot write %s: %s", path.text, strerror(errno));
-	errno = ENOSPC; /* which a short write does not set */
+	errno = ENOSPC; /* a short write does not set errno */
 	bool ok = write(fd, bytes.p, bytes.len) == (ssize_t)bytes.len && fchmod(fd, mode) == 0 &&
 		  fsync(fd) == 0 && rename(temporary.text, path.text) == 0;
 	int error = errno;
@@ -276,7 +276,7 @@ static int write_host_conf(struct setup_dir *dir, const struct setup_host *host)
 	return r;
 }
 
-/* The administrator's keys stay here, and each host has its own of the others. */
+/* Whether a file may be copied to the hosts: not the administrator's keys, nor files that differ by host. */
 static bool is_shareable(const char *name)
 {
 	static const char *const patterns[] = { "", ".*", "ca.key*", "admin.*", "server*",

@@ -24,7 +24,7 @@ struct setup_dir {
 };
 
 /* Locks the directory and reads its settings, or takes those of a new ensemble. Creates nothing. `path` must outlive
- * dir. The caller owes setup_dir_done either way. */
+ * dir. Call setup_dir_done even after a failure. */
 int setup_dir_init(struct app *a, struct setup_dir *dir, const char *path, int64_t lifetime_s);
 /* The same without the lock, for a caller that writes nothing. */
 int setup_dir_read(struct app *a, struct setup_dir *dir, const char *path);

@@ -1,4 +1,3 @@
-/* The nodes that exist in every tree, when a tree is copied. */
 #include "tools/pando/tree/builtin.h"
 
 #include <string.h>
@@ -36,7 +35,7 @@ static int missing(struct app *a, const struct item *item)
 		item->path);
 }
 
-/* Sets *ret_data and *ret_acl to whether they differ. */
+/* Sets *ret_data and *ret_acl to whether the node's data and ACL differ from the item's. */
 static int compare(struct app *a, const struct item *item, bool *ret_data, bool *ret_acl)
 {
 	struct pando *client = a->main.client;
@@ -57,7 +56,7 @@ static int compare(struct app *a, const struct item *item, bool *ret_data, bool 
 	} else if (data->result == PANDO_NO_NODE) {
 		r = missing(a, item);
 	} else if (data->result == PANDO_NO_AUTH) {
-		*ret_data = *ret_acl = true; /* what cannot be read cannot be called the same */
+		*ret_data = *ret_acl = true; /* an unreadable node counts as different */
 		r = OK;
 	} else if (data->result != PANDO_OK) {
 		app_refused(a, data->result, item->path);

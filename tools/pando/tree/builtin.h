@@ -14,7 +14,7 @@ struct builtins {
 	struct item *items[BUILTIN_COUNT];
 };
 
-/* Keeps a copy of the item if it is one of them. */
+/* Keeps a copy of the item if it is a built-in node. */
 void builtins_keep(struct builtins *b, const struct item *item);
 
 /* Compares them with the main link's tree. With `replace` it overwrites data and ACLs that differ; without, it warns

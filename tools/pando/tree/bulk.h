@@ -12,7 +12,7 @@
 
 struct put;
 
-/* A zeroed one has not begun, and may be ended. */
+/* bulk_end also accepts a zeroed struct. */
 struct bulk {
 	struct progress progress; /* its total is 0 if that is unknown */
 	const char *participle;
@@ -20,7 +20,7 @@ struct bulk {
 	bool is_in_doubt; /* more may have been done */
 };
 
-/* The words are static, as in "nodes" and "deleted". */
+/* `unit` and `participle` must be static, such as "nodes" and "deleted". */
 void bulk_begin(
 	struct bulk *b, struct app *a, uint64_t total, const char *unit, const char *participle);
 void bulk_advance(struct bulk *b, uint64_t done);
@@ -44,7 +44,7 @@ static inline bool bulk_is_oversized(int result)
 /* Awaits the replies of a pipeline, given the status with which sending has ended. Returns that, or a new failure. */
 int bulk_drain(struct bulk *b, struct put *p, int status);
 
-/* Returns the status. Unless that is OK or nothing was written, reports the counts and this way to go on. */
+/* Returns `status`. Unless that is OK or nothing was written, prints the counts and the advice on how to continue. */
 __attribute__((format(printf, 3, 4))) int bulk_end(
 	struct bulk *b, int status, const char *advice, ...);
 

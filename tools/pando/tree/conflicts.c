@@ -28,7 +28,7 @@ static void found(struct conflicts *c, struct put_one *o, const char *difference
 {
 	if (c->count++ < NAMED_MAX)
 		(void)transfer_fail_conflict(c->app, c->policy, o->path, difference);
-	if (c->policy == KEEP_NOTHING) /* so all of its descendants would be named too */
+	if (c->policy == KEEP_NOTHING) /* or every descendant would be reported too */
 		o->put->status = NODE_EXISTS;
 	finish(o);
 }

@@ -12,7 +12,8 @@ struct conflicts {
 	char *absent;    /* the root of a subtree that the destination lacks, or NULL */
 	uint64_t count;
 	uint64_t history_bytes; /* that the copy will take */
-	char *newest; /* of the nodes that exist, which an interrupted run would have created; or NULL */
+	/* The newest of the nodes that exist already, which an interrupted run may have created; or NULL. */
+	char *newest;
 	int64_t newest_czxid;
 };
 

@@ -40,7 +40,7 @@ struct copy {
 	bool is_snapshot;           /* the source was read from the history */
 	bool continues_record;      /* the destination was made by the command that is resumed */
 	size_t budget;              /* bytes of one transaction */
-	bool is_in_hidden_keyspace; /* the destination, as a refused amend has shown */
+	bool is_in_hidden_keyspace; /* a refused amend has shown that the destination is in one */
 	char *from, *to;
 	struct source_node *nodes;
 	size_t count;
@@ -325,7 +325,7 @@ static void add_copy(const struct copy *x, const struct source_node *n, struct p
 		pando_multi_amend(m, n->to, n->stat.version, n->stat.aversion, false);
 }
 
-/* Returns how many parts of the reply it makes. ZooKeeper can only compare versions. */
+/* Returns how many parts the step adds to the reply. ZooKeeper can only compare versions. */
 static size_t add_step(const struct copy *x, size_t step, struct pando_multi *m)
 {
 	struct link *l = &x->app->main;

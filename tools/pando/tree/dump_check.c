@@ -1,4 +1,3 @@
-/* Validation of one line of a dump. */
 #include "tools/pando/tree/dump_check.h"
 
 #include <ctype.h>

@@ -65,7 +65,7 @@ static int run_editor(struct app *a, char *file)
 		editor, status);
 }
 
-/* Most editors end the last line, which would turn the value 5432 into another one. */
+/* Most editors add a final newline, which would change a value such as 5432. */
 static struct rt_slice without_added_newline(const struct rt_buf *draft, struct rt_slice old)
 {
 	size_t len = draft->len;
@@ -107,7 +107,7 @@ static int save(struct app *a, const char *path, const struct pando_stat *old, s
 	struct ask *k = ask_new();
 	k->quiet = true;
 	int r = require_mzxid(a, m, path, old->mzxid);
-	if (keyspace_of(&a->main, path) != NULL) /* where values may be larger */
+	if (keyspace_of(&a->main, path) != NULL) /* a key's value may be larger than a znode's */
 		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
 	else
 		pando_multi_set(m, path, text.p, text.len, old->version);

@@ -4,7 +4,6 @@
 
 #include "tools/pando/cli/app.h"
 
-/* Runs the command; an exit status. */
 int edit_run(struct app *a, const struct call *c);
 
 #endif

@@ -116,7 +116,7 @@ static bool stat_matches(const struct filter *f, const struct pando_stat *s)
 		       (f->owner != 0 ? s->ephemeral_owner == f->owner : s->ephemeral_owner != 0));
 }
 
-/* What may not be read matches nothing: the result may be given to `delete`. */
+/* An unreadable value or Stat matches nothing, because the result may be given to `delete`. */
 static bool node_matches(const struct filter *f, const struct walk_node *n)
 {
 	return (f->name == NULL || name_matches(f, n->name)) &&

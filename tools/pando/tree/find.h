@@ -6,7 +6,6 @@
 
 extern const struct opt find_opts[];
 
-/* Runs the command; an exit status. */
 int find_run(struct app *a, const struct call *c);
 
 #endif

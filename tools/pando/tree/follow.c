@@ -7,7 +7,7 @@
 
 enum {
 	REPORT_MS = 5000,
-	IDLE_ROUND_MS = 1000, /* so that a silent source is told from a quiet one */
+	IDLE_ROUND_MS = 1000, /* to tell an unreachable source from an idle one */
 	RETRY_MS = 1000,
 	RESCAN_MIN_MS = 5000,
 	RESCAN_FACTOR = 20,  /* scans take at most this fraction of the time */
@@ -23,7 +23,7 @@ struct follower {
 	int64_t rescan_ms; /* 0: by how long a scan takes */
 	int64_t next_scan_ms;
 	bool watching;        /* the watch is set, or the source cannot have one */
-	bool scans_only;      /* the latter */
+	bool scans_only;      /* the source cannot have a recursive watch */
 	int64_t zxid;         /* the copy has every change up to this one; -1: not yet */
 	int64_t source_zxid;  /* the highest that the source has shown */
 	int64_t event_ms;     /* when the oldest event that no round has taken arrived; 0: none */
@@ -99,7 +99,7 @@ static void report(struct follower *f)
 	pando_timer_start(f->timer, f->report_ms);
 }
 
-/* A timer, because a round waits for as long as a server is away. */
+/* Reports come from a timer, because a round blocks for as long as a server is unreachable. */
 static void on_timer(struct pando *client, void *arg) { report(arg); }
 
 /* ---- Rounds ---- */
@@ -211,7 +211,7 @@ static int run(struct follower *f)
 			return r;
 		if (f->app->out.error != 0)
 			return FAILED;
-		/* Anything else may pass: an expired session, a full disk, a client of the destination in the way. */
+		/* Other failures may be temporary: an expired session, a full disk, a conflicting write. */
 		f->mirror.needs_scan = f->mirror.needs_scan || r != OK;
 		if (pause_for(f, r == OK ? idle_ms : RETRY_MS, r == OK) == INTERRUPTED)
 			return app_stopped(f->app, INTERRUPTED);

@@ -1,4 +1,3 @@
-/* What a copy over the protocol could not keep. */
 #include "tools/pando/tree/losses.h"
 
 #include "schema/runtime/rt_mem.h"

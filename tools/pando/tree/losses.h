@@ -26,14 +26,13 @@ struct losses {
 	int64_t source_zxid; /* the highest that the source is known to have used */
 };
 
-/* Counts one node. */
 void losses_add(struct losses *l, enum loss_kind kind, const char *path);
 /* Records that the source has a node with this Stat. */
 void losses_see_stat(struct losses *l, const struct pando_stat *stat);
 
 /* Prints one line per kind of loss, or with -o json the key notKept of an open object. */
 void losses_report(const struct losses *l, struct out *o);
-/* Only those lines, without the advice that follows them. Returns whether there are any. */
+/* Prints only those lines, without the advice that follows them. Returns whether there are any. */
 bool losses_list(const struct losses *l, struct out *o);
 /* Warns if the main link's zxid is below the source's. Returns OK, or a status after a message. */
 int losses_check_fencing(const struct losses *l, struct app *a);

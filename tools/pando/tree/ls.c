@@ -122,7 +122,7 @@ static void report_hidden(struct listing *l, const struct walk_node *n)
 	l->hidden = r != OK ? NOT_ALLOWED : l->hidden;
 }
 
-/* -R, and with --at also the children alone. */
+/* Lists for -R. With --at, it also serves a listing of only the children. */
 static int list_descendants(struct listing *l, const struct call *c)
 {
 	struct app *a = l->app;

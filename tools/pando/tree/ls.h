@@ -6,7 +6,6 @@
 
 extern const struct opt ls_opts[];
 
-/* Runs the command; an exit status. */
 int ls_run(struct app *a, const struct call *c);
 
 /* Prints a node as a JSON line with its path and Stat, and its data if wanted. */

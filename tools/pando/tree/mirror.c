@@ -1,4 +1,3 @@
-/* Finds and removes the differences between two subtrees. */
 #include "tools/pando/tree/mirror.h"
 
 #include <string.h>
@@ -96,8 +95,8 @@ static char *absolute_path(const char *chroot, const char *path)
 	return whole;
 }
 
-/* Whether a node below the root of one tree is the root of the other: the same creation tells that the ensemble is the
- * same, and the path tells the node from others of that transaction. */
+/* Whether a node below the root of one tree is the root of the other. An equal czxid and ctime show that the ensemble
+ * is the same, and the path tells the node apart from others of that transaction. */
 static bool is_other_root(
 	const struct mirror *m, const struct walk_node *n, struct root own, struct root other)
 {
@@ -153,7 +152,7 @@ int mirror_scan(struct mirror *m)
 	r = scan_walks(m, source, copy);
 	walk_free(source);
 	walk_free(copy);
-	/* A lane may sit on a server that lags by the next scan. */
+	/* Close the extra connections, whose servers may be lagging by the next scan. */
 	app_close_lanes(&a->other);
 	app_close_lanes(&a->main);
 	m->needs_scan = m->needs_scan || r != OK;
@@ -175,7 +174,7 @@ struct applying {
 	struct builtins builtins;
 	struct surplus to_delete;
 	const char *last_to_delete; /* the root of the last subtree in it, or NULL */
-	bool replaces;              /* one of them is to come back as another kind of node */
+	bool replaces;              /* a deleted node is to come back as another kind of node */
 };
 
 static struct ask *quiet_ask(void)
@@ -256,7 +255,7 @@ static int apply_probe(struct applying *x, const struct probe *p)
 	const struct pando_stat *copy = p->copy->result == PANDO_OK ? p->copy->reply->stat : NULL;
 	if (keyspace_reserves(&m->app->other, p->path) || keyspace_reserves(&m->app->main, p->path))
 		return OK;
-	/* If it went between the two reads, or the deleted parent has come back, an event says so. */
+	/* If the node was deleted between the two reads, or the deleted parent has come back, an event says so. */
 	if ((p->data->result == PANDO_OK && p->acl->result != PANDO_OK) ||
 		(x->last_to_delete != NULL && path_is_below(p->path, x->last_to_delete)))
 		return OK;
@@ -329,11 +328,11 @@ int mirror_apply(struct mirror *m)
 	r = transfer_end(&x.transfer, r);
 	m->created += x.transfer.created;
 	m->replaced += x.transfer.replaced;
-	/* Also after a refusal, since deleting may make the room that was missing. */
+	/* Delete even after a refusal, since that may free the space that was missing. */
 	uint64_t count = 0;
 	int deleted = r == OK || r == REFUSED ? surplus_delete(&x.to_delete, &count) : OK;
 	m->deleted += count;
-	m->needs_scan |= x.replaces && count > 0; /* which then finds the subtree missing */
+	m->needs_scan |= x.replaces && count > 0; /* the scan finds the subtree missing */
 	r = r != OK ? r : deleted;
 	if (r == OK)
 		r = builtins_apply(a, &x.builtins, true, &differ);

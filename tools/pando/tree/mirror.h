@@ -14,7 +14,7 @@ struct mirror {
 	const char *root; /* the caller's */
 	struct path_set dirty;
 	bool needs_scan;  /* more may differ than `dirty` names */
-	bool has_applied; /* once, without a failure */
+	bool has_applied; /* mirror_apply has succeeded at least once */
 	uint64_t created, replaced, deleted;
 	struct losses losses;
 };

@@ -1,4 +1,3 @@
-/* A set of paths. */
 #include "tools/pando/tree/path_set.h"
 
 #include <stdlib.h>

@@ -23,7 +23,7 @@ bool path_set_has(const struct path_set *s, const char *path);
 void path_set_add(struct path_set *s, const char *path);
 /* Moves all paths into a list, and leaves the set empty and without memory. */
 struct path_list path_set_take(struct path_set *s);
-/* Forgets all paths, and likewise. */
+/* Empties the set, and frees its memory. */
 void path_set_clear(struct path_set *s);
 
 void path_list_done(struct path_list *l);

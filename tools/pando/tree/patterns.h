@@ -15,7 +15,7 @@ struct patterns {
 void patterns_add(struct patterns *list, const char *pattern, size_t len);
 /* Adds a pattern that matches only that path. */
 void patterns_add_literal(struct patterns *list, const char *path);
-/* The same for a list of subtrees, of which none lies within another. */
+/* Adds a path to a list of subtrees, in which none lies within another. */
 void patterns_add_subtree(struct patterns *list, const char *path, size_t len);
 void patterns_done(struct patterns *list);
 

@@ -12,7 +12,7 @@
 
 /* Who is in the way of a write. */
 struct holders {
-	char *lock;             /* the first part of one, or NULL */
+	char *lock;             /* the first node that is part of a lock, or NULL */
 	const char *lock_class; /* as from live_node_objection */
 	char *owned;            /* the first other ephemeral node, or NULL */
 	int64_t owner;
@@ -124,7 +124,7 @@ int write_warn_of_key(struct app *a, const char *path)
 
 /* ---- A keyspace's ACL ---- */
 
-/* Of the directory at ceiling->top, or the nearest one above it. An ACL that cannot be read allows nothing. */
+/* Reads the ACL of the directory at ceiling->top, or the nearest one above it. An unreadable ACL allows nothing. */
 static int read_ceiling(struct app *a, struct acl_ceiling *ceiling)
 {
 	char *path = rt_strdup(ceiling->top);

@@ -27,7 +27,8 @@ struct acl_ceiling {
 /* Sets item->inherits_acl if its ACL gives everybody more than its place in a keyspace does, since later keys would
  * inherit that. A copy of a whole keyspace keeps its ACLs. Takes items parents first, after keyspaces_load. */
 int write_cap_acl(struct app *a, struct acl_ceiling *ceiling, struct item *item);
-/* An import makes both trees equal, so it fails instead. `path` is in a->other, whose keyspaces are loaded too. */
+/* Fails where write_cap_acl would change an ACL, since an import makes both trees equal. `path` is in a->other, whose
+ * keyspaces must be loaded too. */
 int write_check_imported_acls(struct app *a, const char *path);
 
 #endif
