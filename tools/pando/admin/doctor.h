@@ -5,6 +5,12 @@
 
 #include "tools/pando/admin/health.h"
 
+#define SEE_INCIDENT(title) "see \"" title "\" in docs/operate/incidents.md"
+/* The steps depend on whether most members have the wrong tree, or only one. */
+#define TWO_TREES_REMEDY                                                                           \
+	"stop the writers, and " SEE_INCIDENT(                                                     \
+		"A wiped server started its own tree\" or \"Empty members started a new ensemble")
+
 enum verdict { VERDICT_OK, VERDICT_UNKNOWN, VERDICT_WARNING, VERDICT_FAILED };
 
 struct doctor {

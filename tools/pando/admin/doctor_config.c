@@ -228,7 +228,8 @@ static void check_encryption(struct doctor *d, int i)
 	if (doctor_metric(d, i, "zk_quorum_size", &voters) &&
 		(!is(d, i, "sslQuorum", "yes") || is(d, i, "portUnification", "yes")))
 		doctor_note(d, VERDICT_WARNING, i,
-			"set sslQuorum, and not portUnification" SEE_SECURITY,
+			"set portUnification, then sslQuorum, then remove portUnification, "
+			"with a rolling restart after each step" SEE_SECURITY,
 			"whoever reaches the peer port can act as a member");
 	struct value http = value_of(d, i, "httpAddress");
 	if (http.set && (!plain || !is_loopback(http.text)))
@@ -332,12 +333,17 @@ static void check_expiry(struct doctor *d, int i, const char *port, const char *
 
 static void check_certificate(struct doctor *d, int i, const char *port)
 {
+	char name[64];
+	(void)snprintf(name, sizeof name, "zk_pando_tls_%s_last_reload_failed", port);
+	if (four_number(&d->health.mntr[i], name) > 0)
+		doctor_note(d, VERDICT_WARNING, i, "correct the file that the server's log names",
+			"its TLS files have become unusable, so it would not start again");
 	check_expiry(d, i, port, "certificate_expiry", "certificate",
 		"run `pando setup DIR --renew` and DIR/install, or replace its files" SEE_SECURITY);
 	check_expiry(d, i, port, "ca_expiry", "trusted CA",
 		"the server's log names it; renew it, or remove it if it is unused" SEE_SECURITY);
 	check_expiry(d, i, port, "crl_expiry", "CRL",
-		"issue a new one, and replace its file" SEE_SECURITY);
+		"issue a new one that lasts over 30 days, and replace its file" SEE_SECURITY);
 }
 
 void check_security(struct doctor *d)

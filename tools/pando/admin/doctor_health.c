@@ -65,7 +65,7 @@ static void check_size(struct doctor *d)
 
 static void check_port(struct doctor *d, int server, const char *field)
 {
-	static const char remedy[] = "see \"A port is unusable\" in docs/operate/incidents.md";
+	static const char remedy[] = SEE_INCIDENT("A port is unusable");
 	char fault[400];
 	four_field(&d->health.srvr[server], field, fault, sizeof fault);
 	if (*fault != 0)
@@ -82,8 +82,7 @@ void check_members(struct doctor *d)
 			doctor_note(d, VERDICT_FAILED, i, "add it to 4lw.commands.whitelist",
 				"the command srvr is not allowed");
 		else if (!s->answers && strstr(s->trouble, "has expired") != NULL)
-			doctor_note(d, VERDICT_FAILED, i,
-				"see \"A certificate has expired\" in docs/operate/incidents.md",
+			doctor_note(d, VERDICT_FAILED, i, SEE_INCIDENT("A certificate has expired"),
 				"%s", s->trouble);
 		else if (!s->answers)
 			doctor_note(d, VERDICT_FAILED, i,
@@ -102,11 +101,10 @@ void check_members(struct doctor *d)
 		check_port(d, i, "Consul port unusable");
 	}
 	if (health_conflict(h, text, sizeof text))
-		doctor_note(d, VERDICT_FAILED, -1,
-			"stop the writers, and see docs/operate/incidents.md", "%s", text);
+		doctor_note(d, VERDICT_FAILED, -1, TWO_TREES_REMEDY, "%s", text);
 	for (int at = 0; health_next_unwell(h, &at, text, sizeof text);)
 		doctor_note(d, VERDICT_FAILED, -1,
-			"start that server, or wait for it; see \"A member is down\" in docs/operate/incidents.md",
+			"start that server, or wait for it; " SEE_INCIDENT("A member is down"),
 			"%s", text);
 	if (health_status(h) == OK && h->n == 1)
 		doctor_note(d, VERDICT_OK, -1, NULL, "serving as %s", h->servers[0].mode);
@@ -141,7 +139,8 @@ void check_log_sync(struct doctor *d)
 		if (verdict == VERDICT_OK && p99 > SYNC_P99_WARN_MS)
 			verdict = VERDICT_WARNING;
 		doctor_note(d, verdict, i,
-			unless_ok(verdict, "put dataLogDir on an SSD that nothing else writes to"),
+			unless_ok(verdict,
+				"give the log an SSD of its own; " SEE_INCIDENT("Writes are slow")),
 			"%.2f ms on average%s, at most %.0f ms (%.0f since the start)", average,
 			tail, most, count);
 	}
@@ -221,11 +220,11 @@ static const struct budget {
 		"zk_pando_memory_tree_limit_bytes",
 		"delete nodes, or raise memoryBudgetBytes on every member" },
 	{ "the memory for clients", "zk_pando_client_bytes", "zk_pando_client_limit_bytes",
-		"find the heavy clients with `pando top`, or raise maxClientBytes" },
+		"raise maxClientBytes, or make the clients set fewer watches" },
 	{ "the session limit", "zk_global_sessions", "zk_pando_session_limit",
 		"look for clients that leak sessions, or raise maxSessions" },
 	{ "the open file limit", "zk_open_file_descriptor_count", "zk_max_file_descriptor_count",
-		"raise it (ulimit -n, LimitNOFILE)" },
+		"raise it (ulimit -n, LimitNOFILE), and restart the server" },
 };
 
 static void check_disk(struct doctor *d, int server)
@@ -282,7 +281,7 @@ static void note_refused_client(struct doctor *d, int server, const struct cons_
 	int host_len = port != NULL ? (int)(port - line->client) : 0;
 	if (strcmp(line->refused_by, "role") == 0)
 		doctor_note(d, VERDICT_WARNING, server,
-			"raise the role's limit with `pando access limit`, and restart that client",
+			"find the role with `pando top`, run `pando access limit ROLE watches N`, and restart that client",
 			"a client at %.*s lacks a watch, because its role has too many", host_len,
 			line->client);
 	else
@@ -322,7 +321,7 @@ static void check_backup_key(struct doctor *d, int server)
 void check_backups(struct doctor *d)
 {
 	static const char remedy[] =
-		"set backupDir, or run `pando backup` regularly; see docs/operate/backup.md";
+		"set backupDir, or run `pando backup` regularly; if it is set, the log says why backups fail";
 	double youngest = -1, ms, failed;
 	size_t before = d->count;
 	for (int i = 0; i < d->health.n; i++)
@@ -363,7 +362,7 @@ void check_history(struct doctor *d)
 			doctor_note_no_reply(d, i, "mntr");
 		else if (enabled == 0)
 			doctor_note(d, VERDICT_WARNING, i,
-				"see history.enable, and the server's log",
+				"set history.enable; if it is set, see the server's log",
 				"keeps no history, so it cannot restore");
 		else if (doctor_metric(d, i, "zk_pando_history_recording", &recording) &&
 			 recording == 0)

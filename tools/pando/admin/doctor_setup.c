@@ -15,7 +15,6 @@
 enum { FIELD_BYTES = 512 };
 
 #define INSTALL "run `pando setup DIR`, and then DIR/install"
-#define SEE_LOST "see \"The setup directory is lost\" in docs/operate/incidents.md"
 
 static void note_expiry(struct doctor *d, const char *path, const char *remedy, bool is_vital)
 {
@@ -106,7 +105,9 @@ static void compare_backup_key(struct doctor *d, int server, const char *path)
 			err.text);
 	else if (doctor_metric(d, server, "zk_pando_backup_key_id", &id) && id > 0 &&
 		 id != backup_key_id(&key))
-		doctor_note(d, VERDICT_FAILED, server, "keep both keys, and " SEE_LOST,
+		doctor_note(d, VERDICT_FAILED, server,
+			"keep both keys; copy the right one over the other, or " SEE_INCIDENT(
+				"The setup directory is lost"),
 			"%s does not open the backups that are being taken", path);
 	secret_done(&key);
 }
@@ -154,8 +155,7 @@ static void compare_ensembles(struct doctor *d, int one, int other)
 	double a, b;
 	if (doctor_metric(d, one, "zk_pando_ensemble_id", &a) &&
 		doctor_metric(d, other, "zk_pando_ensemble_id", &b) && a != b)
-		doctor_note(d, VERDICT_FAILED, other,
-			"see \"Empty members started a new ensemble\" in docs/operate/incidents.md",
+		doctor_note(d, VERDICT_FAILED, other, TWO_TREES_REMEDY,
 			"the tree is not that of %s", d->health.servers[one].server);
 }
 
