@@ -25,8 +25,6 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_recove
 		r->life = rt_rand_u64(&r->rand);
 	rt_buf_init(&r->out, OUT_MAX);
 	log_init(&r->log, recovered->log_index, recovered->log_term);
-	if (recovered->log_index == recovered->applied_index)
-		r->log.applied = recovered->applied_index;
 	if (recovered->members.p != NULL) {
 		members_reset(r, recovered->members_index, recovered->members);
 	} else {

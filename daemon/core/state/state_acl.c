@@ -174,8 +174,7 @@ static bool digest_id_valid(struct rt_slice id)
 	while (id.len > 0 && id.p[id.len - 1] == ':')
 		id.len--;
 	const uint8_t *colon = id.len != 0 ? memchr(id.p, ':', id.len) : NULL;
-	return colon != NULL && colon + 1 < id.p + id.len &&
-	       memchr(colon + 1, ':', (size_t)(id.p + id.len - colon - 1)) == NULL;
+	return colon != NULL && memchr(colon + 1, ':', (size_t)(id.p + id.len - colon - 1)) == NULL;
 }
 
 static bool world_id_valid(struct rt_slice id) { return rt_slice_is(id, "anyone"); }
