@@ -573,6 +573,54 @@ TEST(test_a_transfer_waits_for_the_last_entry_and_lasts_one_timeout)
 	ck_assert(raft_accepts(r));
 }
 
+/* A resignation is cancelled (0), is never possible (1), or is ignored by the successor (2). */
+TEST(test_a_leader_that_resigns_steps_down_only_if_it_was_ignored, .to = 3)
+{
+	start_leading();
+	TURN((raft_probe_disks(r), raft_probe_disks(r)));
+	sync_log();
+	if (_i == 2)
+		acknowledge(2, 2);
+	TURN(ASSERT(st.last_index == 2 && raft_resign(r, 200) == RAFT_DONE));
+	if (_i == 0) {
+		TURN(raft_cancel_resignation(r));
+		TURN(ASSERT(raft_accepts(r) && raft_transfer(r, 2) == RAFT_DONE));
+		TURN(raft_cancel_resignation(r));
+	}
+	ck_assert(_i != 2 || raft_resign(r, 0) == RAFT_BUSY);
+	lead_for(ELECTION + (_i == 1 ? 200 : 0) - 1);
+	ck_assert(st.role == RAFT_LEADER && !raft_accepts(r));
+	lead_for(1);
+	ck_assert(_i == 2 ? raft_resign(r, 0) == RAFT_NOT_LEADER : raft_accepts(r));
+}
+
+TEST(test_a_transfer_behind_a_backlog_lasts_while_its_voter_catches_up, .to = 2)
+{
+	start_leading();
+	propose(3);
+	pass(HEARTBEAT); /* since the last contact */
+	ck_assert(raft_transfer_behind_backlog(r, 4) == RAFT_NO_QUORUM);
+	TURN(ASSERT(raft_transfer_behind_backlog(r, 2) == RAFT_DONE));
+	lead_for(HEARTBEAT);
+	acknowledge(2, 1 + _i);
+	acknowledge(3, 2);
+	lead_for(ELECTION + (1 + _i) * HEARTBEAT - 1);
+	ck_assert(!raft_accepts(r));
+	lead_for(1);
+	ck_assert(raft_accepts(r));
+}
+
+TEST(test_a_leader_that_abstains_tries_one_transfer)
+{
+	start_leading();
+	TURN(raft_abstain(r));
+	TURN((void)0);
+	lead_for(ELECTION - 1);
+	ck_assert(st.role == RAFT_LEADER && SENT(CAMPAIGN) == 1);
+	lead_for(1);
+	ck_assert(st.role == RAFT_FOLLOWER);
+}
+
 TEST(test_a_window_streams_and_after_a_loss_one_probe_at_a_time, .to = 3)
 {
 	start_leading();
