@@ -336,7 +336,7 @@ static void run_line(struct scenario *s, const struct golden_line *l)
 		};
 		s->shard->config.identity_bytes =
 			(uint32_t)option(l, "identity-bytes", LIMIT_IDENTITY_BYTES);
-		p->replica.session_floor_ms = option(l, "floor", 0);
+		p->given.session_floor_ms = option(l, "floor", 0);
 		p->budget.sessions = golden_flag(l, "full") ? 0 : UINT64_MAX;
 	} else if (rt_slice_is(verb, "policy") || rt_slice_is(verb, "accounts")) {
 		write_as_super_user(
@@ -349,7 +349,7 @@ static void run_line(struct scenario *s, const struct golden_line *l)
 				: golden_flag(l, "lost") ? p->now_ms
 							 : -1;
 		p->may_read = golden_flag(l, "readers");
-		p->replica.election_ms = option(l, "election", 0);
+		p->given.election_ms = option(l, "election", 0);
 	} else if (rt_slice_is(verb, "level")) {
 		s->shard->level = (uint8_t)golden_number(golden_word(l, 1));
 	} else if (rt_slice_is(verb, "time")) {

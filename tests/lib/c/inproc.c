@@ -454,6 +454,8 @@ static void hook_conditions(struct replica_shard *sh, struct srv_conditions *ino
 	if (!is_alone(p))
 		return;
 	p->replica.contact_ms = p->contact_ms;
+	p->replica.election_ms = p->given.election_ms;
+	p->replica.session_floor_ms = p->given.session_floor_ms;
 	p->replica.serves = !p->leaderless ? SRV_ALL : p->may_read ? SRV_READERS : SRV_NOBODY;
 }
 
