@@ -150,6 +150,8 @@ def main():
         archive = t.options.archive or subprocess.check_output(
             [pandotest.ROOT + "/tools/package", "--archive", t.options.arch], env={**os.environ, "BUILD": work},
             text=True).splitlines()[-1]
+        if not t.options.archive:
+            subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=work, check=True)
         try:
             wires.enter()
         except wires.NotPermitted as why:

@@ -261,8 +261,11 @@ def flood(server, client):
     """Rewrites a node until the history folds its changes. Returns a question whose answer shows that."""
     question = "log -n 3 /busy"
     client.must("create", "/busy")
-    while not any("fold" in change for change in answer(server, question)):
-        pour(client, 1000, 90000, ["/busy"])
+
+    def folds():
+        pour(client, 10000, 8000, ["/busy"], window=512)  # larger values do not count towards a flood
+        return any("fold" in change for change in answer(server, question))
+    pandotest.wait_until(folds, "a flood, which needs an idle machine")
     client.must("set", "/busy", b"calm")
     return "log -n 4 /busy"
 
