@@ -113,9 +113,7 @@ static void list_excluded(struct archive *a, const char *list)
 	for (struct rt_slice path; path_list_next(&list, &path);) {
 		if (!keys_below(a, path, &a->out, &keys))
 			continue;
-		size_t bytes = archive_keys_size(&keys);
-		struct rt_writer w = rt_writer_of(rt_buf_grow(&a->excluded, bytes), bytes);
-		archive_keys_encode(&w, &keys);
+		RT_APPEND(&a->excluded, archive_keys, &keys);
 	}
 	rt_buf_clear(&a->out);
 }

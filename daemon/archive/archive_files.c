@@ -122,7 +122,7 @@ static size_t put_pair(struct rt_buf *out, const struct rt_blob *block)
 	struct keys_pair pair = keyspace_pair(block);
 	pair.key.len = 0;
 	size_t bytes = keys_pair_size(&pair);
-	struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
+	struct rt_writer w = rt_buf_writer(out, bytes);
 	keys_pair_encode(&w, &pair);
 	return bytes;
 }

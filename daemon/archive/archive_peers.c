@@ -12,9 +12,7 @@ static void put_message(
 {
 	const struct summary *s = &a->summary;
 	struct peer_sketch m = { s->settings, s->purge_zxid, s->sketch_floor, last, entries };
-	size_t bytes = peer_sketch_size(&m);
-	struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
-	peer_sketch_encode(&w, &m);
+	RT_APPEND(out, peer_sketch, &m);
 }
 
 void archive_ask_peers(struct archive *a, struct rt_buf *out)
@@ -38,8 +36,7 @@ static void lend(struct archive *a, int64_t last, struct rt_buf *out)
 		if (key_place_precedes(s->sketched, segment_end(a, i)))
 			is_whole &= segment_sketch(a, i, last, &sketch);
 	if (is_whole)
-		put_message(a, last,
-			sketch.len > 0 ? rt_slice_of(sketch.p, sketch.len) : rt_slice_str(""), out);
+		put_message(a, last, rt_buf_view(&sketch), out);
 	rt_buf_done(&sketch);
 }
 

@@ -29,9 +29,7 @@ static bool next_entry(struct rt_reader *r, struct archive_sketch_entry *ret)
 
 static void put_entry(struct rt_buf *out, const struct archive_sketch_entry *e)
 {
-	size_t bytes = archive_sketch_entry_size(e);
-	struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
-	archive_sketch_entry_encode(&w, e);
+	RT_APPEND(out, archive_sketch_entry, e);
 }
 
 int64_t sketch_last_change(const struct rt_buf *sketch, struct keys_span span)

@@ -15,14 +15,6 @@
 #define HISTORY_FILE_NAME "history.db"
 #define HISTORY_VALUES_SUFFIX "-values"
 
-/* Appends a record of a generated codec to a buffer that has no bound. */
-#define HISTORY_APPEND(buffer, record, value)                                                      \
-	do {                                                                                       \
-		size_t bytes_ = record##_size(value);                                              \
-		struct rt_writer writer_ = rt_writer_of(rt_buf_grow(buffer, bytes_), bytes_);      \
-		record##_encode(&writer_, value);                                                  \
-	} while (0)
-
 /* What the shard has decided about one item of a page. */
 struct history_verdict {
 	uint32_t denied; /* rights */
@@ -96,11 +88,6 @@ size_t history_query_last_acl_bytes(const struct history_query *q);
 #define history_page_limit(limit)                                                                  \
 	((limit) > 0 && (limit) < (int32_t)WIRE_HISTORY_PAGE_MAX ? (limit)                         \
 								 : (int32_t)WIRE_HISTORY_PAGE_MAX)
-
-static inline struct rt_slice history_slice(const struct rt_buf *b)
-{
-	return rt_slice_of(b->len > 0 ? (const void *)b->p : "", b->len);
-}
 
 /* A place in the depth-first order of paths: just after `path`, or after all of its subtree. The empty path is before
  * everything. On the wire it is a byte for skips_subtree, and the path. */

@@ -124,7 +124,7 @@ bool history_check(struct history *h)
 static void write_policy(struct history *h, int64_t zxid)
 {
 	uint8_t exists = h->has_policy;
-	file_put(h->file, TABLE_POLICIES, zxid, rt_slice_of(&exists, 1), history_slice(&h->policy));
+	file_put(h->file, TABLE_POLICIES, zxid, rt_slice_of(&exists, 1), rt_buf_view(&h->policy));
 	h->uncommitted_bytes += h->policy.len;
 }
 
@@ -147,13 +147,13 @@ static void write_lists(struct history *h)
 	struct rt_buf body;
 	rt_buf_init(&body, SIZE_MAX);
 	for (size_t i = 0; i < h->step_count; i++)
-		HISTORY_APPEND(&body, disk_history_step, &h->steps[i]);
-	file_put(h->file, TABLE_META, STEPS_ID, rt_slice_str(""), history_slice(&body));
+		RT_APPEND(&body, disk_history_step, &h->steps[i]);
+	file_put(h->file, TABLE_META, STEPS_ID, rt_slice_str(""), rt_buf_view(&body));
 	rt_buf_clear(&body);
 	subtree_gaps_encode(&h->subtree_gaps, &body);
 	if (body.len > 0)
 		file_require_format(h->file, DISK_HISTORY_FOLDS_FORMAT);
-	file_put(h->file, TABLE_META, SUBTREE_GAPS_ID, rt_slice_str(""), history_slice(&body));
+	file_put(h->file, TABLE_META, SUBTREE_GAPS_ID, rt_slice_str(""), rt_buf_view(&body));
 	uint8_t purged[DISK_HISTORY_PURGED_BYTES];
 	disk_history_purged_store(purged, &(struct disk_history_purged){ h->purged_zxid });
 	if (h->purged_zxid != 0)
@@ -384,7 +384,7 @@ static void restart(struct history *h, const struct history_item *item)
 static void record_policy(struct history *h, const struct history_item *item)
 {
 	struct rt_slice text = rt_slice_of(item->bytes, item->len);
-	if (item->has_policy == h->has_policy && rt_slice_eq(text, history_slice(&h->policy)))
+	if (item->has_policy == h->has_policy && rt_slice_eq(text, rt_buf_view(&h->policy)))
 		return;
 	h->has_policy = item->has_policy;
 	rt_buf_clear(&h->policy);

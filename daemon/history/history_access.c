@@ -45,7 +45,7 @@ void history_access_write(struct history *h)
 	struct rt_buf body;
 	rt_buf_init(&body, SIZE_MAX);
 	subtree_gaps_encode(&h->acl_gaps, &body);
-	file_put(h->file, TABLE_META, ACL_GAPS_ID, rt_slice_str(""), history_slice(&body));
+	file_put(h->file, TABLE_META, ACL_GAPS_ID, rt_slice_str(""), rt_buf_view(&body));
 	rt_buf_done(&body);
 }
 

@@ -148,7 +148,7 @@ static void write_pages(struct blobs *b, struct history_file *f, const uint8_t *
 			memcpy(last, p + whole, part - whole);
 			file_values_write(f, e.page * PAGE_BYTES + whole, last, sizeof last);
 		}
-		HISTORY_APPEND(extents, disk_history_extent, &e);
+		RT_APPEND(extents, disk_history_extent, &e);
 		p += part;
 		bytes -= part;
 	}
@@ -165,7 +165,7 @@ size_t blobs_put(struct blobs *b, struct history_file *f, int64_t id, struct rt_
 	rt_buf_init(&extents, SIZE_MAX);
 	write_pages(b, f, data.p, data.len - tail, &extents);
 	if (extents.len > 0)
-		file_put(f, TABLE_EXTENTS, id, rt_slice_str(""), history_slice(&extents));
+		file_put(f, TABLE_EXTENTS, id, rt_slice_str(""), rt_buf_view(&extents));
 	rt_buf_done(&extents);
 	if (tail > 0)
 		file_put(f, TABLE_TAILS, id, rt_slice_str(""),
@@ -211,7 +211,7 @@ static void move_extent(struct blobs *b, struct history_file *f, struct disk_his
 	if (kept.count > e.count)
 		kept.count = e.count;
 	if (kept.count > 0)
-		HISTORY_APPEND(extents, disk_history_extent, &kept);
+		RT_APPEND(extents, disk_history_extent, &kept);
 	struct disk_history_extent moved = { e.page + kept.count, e.count - kept.count };
 	if (moved.count == 0)
 		return;
@@ -237,8 +237,7 @@ void blobs_compact(struct blobs *b, struct history_file *f, uint64_t bytes)
 		for (struct disk_history_extent e; next_checked_extent(b, f, &row, true, &e);)
 			move_extent(b, f, e, end, &extents);
 		if (b->freed_count > freed_count)
-			file_put(f, TABLE_EXTENTS, row.id, rt_slice_str(""),
-				history_slice(&extents));
+			file_put(f, TABLE_EXTENTS, row.id, rt_slice_str(""), rt_buf_view(&extents));
 	}
 	rt_buf_done(&extents);
 }

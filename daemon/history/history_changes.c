@@ -157,9 +157,9 @@ static bool collect(void *arg, const struct record *record)
 		return false;
 	if (!incarnations_add(p->history, &p->incarnations, &c))
 		return false;
-	HISTORY_APPEND(&p->changes, wire_history_change, &c);
+	RT_APPEND(&p->changes, wire_history_change, &c);
 	if (is_fold)
-		HISTORY_APPEND(&p->folds, wire_history_fold, &record->fold);
+		RT_APPEND(&p->folds, wire_history_fold, &record->fold);
 	p->fold_count += is_fold;
 	tombstones_attach(&p->tombstones, record);
 	p->count++;
@@ -324,7 +324,7 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 		p.stop = p.has_met_fold ? WIRE_HISTORY_STOP_GAP : WIRE_HISTORY_STOP_MORE;
 	else if (backwards && p.stop == WIRE_HISTORY_STOP_END && begins_in_fold(h, &p))
 		p.stop = WIRE_HISTORY_STOP_GAP;
-	incarnations_trace(h, &p.incarnations, history_slice(&p.changes), q);
+	incarnations_trace(h, &p.incarnations, rt_buf_view(&p.changes), q);
 	struct wire_history_changes_response a = {
 		.changes = { p.changes.p, (uint32_t)p.changes.len, p.count },
 		.hidden = p.elsewhere_count,
@@ -343,11 +343,11 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 		q->resume_zxid = a.next.zxid;
 		err = ZK_LATER;
 	} else {
-		HISTORY_APPEND(&q->answer, wire_history_changes_response, &a);
+		RT_APPEND(&q->answer, wire_history_changes_response, &a);
 		struct wire_history_folds folds = { { p.folds.p, (uint32_t)p.folds.len,
 			p.fold_count } };
 		if (is_partial)
-			HISTORY_APPEND(&q->answer, wire_history_folds, &folds);
+			RT_APPEND(&q->answer, wire_history_folds, &folds);
 	}
 	rt_buf_done(&p.changes);
 	rt_buf_done(&p.folds);

@@ -194,7 +194,7 @@ static struct rt_slice fill(struct merge *m)
 			return m->last;
 		if (!values_load_old(m->history, &change, &node.version.data))
 			return m->end;
-		HISTORY_APPEND(&m->nodes, wire_history_node, &node);
+		RT_APPEND(&m->nodes, wire_history_node, &node);
 		tombstones_attach(&m->tombstones, change.block != 0 ? &change : NULL);
 		m->count++;
 		m->new_count += is_new;
@@ -244,7 +244,7 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 	if (err == ZK_LATER) {
 		history_cursor_encode(&cursor, m.cursor);
 	} else {
-		m.end = first_of(history_slice(&q->live_end), m.overlay.end);
+		m.end = first_of(rt_buf_view(&q->live_end), m.overlay.end);
 		h->work_bytes = (int64_t)h->options.work_bytes; /* the scan may have used it up */
 		tombstones_begin(h, q, &m.tombstones);
 		next_live(&m);
@@ -255,8 +255,8 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 	}
 	struct wire_history_nodes_response a = { .nodes = { m.nodes.p, (uint32_t)m.nodes.len,
 							 m.count },
-		.cursor = history_slice(&cursor) };
-	HISTORY_APPEND(&q->answer, wire_history_nodes_response, &a);
+		.cursor = rt_buf_view(&cursor) };
+	RT_APPEND(&q->answer, wire_history_nodes_response, &a);
 	rt_buf_done(&m.nodes);
 	rt_buf_done(&cursor);
 	/* Whatever existed below the path had the path above it. */

@@ -76,7 +76,7 @@ void overlays_drop(struct history *h)
 
 static struct history_cursor start_of(const struct overlay *w)
 {
-	return history_cursor_decode(history_slice(&w->start));
+	return history_cursor_decode(rt_buf_view(&w->start));
 }
 
 static uint32_t hash_of(const struct overlay *w, struct rt_slice path)
@@ -122,9 +122,9 @@ static void shrink(struct overlay *w, size_t bytes)
 
 static bool covers(const struct overlay *w, struct rt_slice path)
 {
-	struct rt_slice top = history_slice(&w->top);
+	struct rt_slice top = rt_buf_view(&w->top);
 	bool in_scope = scope_has(w->scope, top, path);
-	if (!in_scope || (w->end.len > 0 && history_path_compare(path, history_slice(&w->end)) > 0))
+	if (!in_scope || (w->end.len > 0 && history_path_compare(path, rt_buf_view(&w->end)) > 0))
 		return false;
 	struct history_cursor start = start_of(w);
 	return history_cursor_precedes(start, path) || path_is_within(start.path, path);
@@ -173,7 +173,7 @@ static bool visit_fold(void *arg, const struct record *r)
 	if (n != NULL)
 		n->marks |= of_siblings ? WIRE_HISTORY_MARK_UNKNOWN_CHILDREN
 					: WIRE_HISTORY_MARK_UNKNOWN;
-	w->may_lack_top |= of_siblings && rt_slice_eq(path, path_parent(history_slice(&w->top)));
+	w->may_lack_top |= of_siblings && rt_slice_eq(path, path_parent(rt_buf_view(&w->top)));
 	bound(w);
 	return true;
 }
@@ -209,7 +209,7 @@ static bool visit(void *arg, const struct record *r)
 	note(w, r);
 	if (w->scope != WIRE_HISTORY_SCOPE_NODE)
 		return true;
-	struct rt_slice top = history_slice(&w->top);
+	struct rt_slice top = rt_buf_view(&w->top);
 	bool own = !w->found_own && rt_slice_eq(c->path, top);
 	bool child = !w->found_child && change_is_structural(c) &&
 		     rt_slice_eq(path_parent(c->path), top);
@@ -220,7 +220,7 @@ static bool visit(void *arg, const struct record *r)
 
 static struct keys keys_of(const struct overlay *w)
 {
-	struct rt_slice top = history_slice(&w->top);
+	struct rt_slice top = rt_buf_view(&w->top);
 	struct keys keys = { 0 };
 	if (w->scope == WIRE_HISTORY_SCOPE_SUBTREE)
 		return keys_of_subtree(w->history, top);
@@ -252,7 +252,7 @@ static bool catch_up(struct overlay *w, int64_t newest_zxid)
 {
 	/* A fold that hides the state may begin before its zxid, or be of the top's siblings, outside the scope. */
 	struct keys siblings = { 0 };
-	keys_add_path(w->history, &siblings, KEY_CHILD_FOLD, path_parent(history_slice(&w->top)));
+	keys_add_path(w->history, &siblings, KEY_CHILD_FOLD, path_parent(rt_buf_view(&w->top)));
 	if (!scan_folds(w, keys_of_folds(w->history), &w->folds_scanned, w->zxid) ||
 		!(w->may_lack_top || scan_folds(w, siblings, &w->top_scanned, newest_zxid)))
 		return false;
@@ -277,9 +277,9 @@ static bool serves(const struct overlay *w, const struct wire_history_nodes_requ
 {
 	struct history_cursor cursor = history_cursor_decode(q->cursor);
 	return w != NULL && w->scope == q->scope && w->zxid == q->zxid &&
-	       rt_slice_eq(history_slice(&w->top), q->path) &&
+	       rt_slice_eq(rt_buf_view(&w->top), q->path) &&
 	       history_cursor_compare(start_of(w), cursor) <= 0 &&
-	       (w->end.len == 0 || history_cursor_precedes(cursor, history_slice(&w->end)));
+	       (w->end.len == 0 || history_cursor_precedes(cursor, rt_buf_view(&w->end)));
 }
 
 /* The slot that a new overlay may take; OVERLAYS for none. A scan in progress is never displaced, or several could keep
@@ -323,6 +323,6 @@ int32_t overlay_open(struct history *h, const struct wire_history_nodes_request 
 	if (!w->is_current || !serves(w, request)) /* it may have shrunk */
 		return ZK_LATER;
 	sort(w);
-	*ret = (struct overlay_view){ w->nodes, w->count, history_slice(&w->end), w->may_lack_top };
+	*ret = (struct overlay_view){ w->nodes, w->count, rt_buf_view(&w->end), w->may_lack_top };
 	return ZK_OK;
 }

@@ -12,7 +12,7 @@ static bool next_purge(const struct history *h, struct rt_reader *r, struct disk
 
 static struct rt_reader purges_of(const struct history *h)
 {
-	struct rt_slice list = history_slice(&h->purges);
+	struct rt_slice list = rt_buf_view(&h->purges);
 	return rt_reader_of(list.p, list.len);
 }
 

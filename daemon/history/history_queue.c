@@ -184,7 +184,7 @@ static void queue_policy(struct history_queue *q)
 	item->zxid = q->load.head.zxid;
 	item->has_policy = q->has_policy;
 	item->len = q->policy.len;
-	memcpy(item->bytes, history_slice(&q->policy).p, item->len);
+	memcpy(item->bytes, rt_buf_view(&q->policy).p, item->len);
 	q->policy_is_queued = true;
 }
 
@@ -233,7 +233,7 @@ static bool append_command(struct rt_buf *out, struct rt_vec identities)
 			continue;
 		struct wire_client_info info = { rt_slice_str(COMMAND_SCHEME),
 			rt_slice_of(who.scheme.p + len, who.scheme.len - len) };
-		HISTORY_APPEND(out, wire_client_info, &info);
+		RT_APPEND(out, wire_client_info, &info);
 		return true;
 	}
 	return false;
@@ -257,14 +257,14 @@ static void set_identities(struct history_queue *q, struct rt_vec identities)
 			continue;
 		else if (rt_slice_is(who.scheme, "digest"))
 			info.user = digest_names_user(&q->digest_names, who.id);
-		HISTORY_APPEND(&q->identities, wire_client_info, &info);
+		RT_APPEND(&q->identities, wire_client_info, &info);
 		q->identity_count++;
 	}
 }
 
 static struct rt_vec public_identities(struct history_queue *q, struct rt_vec identities)
 {
-	if (!rt_slice_eq(rt_slice_of(identities.p, identities.bytes), history_slice(&q->proved)))
+	if (!rt_slice_eq(rt_slice_of(identities.p, identities.bytes), rt_buf_view(&q->proved)))
 		set_identities(q, identities);
 	return (struct rt_vec){ q->identities.p, (uint32_t)q->identities.len, q->identity_count };
 }

@@ -25,13 +25,13 @@ int32_t answer_status(struct history *h, struct history_query *q, int64_t wall_m
 	};
 	int32_t err = request.time_ms >= 0 ? time_resolve(h, request.time_ms, &a.zxid_at) : ZK_OK;
 	a.zxid_at = a.zxid_at < a.newest_zxid ? a.zxid_at : a.newest_zxid;
-	HISTORY_APPEND(&q->answer, wire_history_status_response, &a);
+	RT_APPEND(&q->answer, wire_history_status_response, &a);
 	struct rt_buf subtrees;
 	rt_buf_init(&subtrees, SIZE_MAX);
 	subtree_gaps_encode(&h->subtree_gaps, &subtrees);
 	struct wire_history_subtree_gaps more = { { subtrees.p, (uint32_t)subtrees.len,
 		(int32_t)h->subtree_gaps.count } };
-	HISTORY_APPEND(&q->answer, wire_history_subtree_gaps, &more);
+	RT_APPEND(&q->answer, wire_history_subtree_gaps, &more);
 	rt_buf_done(&subtrees);
 	return err;
 }

@@ -113,7 +113,7 @@ void subtree_gaps_encode(const struct subtree_gaps *gaps, struct rt_buf *out)
 	for (size_t i = 0; i < gaps->count; i++) {
 		struct wire_history_subtree_gap g = { gaps->v[i].gap,
 			subtree_gap_path(&gaps->v[i]) };
-		HISTORY_APPEND(out, wire_history_subtree_gap, &g);
+		RT_APPEND(out, wire_history_subtree_gap, &g);
 	}
 }
 

@@ -66,8 +66,8 @@ static void merge(struct rt_buf *out, struct rt_slice old_body, struct disk_hist
 	while (next_tombstone(&r, &t))
 		if (t.path_key != added.path_key ||
 			(!overflows && !(supersedes && rt_slice_eq(t.entries, added.entries))))
-			HISTORY_APPEND(out, disk_history_tombstone, &t);
-	HISTORY_APPEND(out, disk_history_tombstone, &added);
+			RT_APPEND(out, disk_history_tombstone, &t);
+	RT_APPEND(out, disk_history_tombstone, &added);
 }
 
 static void add(
@@ -88,7 +88,7 @@ static void add(
 	struct rt_buf body;
 	rt_buf_init(&body, SIZE_MAX);
 	merge(&body, exists ? row.body : rt_slice_str(""), added, is_last);
-	file_put(h->file, TABLE_TOMBSTONES, id, rt_slice_str(""), history_slice(&body));
+	file_put(h->file, TABLE_TOMBSTONES, id, rt_slice_str(""), rt_buf_view(&body));
 	/* A new row may dirty a page of its own. */
 	h->uncommitted_bytes += body.len + (exists ? 0 : PAGE_BYTES);
 	if (segment == h->index.open_block)

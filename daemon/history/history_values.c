@@ -201,7 +201,7 @@ static bool read_value(struct history *h, struct rt_slice path, int64_t id, stru
 	while (count > 0)
 		if (!apply(h, &chain[--count], out))
 			return false;
-	return hash_of(h, path, history_slice(out)) == chain[0].row.hash;
+	return hash_of(h, path, rt_buf_view(out)) == chain[0].row.hash;
 }
 
 static bool load(struct history *h, struct rt_slice path, struct disk_history_reference reference,
@@ -213,7 +213,7 @@ static bool load(struct history *h, struct rt_slice path, struct disk_history_re
 		file_corrupt_value(h->file, reference.id);
 		return false;
 	}
-	*ret = history_slice(buffer);
+	*ret = rt_buf_view(buffer);
 	return true;
 }
 

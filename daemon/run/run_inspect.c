@@ -58,7 +58,7 @@ static int configure(struct run_conf *conf, const char *scratch, struct rt_err *
 	rt_buf_init(&digest, SIZE_MAX);
 	conf->auth.digest_enabled = true;
 	rc = digest_identity(
-		run_conf_digest_algorithm(conf), history_slice(&login), &digest, ret_err);
+		run_conf_digest_algorithm(conf), rt_buf_view(&login), &digest, ret_err);
 	rt_buf_char(&digest, '\0');
 	free(conf->super_digest);
 	free(conf->data_dir);

@@ -51,7 +51,7 @@ static struct rt_vec full_identities(
 		rt_buf_clear(&digest);
 	for (struct wire_client_info one;
 		rt_left(&r) > 0 && wire_client_info_decode(&r, &one) == 0;)
-		PORT_PUT(out, disk_identity, one.auth_scheme,
+		RT_PUT(out, disk_identity, one.auth_scheme,
 			rt_slice_is(one.auth_scheme, "digest") ? rt_slice_of(digest.p, digest.len)
 							       : one.user);
 	rt_buf_done(&digest);

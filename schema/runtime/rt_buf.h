@@ -68,6 +68,30 @@ __attribute__((format(printf, 2, 3))) void rt_buf_fmt(struct rt_buf *b, const ch
 __attribute__((format(printf, 2, 0))) void rt_buf_vfmt(
 	struct rt_buf *b, const char *fmt, va_list ap);
 
+/* The contents, valid until the buffer changes. Never a null slice. */
+static inline struct rt_slice rt_buf_view(const struct rt_buf *b)
+{
+	return b->len > 0 ? rt_slice_of(b->p, b->len) : rt_slice_str("");
+}
+
+/* A writer over n more bytes, which must not exceed the buffer's maximum. */
+static inline struct rt_writer rt_buf_writer(struct rt_buf *b, size_t n)
+{
+	uint8_t *p = rt_buf_grow(b, n);
+	ASSERT(p != NULL || n == 0);
+	return rt_writer_of(p, n);
+}
+
+/* Appends a record of a generated codec in that way. RT_APPEND takes a pointer to it, and RT_PUT its initialisers:
+ * RT_PUT(out, keys_span, .key = key). */
+#define RT_APPEND(out, record, value)                                                              \
+	do {                                                                                       \
+		const struct record *value_ = (value);                                             \
+		struct rt_writer writer_ = rt_buf_writer(out, record##_size(value_));              \
+		record##_encode(&writer_, value_);                                                 \
+	} while (0)
+#define RT_PUT(out, record, ...) RT_APPEND(out, record, (&(struct record){ __VA_ARGS__ }))
+
 /* Drops the first n bytes. */
 void rt_buf_drop(struct rt_buf *b, size_t n);
 

@@ -50,7 +50,7 @@ static void check_text(const char *path)
 	consul_clean_path(path, &once);
 	rt_buf_char(&once, '\0');
 	consul_clean_path((const char *)once.p, &twice);
-	ASSERT(rt_slice_is(consul_slice(&twice), (const char *)once.p));
+	ASSERT(rt_slice_is(rt_buf_view(&twice), (const char *)once.p));
 	if (consul_parse_session_id(path + 1, &lease) && lease != CONSUL_NO_SUCH_LEASE) {
 		rt_buf_clear(&once);
 		consul_format_session_id(lease, &once);

@@ -211,10 +211,10 @@ static int32_t read_pages(struct question *q)
 			wrong(q, q->request.path, "has no last page");
 		struct rt_buf request;
 		rt_buf_init(&request, SIZE_MAX);
-		q->request.cursor = history_slice(&cursor);
+		q->request.cursor = rt_buf_view(&cursor);
 		MAKE(&request, wire_history_nodes_request, q->request);
 		struct history_query *query =
-			ask(q, WIRE_OP_PANDO_HISTORY_NODES, &request, history_slice(&live));
+			ask(q, WIRE_OP_PANDO_HISTORY_NODES, &request, rt_buf_view(&live));
 		struct rt_reader r = rt_reader_of(query->answer.p, query->answer.len);
 		struct wire_history_nodes_response page;
 		if ((err = query->err) == ZK_OK) {

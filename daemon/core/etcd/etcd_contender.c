@@ -9,23 +9,10 @@
 
 #define SESSION_TTL_MS 60000 /* of the lease for a contender that brings none */
 
-#define APPEND(out, record, ...)                                                                   \
-	do {                                                                                       \
-		struct record value_ = { __VA_ARGS__ };                                            \
-		size_t bytes_ = record##_size(&value_);                                            \
-		struct rt_writer writer_ = rt_writer_of(rt_buf_grow(out, bytes_), bytes_);         \
-		record##_encode(&writer_, &value_);                                                \
-	} while (0)
-
 /* Decodes a record that a shard has encoded, and that is therefore valid. */
 #define DECODE(reader, record, ret)                                                                \
 	(*(ret) = (struct record){ 0 },                                                            \
 		record##_decode(reader, ret) == 0 ? (void)0 : UNREACHABLE(#record))
-
-static struct rt_slice slice_of(const struct rt_buf *b)
-{
-	return b->len > 0 ? rt_slice_of(b->p, b->len) : rt_slice_str("");
-}
 
 static struct keys_span only(struct rt_slice key)
 {
@@ -78,13 +65,13 @@ static void draft_begin(struct draft *d, struct rt_slice key, uint8_t target, in
 	rt_buf_init(&d->compare, SIZE_MAX);
 	rt_buf_init(&d->ops, SIZE_MAX);
 	rt_buf_init(&d->body, SIZE_MAX);
-	APPEND(&d->compare, keys_compare, only(key), target, WIRE_COMPARE_RELATION_EQUAL, revision,
+	RT_PUT(&d->compare, keys_compare, only(key), target, WIRE_COMPARE_RELATION_EQUAL, revision,
 		rt_slice_str(""));
 }
 
 static void draft_add(struct draft *d, uint8_t kind)
 {
-	APPEND(&d->ops, keys_op, kind, { (const uint8_t *)"", 0, 0 }, slice_of(&d->body));
+	RT_PUT(&d->ops, keys_op, kind, { (const uint8_t *)"", 0, 0 }, rt_buf_view(&d->body));
 	rt_buf_clear(&d->body);
 	d->op_count++;
 }
@@ -93,7 +80,7 @@ static void draft_end(struct draft *d, struct keys_space space, struct rt_buf *o
 {
 	struct rt_vec compares = { d->compare.p, (uint32_t)d->compare.len, 1 };
 	struct rt_vec ops = { d->ops.p, (uint32_t)d->ops.len, d->op_count }, none = { ops.p, 0, 0 };
-	APPEND(out, keys_txn_request, space, { compares, ops, d->runs_either_way ? ops : none });
+	RT_PUT(out, keys_txn_request, space, { compares, ops, d->runs_either_way ? ops : none });
 	rt_buf_done(&d->compare);
 	rt_buf_done(&d->ops);
 	rt_buf_done(&d->body);
@@ -105,9 +92,9 @@ static void put_enqueue(const struct contender *c, struct rt_buf *out)
 	struct rt_slice key = contender_key(c);
 	draft_begin(&d, key, KEYS_TARGET_CREATE_REVISION, 0);
 	d.runs_either_way = true; /* E1 */
-	APPEND(&d.body, keys_put, .key = key, .value = slice_of(&c->value), .lease = c->lease);
+	RT_PUT(&d.body, keys_put, .key = key, .value = rt_buf_view(&c->value), .lease = c->lease);
 	draft_add(&d, KEYS_OP_KIND_PUT);
-	APPEND(&d.body, keys_range, .span = only(key), .flags = KEYS_RANGE_FLAG_KEYS_ONLY);
+	RT_PUT(&d.body, keys_range, .span = only(key), .flags = KEYS_RANGE_FLAG_KEYS_ONLY);
 	draft_add(&d, KEYS_OP_KIND_RANGE);
 	draft_end(&d, c->space, out);
 }
@@ -121,7 +108,7 @@ static void put_look(const struct contender *c, struct rt_buf *out)
 	rt_buf_put(&end, c->key.p, c->name_len);
 	rt_buf_char(&end, '/' + 1);
 	draft_begin(&d, contender_key(c), KEYS_TARGET_CREATE_REVISION, c->created);
-	APPEND(&d.body, keys_range, .span = { rt_slice_of(c->key.p, end.len), slice_of(&end) },
+	RT_PUT(&d.body, keys_range, .span = { rt_slice_of(c->key.p, end.len), rt_buf_view(&end) },
 		.limit = 1, .sort = KEYS_TARGET_CREATE_REVISION,
 		.flags = KEYS_RANGE_FLAG_DESCENDING | KEYS_RANGE_FLAG_KEYS_ONLY,
 		.max_create_revision = c->created - 1);
@@ -135,7 +122,7 @@ static void put_leave(
 {
 	struct draft d;
 	draft_begin(&d, key, KEYS_TARGET_MOD_REVISION, queued); /* E1 */
-	APPEND(&d.body, keys_delete, only(key), false);
+	RT_PUT(&d.body, keys_delete, only(key), false);
 	draft_add(&d, KEYS_OP_KIND_DELETE);
 	draft_end(&d, space, out);
 }
@@ -143,7 +130,7 @@ static void put_leave(
 int32_t contender_request(struct contender *c, struct rt_buf *out)
 {
 	if (c->phase == CONTENDER_GRANTING) {
-		APPEND(out, keys_grant_request, c->space,
+		RT_PUT(out, keys_grant_request, c->space,
 			{ .ttl_ms = SESSION_TTL_MS, .note = rt_slice_str("") });
 		return WIRE_OP_PANDO_KEYS_GRANT;
 	}
@@ -158,7 +145,7 @@ int32_t contender_request(struct contender *c, struct rt_buf *out)
 	ASSERT(c->phase == CONTENDER_WATCHING);
 	struct keys_space space = c->space;
 	space.flags |= KEYS_SPACE_FLAG_STALE;
-	APPEND(out, keys_watch_request, space, ++c->watch_id, only(slice_of(&c->ahead)),
+	RT_PUT(out, keys_watch_request, space, ++c->watch_id, only(rt_buf_view(&c->ahead)),
 		c->looked + 1, KEYS_WATCH_FLAG_SIGNAL | KEYS_WATCH_FLAG_NO_PUTS);
 	return WIRE_OP_PANDO_KEYS_WATCH;
 }

@@ -21,9 +21,7 @@ static void append(struct rt_buf *list, struct key_restriction restriction)
 {
 	struct archive_restriction stored = { restriction.kind, restriction.revision,
 		restriction.path, restriction.acl };
-	size_t bytes = archive_restriction_size(&stored);
-	struct rt_writer w = rt_writer_of(rt_buf_grow(list, bytes), bytes);
-	archive_restriction_encode(&w, &stored);
+	RT_APPEND(list, archive_restriction, &stored);
 }
 
 /* A restriction that keeps out at least those whom this one does, and can stand for others like it. */

@@ -226,9 +226,7 @@ int32_t access_put_subtrees(
 		last.auth_scheme = rt_slice_str(state_find(view, rule->target) != NULL
 							? POLICY_SUBTREE
 							: POLICY_MISSING_SUBTREE);
-		size_t bytes = wire_client_info_size(&last);
-		struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
-		wire_client_info_encode(&w, &last);
+		RT_APPEND(out, wire_client_info, &last);
 		count++;
 	}
 	return count;

@@ -90,10 +90,10 @@ static bool add_child(struct page *p, const struct znode *child)
 				    FIXED_BYTES + bytes + name_bytes > p->srv->config.reply_bytes))
 		return false;
 
-	struct rt_writer w = rt_writer_of(rt_buf_grow(&p->names, name_bytes), name_bytes);
+	struct rt_writer w = rt_buf_writer(&p->names, name_bytes);
 	rt_put_slice(&w, name);
 	if (detailed) {
-		w = rt_writer_of(rt_buf_grow(&p->details, detail_bytes), detail_bytes);
+		w = rt_buf_writer(&p->details, detail_bytes);
 		wire_child_detail_encode(&w, &detail);
 	}
 	if (p->count++ == 0 && p->request.flags & WIRE_PAGE_FLAG_WATCH_FIRST && detail.err == ZK_OK)

@@ -26,9 +26,7 @@ bool purges_forbid(const struct op_context *c, const struct write *w)
 
 static void append(struct rt_buf *out, const struct disk_history_purge *purge)
 {
-	size_t bytes = disk_history_purge_size(purge);
-	struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
-	disk_history_purge_encode(&w, purge);
+	RT_APPEND(out, disk_history_purge, purge);
 }
 
 /* The new purge, and then the earlier ones that it does not cover. The last place of a full list goes to a purge of

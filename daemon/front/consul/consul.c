@@ -86,7 +86,7 @@ static void serve_self(struct http_request *req, void *arg)
 	os_json_set(config, "Version", json_string(VERSION));
 	os_json_set(config, "SessionTTLMin", json_integer(CONSUL_TTL_MIN_MS * INT64_C(1000000)));
 	os_json_set(member, "Name", os_json_text(rt_slice_str(options->node_name)));
-	os_json_set(member, "Addr", os_json_text(consul_slice(&host)));
+	os_json_set(member, "Addr", os_json_text(rt_buf_view(&host)));
 	add_gossip_fields(member);
 	rt_buf_done(&host);
 	os_json_set(self, "Config", config);

@@ -267,7 +267,7 @@ static void take_reply(struct port_request *request, struct port_reply *reply)
 void consul_send(struct consul_call *call, int32_t op, struct rt_buf *body, uint8_t expected_status,
 	consul_reply_fn *on_reply)
 {
-	consul_send_frame(call, op, port_frame_of(consul_slice(body)), expected_status, on_reply);
+	consul_send_frame(call, op, port_frame_of(rt_buf_view(body)), expected_status, on_reply);
 	rt_buf_done(body);
 }
 
@@ -341,7 +341,7 @@ static void log_in(struct consul_call *call)
 			&credential, "%s%s", strchr(token, ':') == NULL ? TOKEN_USER : "", token);
 	call->client = port_client_new(call->consul->port, caller, NULL, NULL);
 	call->login = port_login_get(
-		call->client, token != NULL ? consul_slice(&credential) : caller->basic);
+		call->client, token != NULL ? rt_buf_view(&credential) : caller->basic);
 	ASSERT(call->login != NULL);
 	if (token != NULL)
 		explicit_bzero(credential.p, credential.len);

@@ -60,11 +60,6 @@ struct consul_call {
 	const char *node;            /* whose sessions are listed; NULL for all */
 };
 
-static inline struct rt_slice consul_slice(const struct rt_buf *b)
-{
-	return b->len > 0 ? rt_slice_of(b->p, b->len) : rt_slice_str("");
-}
-
 /* ---- consul_call.c ---- */
 
 /* A call with the caller's login and the common parameters; NULL if the request has been refused. */

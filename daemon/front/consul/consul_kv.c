@@ -84,7 +84,7 @@ static void send_read(struct consul_call *call)
 	consul_encode_read(consul_space(call), &call->op,
 		consul_has(call, "keys") ? KEYS_RANGE_FLAG_KEYS_ONLY : 0, &frame.bytes);
 	call->lending = lending_of(call);
-	PORT_PUT(&frame.bytes, keys_lending, call->lending.separator, call->lending.prefix_bytes);
+	RT_PUT(&frame.bytes, keys_lending, call->lending.separator, call->lending.prefix_bytes);
 	consul_prepare_wait(call);
 	consul_send_frame(call, WIRE_OP_PANDO_KEYS_READ, frame, KEYS_STATUS_OK, on_read);
 }
@@ -186,9 +186,9 @@ static bool check_path(struct http_request *req)
 	consul_clean_path(path, &clean);
 	if (*http_subpath(req) == '\0')
 		rt_buf_char(&clean, '/');
-	bool is_clean = rt_slice_is(consul_slice(&clean), path);
+	bool is_clean = rt_slice_is(rt_buf_view(&clean), path);
 	if (!is_clean)
-		redirect(req, consul_slice(&clean));
+		redirect(req, rt_buf_view(&clean));
 	rt_buf_done(&clean);
 	return is_clean;
 }

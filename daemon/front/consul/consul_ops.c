@@ -18,7 +18,7 @@ struct keys_span consul_span(struct rt_slice key, bool is_prefix, struct rt_buf 
 	if (end->len > 0)
 		end->p[end->len - 1]++;
 	return (struct keys_span){ key.len > 0 ? key : zero,
-		end->len > 0 ? consul_slice(end) : zero };
+		end->len > 0 ? rt_buf_view(end) : zero };
 }
 
 /* Operations go straight to `out`, so that a value is copied once. */
@@ -31,7 +31,7 @@ struct encoder {
 
 static void encoder_init(struct encoder *e, struct keys_space space, struct rt_buf *out)
 {
-	PORT_PUT(out, keys_space, space.root, space.dialect, space.flags);
+	RT_PUT(out, keys_space, space.root, space.dialect, space.flags);
 	port_put_count(out, 0); /* of comparisons */
 	*e = (struct encoder){ .out = out, .count_at = out->len };
 	port_put_count(out, 0);
@@ -58,7 +58,7 @@ static void encoder_finish(struct encoder *e)
 static void add_guard(
 	struct encoder *e, struct rt_slice key, uint8_t target, uint8_t relation, int64_t number)
 {
-	PORT_PUT(&e->guards, keys_compare, .span = consul_span(key, false, NULL), .target = target,
+	RT_PUT(&e->guards, keys_compare, .span = consul_span(key, false, NULL), .target = target,
 		.relation = relation, .number = number);
 	e->guard_count++;
 }
@@ -77,7 +77,7 @@ static void require_key(struct encoder *e, struct rt_slice key)
 static void add_op(struct encoder *e, uint8_t kind)
 {
 	end_op(e);
-	PORT_PUT(e->out, keys_op, .kind = kind,
+	RT_PUT(e->out, keys_op, .kind = kind,
 		.guards = { e->guards.p, (uint32_t)e->guards.len, e->guard_count },
 		.body = rt_slice_str(""));
 	e->body_at = e->out->len;
@@ -97,21 +97,21 @@ static int64_t lease_of(const struct consul_op *op)
 static void add_put(struct encoder *e, const struct consul_op *op, uint8_t flags)
 {
 	add_op(e, KEYS_OP_KIND_PUT);
-	PORT_PUT(e->out, keys_put, .key = op->key, .value = op->value,
+	RT_PUT(e->out, keys_put, .key = op->key, .value = op->value,
 		.lease = flags != 0 ? lease_of(op) : 0, .user_flags = op->flags, .flags = flags);
 }
 
 static void add_delete(struct encoder *e, const struct consul_op *op)
 {
 	add_op(e, KEYS_OP_KIND_DELETE);
-	PORT_PUT(e->out, keys_delete,
+	RT_PUT(e->out, keys_delete,
 		.span = consul_span(op->key, op->verb == CONSUL_DELETE_TREE, &e->end));
 }
 
 static void add_range(struct encoder *e, const struct consul_op *op, uint8_t flags)
 {
 	add_op(e, KEYS_OP_KIND_RANGE);
-	PORT_PUT(e->out, keys_range,
+	RT_PUT(e->out, keys_range,
 		.span = consul_span(op->key, op->verb == CONSUL_GET_TREE, &e->end), .flags = flags);
 }
 

@@ -20,7 +20,7 @@ static json_t *id_json(int64_t lease)
 	struct rt_buf id;
 	rt_buf_init(&id, SIZE_MAX);
 	consul_format_session_id(lease, &id);
-	json_t *text = os_json_text(consul_slice(&id));
+	json_t *text = os_json_text(rt_buf_view(&id));
 	rt_buf_done(&id);
 	return text;
 }
@@ -94,7 +94,7 @@ void consul_create_session(struct http_request *req, void *arg)
 	rt_buf_init(&body, SIZE_MAX);
 	if (consul_session_parse(
 		    http_body(req), consul->options.node_name, &note, &lease, &error)) {
-		PORT_PUT(&body, keys_grant_request, port_space(consul->port, false), lease);
+		RT_PUT(&body, keys_grant_request, port_space(consul->port, false), lease);
 		consul_send(call, WIRE_OP_PANDO_KEYS_GRANT, &body, KEYS_STATUS_OK, on_created);
 	} else {
 		consul_reply_error(call, &error);
@@ -128,7 +128,7 @@ static void send_about_lease(struct consul_call *call, int32_t op, consul_reply_
 		return;
 	struct rt_buf body;
 	rt_buf_init(&body, SIZE_MAX);
-	PORT_PUT(&body, keys_lease_request, port_space(call->consul->port, false), call->lease);
+	RT_PUT(&body, keys_lease_request, port_space(call->consul->port, false), call->lease);
 	consul_send(call, op, &body, KEYS_STATUS_LEASE_NOT_FOUND, on_reply);
 }
 
@@ -177,7 +177,7 @@ static void send_list(struct consul_call *call)
 {
 	struct rt_buf body;
 	rt_buf_init(&body, SIZE_MAX);
-	PORT_PUT(&body, keys_leases_request, .space = consul_space(call), .id = call->lease);
+	RT_PUT(&body, keys_leases_request, .space = consul_space(call), .id = call->lease);
 	consul_send(call, WIRE_OP_PANDO_KEYS_LEASES, &body, KEYS_STATUS_LEASE_NOT_FOUND, on_listed);
 }
 

@@ -30,7 +30,7 @@ static void add_error(struct answer *a, size_t op_index)
 {
 	rt_buf_fmt(&a->body->text, "%s{\"OpIndex\":%zu,\"What\":", a->count++ > 0 ? "," : "",
 		op_index);
-	consul_format_string(consul_slice(&a->what), &a->body->text);
+	consul_format_string(rt_buf_view(&a->what), &a->body->text);
 	rt_buf_char(&a->body->text, '}');
 	rt_buf_clear(&a->what);
 }
@@ -148,7 +148,7 @@ void consul_serve_txn(struct http_request *req, void *arg)
 	call->query.allows_stale &= !writes(&call->txn);
 	consul_encode_ops(consul_space(call), call->txn.ops, call->txn.count, &frame.bytes);
 	if (!writes(&call->txn))
-		PORT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));
+		RT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));
 	consul_send_frame(call,
 		writes(&call->txn) ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ, frame,
 		KEYS_STATUS_FAILED, on_done);

@@ -74,11 +74,11 @@ void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *rea
 	struct rt_buf end, body;
 	rt_buf_init(&end, SIZE_MAX);
 	rt_buf_init(&body, SIZE_MAX);
-	PORT_PUT(&body, keys_watch_request, .space = consul_space(call),
+	RT_PUT(&body, keys_watch_request, .space = consul_space(call),
 		.span = consul_span(call->op.key, is_prefix, &end), .start_revision = revision + 1,
 		.flags = is_prefix ? KEYS_WATCH_FLAG_SIGNAL : KEYS_WATCH_FLAG_LEND);
 	call->read_again = read_again;
-	port_watcher_send(call->watcher, WIRE_OP_PANDO_KEYS_WATCH, consul_slice(&body),
+	port_watcher_send(call->watcher, WIRE_OP_PANDO_KEYS_WATCH, rt_buf_view(&body),
 		&call->request, on_watching);
 	rt_buf_done(&end);
 	rt_buf_done(&body);

@@ -79,14 +79,13 @@ static void write_node(struct rpc *call, struct arena *arena, const char *path,
 	struct port_frame frame = port_frame_new(text.len);
 	struct rt_slice acl = ARENA_ENCODE(arena, wire_acl, POLICY_NODE_RIGHTS,
 		{ rt_slice_str(POLICY_SUPER), rt_slice_str("") });
-	PORT_PUT(&frame.bytes, wire_delegation, .if_mzxid = -1,
+	RT_PUT(&frame.bytes, wire_delegation, .if_mzxid = -1,
 		.op = old->exists ? WIRE_OP_SET_DATA : WIRE_OP_CREATE);
 	if (old->exists)
-		PORT_PUT(&frame.bytes, wire_set_data_request, rt_slice_str(path), text,
-			old->version);
+		RT_PUT(&frame.bytes, wire_set_data_request, rt_slice_str(path), text, old->version);
 	else
-		PORT_PUT(&frame.bytes, wire_create_request, .path = rt_slice_str(path),
-			.data = text, .acl = { acl.p, acl.len, 1 });
+		RT_PUT(&frame.bytes, wire_create_request, .path = rt_slice_str(path), .data = text,
+			.acl = { acl.p, acl.len, 1 });
 	call->writing = true;
 	port_send_frame(call->login, WIRE_OP_PANDO_DELEGATED, frame, &call->request, on_written);
 }
@@ -202,7 +201,7 @@ static void on_identified(struct port_request *request, struct port_reply *reply
 		return;
 	}
 	struct port_frame frame = port_frame_new(0);
-	PORT_PUT(&frame.bytes, wire_sync_request, rt_slice_str("/"));
+	RT_PUT(&frame.bytes, wire_sync_request, rt_slice_str("/"));
 	port_send_frame(call->login, WIRE_OP_SYNC, frame, &call->request, on_synced);
 }
 

@@ -397,7 +397,7 @@ void rpc_ask_txn(struct rpc *call, struct arena *arena, const Etcdserverpb__TxnR
 	struct etcd_status status =
 		etcd_txn_translate(request, rpc_space(call, false), &frame.bytes, &writes);
 	if (call->borrows && !writes)
-		PORT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));
+		RT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));
 	if (status.code == GRPC_OK && port_frame_bytes(&frame) > KEYS_REQUEST_BYTES)
 		status = ETCD_TOO_LARGE;
 	if (status.code != GRPC_OK) {

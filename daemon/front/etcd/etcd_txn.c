@@ -34,7 +34,7 @@ static struct etcd_status translate_range(
 	unsigned flags = ((unsigned)range->sort_order == descend ? KEYS_RANGE_FLAG_DESCENDING : 0) |
 			 (range->keys_only ? KEYS_RANGE_FLAG_KEYS_ONLY : 0) |
 			 (range->count_only ? KEYS_RANGE_FLAG_COUNT_ONLY : 0);
-	PORT_PUT(t->out, keys_range, .span = span_of(range->key, range->range_end),
+	RT_PUT(t->out, keys_range, .span = span_of(range->key, range->range_end),
 		.revision = range->revision, .limit = range->limit,
 		.sort = targets[range->sort_target], .flags = (uint8_t)flags,
 		.min_mod_revision = range->min_mod_revision,
@@ -56,7 +56,7 @@ static struct etcd_status translate_put(struct translation *t, const Etcdserverp
 			 (put->ignore_value ? KEYS_PUT_FLAG_KEEP_VALUE : 0) |
 			 (put->ignore_lease ? KEYS_PUT_FLAG_SAME_LEASE : 0);
 	t->writes = true;
-	PORT_PUT(t->out, keys_put, .key = slice_of_bytes(put->key),
+	RT_PUT(t->out, keys_put, .key = slice_of_bytes(put->key),
 		.value = slice_of_bytes(put->value), .lease = put->lease, .flags = (uint8_t)flags);
 	return ETCD_OK;
 }
@@ -67,7 +67,7 @@ static struct etcd_status translate_delete(
 	if (request->key.len == 0)
 		return EMPTY_KEY;
 	t->writes = true;
-	PORT_PUT(t->out, keys_delete, .span = span_of(request->key, request->range_end),
+	RT_PUT(t->out, keys_delete, .span = span_of(request->key, request->range_end),
 		.previous = request->prev_kv != 0);
 	return ETCD_OK;
 }
@@ -111,7 +111,7 @@ static struct etcd_status translate_compares(
 		struct etcd_status status = translate_compare(request->compare[i], &c);
 		if (status.code != GRPC_OK)
 			return status;
-		PORT_PUT(t->out, keys_compare, c.span, c.target, c.relation, c.number, c.value);
+		RT_PUT(t->out, keys_compare, c.span, c.target, c.relation, c.number, c.value);
 	}
 	return ETCD_OK;
 }
@@ -130,7 +130,7 @@ static struct etcd_status translate_op(
 	bool stale = kind == KEYS_OP_KIND_RANGE && op->request_range->serializable;
 	t->stale_ranges += stale;
 	t->other_ops += !stale;
-	PORT_PUT(t->out, keys_op, .kind = kind, .body = rt_slice_str(""));
+	RT_PUT(t->out, keys_op, .kind = kind, .body = rt_slice_str(""));
 	size_t body_at = t->out->len;
 	/* This is etcd's answer to an operation of no known kind. */
 	struct etcd_status status = etcd_status_of_keys(KEYS_STATUS_KEY_NOT_FOUND);

@@ -162,7 +162,7 @@ void port_caller_init(struct port_caller *caller, const struct http_caller *from
 	memcpy(caller->peer.name, from->name, sizeof from->name);
 	rt_buf_init(&caller->identities, SIZE_MAX);
 	for (size_t i = 0; i < from->identity_count; i++)
-		PORT_PUT(&caller->identities, wire_id, from->identities[i].scheme,
+		RT_PUT(&caller->identities, wire_id, from->identities[i].scheme,
 			from->identities[i].id);
 }
 
@@ -186,7 +186,7 @@ void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct p
 		return;
 	struct rt_buf login;
 	rt_buf_init(&login, SIZE_MAX);
-	PORT_PUT(&login, wire_auth_packet, 0, rt_slice_str("digest"), credential);
+	RT_PUT(&login, wire_auth_packet, 0, rt_slice_str("digest"), credential);
 	port_conn_request(conn, WIRE_XID_AUTH, WIRE_OP_AUTH, rt_slice_of(login.p, login.len));
 	conn->unanswered = 0; /* nobody waits for that reply */
 	rt_list_remove(&conn->waiting);

@@ -15,16 +15,6 @@
 	(*(ret) = (struct record){ 0 },                                                            \
 		record##_decode(reader, ret) == 0 ? (void)0 : UNREACHABLE(#record))
 
-/* Appends a generated record, given by its initialisers, to a buffer without a bound:
- * PORT_PUT(out, keys_span, .key = key). */
-#define PORT_PUT(out, record, ...)                                                                 \
-	do {                                                                                       \
-		struct record value_ = { __VA_ARGS__ };                                            \
-		size_t bytes_ = record##_size(&value_);                                            \
-		struct rt_writer writer_ = rt_writer_of(rt_buf_grow(out, bytes_), bytes_);         \
-		record##_encode(&writer_, &value_);                                                \
-	} while (0)
-
 /* For a record that ends with a buffer, and was appended with an empty one: everything since then is that buffer. */
 static inline void port_close_buffer(struct rt_buf *out, size_t record_end)
 {

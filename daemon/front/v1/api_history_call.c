@@ -172,8 +172,7 @@ static void on_nodes(struct call *call, struct reply *reply);
 static void ask_nodes(struct call *call)
 {
 	struct wire_history_nodes_request *q = &history_of(call)->nodes;
-	struct rt_writer w = api_room(call_body(call), wire_history_nodes_request_size(q));
-	wire_history_nodes_request_encode(&w, q);
+	RT_APPEND(call_body(call), wire_history_nodes_request, q);
 	call_read(call, WIRE_OP_PANDO_HISTORY_NODES, 0, on_nodes);
 }
 

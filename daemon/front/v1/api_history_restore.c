@@ -39,8 +39,7 @@ static void put_attributes(
 		node->key_role == PANDO_ROLE_KEY ? past_key_owner(node) : (int64_t)WIRE_OWNER_KEPT,
 		node->key_flags };
 	api_put_multi_op(body, WIRE_OP_PANDO_KEYS_ATTRIBUTES);
-	struct rt_writer w = api_room(body, keys_attributes_request_size(&q));
-	keys_attributes_request_encode(&w, &q);
+	RT_APPEND(body, keys_attributes_request, &q);
 }
 
 /* The number of operations that put_step makes of a step. */

@@ -8,16 +8,9 @@
 
 #define TOKEN_BYTES (8 + 4 + API_PASSWD_BYTES)
 
-struct rt_writer api_room(struct rt_buf *out, size_t bytes)
-{
-	uint8_t *p = rt_buf_grow(out, bytes);
-	ASSERT(p != NULL);
-	return rt_writer_of(p, bytes);
-}
-
 void api_put_slice(struct rt_buf *out, struct rt_slice bytes)
 {
-	struct rt_writer w = api_room(out, rt_slice_size(bytes));
+	struct rt_writer w = rt_buf_writer(out, rt_slice_size(bytes));
 	rt_put_slice(&w, bytes);
 }
 
@@ -101,8 +94,8 @@ bool api_parse_cursor(const char *text, int64_t *ret_zxid, struct rt_buf *cursor
 {
 	const char *end = take_number(text, INT64_MAX, ret_zxid);
 	size_t bytes = end != NULL && *end == '-' ? strlen(end + 1) / 2 : 0, len = 0;
-	return bytes > 0 &&
-	       OPENSSL_hexstr2buf_ex(api_room(cursor, bytes).p, bytes, &len, end + 1, '\0') == 1;
+	return bytes > 0 && OPENSSL_hexstr2buf_ex(rt_buf_writer(cursor, bytes).p, bytes, &len,
+				    end + 1, '\0') == 1;
 }
 
 bool api_path_is_valid(struct rt_slice path, bool sequential)

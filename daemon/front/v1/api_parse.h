@@ -11,17 +11,8 @@
 #define API_TXN_OPS 1000
 #define API_PASSWD_BYTES 16
 
-/* A writer over `bytes` more bytes of a buffer without a bound. */
-struct rt_writer api_room(struct rt_buf *out, size_t bytes);
-
 /* Appends a record of wire.def, given by its initialisers, to a buffer without a bound. */
-#define API_PUT(out, record, ...)                                                                  \
-	do {                                                                                       \
-		struct wire_##record value_ = { __VA_ARGS__ };                                     \
-		size_t bytes_ = wire_##record##_size(&value_);                                     \
-		struct rt_writer writer_ = api_room(out, bytes_);                                  \
-		wire_##record##_encode(&writer_, &value_);                                         \
-	} while (0)
+#define API_PUT(out, record, ...) RT_PUT(out, wire_##record, __VA_ARGS__)
 
 /* Appends a length and the bytes, as the protocol has them. */
 void api_put_slice(struct rt_buf *out, struct rt_slice bytes);

@@ -94,11 +94,7 @@ const char *http_unknown_query(const struct http_request *req, const char *const
 	return NULL;
 }
 
-struct rt_slice http_body(struct http_request *req)
-{
-	const struct rt_buf *body = &req->message.body;
-	return body->len > 0 ? rt_slice_of(body->p, body->len) : rt_slice_str("");
-}
+struct rt_slice http_body(struct http_request *req) { return rt_buf_view(&req->message.body); }
 
 bool http_closed(const struct http_request *req)
 {

@@ -101,8 +101,7 @@ void tls_quote_subject(const X509 *certificate, struct rt_buf *out)
 	struct rt_buf subject;
 	rt_buf_init(&subject, QUOTED_SUBJECT_BYTES);
 	(void)tls_format_name(X509_get_subject_name(certificate), &subject);
-	rt_buf_quoted(
-		out, subject.len > 0 ? rt_slice_of(subject.p, subject.len) : rt_slice_str(""));
+	rt_buf_quoted(out, rt_buf_view(&subject));
 	rt_buf_done(&subject);
 }
 

@@ -33,7 +33,7 @@ static struct rt_writer reserve(struct writer *w, size_t bytes)
 {
 	if (w->pending.len >= FLUSH_BYTES)
 		flush(w);
-	return rt_writer_of(rt_buf_grow(&w->pending, bytes), bytes);
+	return rt_buf_writer(&w->pending, bytes);
 }
 
 static void write_count(struct writer *w, int32_t count)
@@ -75,9 +75,7 @@ static int collect_acl(void *arg, struct rt_slice path, const struct znode *n)
 	rt_buf_init(&room, SIZE_MAX);
 	struct zookeeper_cached_acl acl = { node.acl,
 		accounts_effective_acl(w->accounts, state_node_acl(w->state, n), &room) };
-	size_t bytes = zookeeper_cached_acl_size(&acl);
-	struct rt_writer out = rt_writer_of(rt_buf_grow(&w->acl_table, bytes), bytes);
-	zookeeper_cached_acl_encode(&out, &acl);
+	RT_APPEND(&w->acl_table, zookeeper_cached_acl, &acl);
 	rt_buf_done(&room);
 	w->acl_count++;
 	return 0;

@@ -112,7 +112,7 @@ static struct rt_slice file(const char *suffix)
 {
 	rt_buf_clear(&text);
 	rig_read_file(&rig, suffix, &text);
-	return history_slice(&text);
+	return rt_buf_view(&text);
 }
 
 TEST_CASE("values", .setup = setup, .teardown = teardown);

@@ -164,7 +164,7 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 {
 	if (q->op == WIRE_OP_PANDO_HISTORY_STATUS)
 		return history_filter_status(s, c, view, q, out);
-	struct policy *then = q->has_policy ? policy_parse(history_slice(&q->policy), NULL) : NULL;
+	struct policy *then = q->has_policy ? policy_parse(rt_buf_view(&q->policy), NULL) : NULL;
 	if (q->has_policy && then == NULL)
 		return ZK_NO_AUTH;
 	struct viewer v = { .s = s, .c = c, .view = view, .then = *conn_caller(s, c), .query = q };

@@ -32,7 +32,7 @@ static void begin_item(struct viewer *v, struct rt_slice path)
 		if ((v->revoked & WIRE_PERM_READ) != 0)
 			continue;
 		ASSERT((size_t)last->entries_at + last->entries_len <= q->acl_entries.len);
-		struct rt_vec acl = { .p = history_slice(&q->acl_entries).p + last->entries_at,
+		struct rt_vec acl = { .p = rt_buf_view(&q->acl_entries).p + last->entries_at,
 			.bytes = last->entries_len };
 		if (!conn_may(v->s, v->c, WIRE_PERM_READ, path, recorded(acl)))
 			v->revoked |= WIRE_PERM_READ;
@@ -111,11 +111,11 @@ int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct st
 	for (struct wire_history_subtree_gap gap = { 0 };
 		rt_left(&r) > 0 && wire_history_subtree_gap_decode(&r, &gap) == 0;) {
 		gap.path = visible_part(s, c, view, &gap);
-		HISTORY_APPEND(&shown, wire_history_subtree_gap, &gap);
+		RT_APPEND(&shown, wire_history_subtree_gap, &gap);
 	}
 	more.gaps = (struct rt_vec){ shown.p, (uint32_t)shown.len, more.gaps.count };
-	HISTORY_APPEND(out, wire_history_status_response, &a);
-	HISTORY_APPEND(out, wire_history_subtree_gaps, &more);
+	RT_APPEND(out, wire_history_status_response, &a);
+	RT_APPEND(out, wire_history_subtree_gaps, &more);
 	rt_buf_done(&shown);
 	return ZK_OK;
 }
@@ -187,7 +187,7 @@ static void hide_unchecked_names(struct viewer *v, struct wire_history_change *c
 		if (rt_slice_is(who.auth_scheme, "digest") &&
 			!acl_has_user(v, (c->after.exists ? &c->after : &c->before)->acl, who.user))
 			who.user = rt_slice_str("");
-		HISTORY_APPEND(&v->identities, wire_client_info, &who);
+		RT_APPEND(&v->identities, wire_client_info, &who);
 	}
 	c->identities.p = v->identities.p;
 	c->identities.bytes = (uint32_t)v->identities.len;
@@ -267,9 +267,9 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 		struct wire_history_fold fold;
 		if ((change.marks & WIRE_HISTORY_MARK_FOLDED) != 0 &&
 			wire_history_fold_decode(&all_folds, &fold) == 0 && is_shown)
-			HISTORY_APPEND(&shown_folds, wire_history_fold, &fold);
+			RT_APPEND(&shown_folds, wire_history_fold, &fold);
 		if (is_shown) {
-			HISTORY_APPEND(&shown, wire_history_change, &change);
+			RT_APPEND(&shown, wire_history_change, &change);
 			count++;
 		} else {
 			a.hidden++;
@@ -277,11 +277,11 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	}
 	v->s->turn_bytes += work_bytes;
 	a.changes = (struct rt_vec){ shown.p, (uint32_t)shown.len, count };
-	HISTORY_APPEND(out, wire_history_changes_response, &a);
+	RT_APPEND(out, wire_history_changes_response, &a);
 	folds.folds = (struct rt_vec){ shown_folds.p, (uint32_t)shown_folds.len,
 		(int32_t)(shown_folds.len / WIRE_HISTORY_FOLD_BYTES) };
 	if (is_partial)
-		HISTORY_APPEND(out, wire_history_folds, &folds);
+		RT_APPEND(out, wire_history_folds, &folds);
 	rt_buf_done(&shown_folds);
 	rt_buf_done(&shown);
 	return ZK_OK;
@@ -344,7 +344,7 @@ static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_h
 		n->version = (struct wire_history_version){ .exists = true, .acl.count = -1 };
 	}
 	if (is_new) {
-		HISTORY_APPEND(&l->bytes, wire_history_node, n);
+		RT_APPEND(&l->bytes, wire_history_node, n);
 		l->count++;
 		l->last = n->path;
 	}
@@ -378,15 +378,15 @@ int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, str
 		err = l.last.len == 0 ? ZK_NO_AUTH : err;
 		next = l.last;
 		history_cursor_encode(&cursor, (struct history_cursor){ .path = next });
-		a.cursor = history_slice(&cursor);
+		a.cursor = rt_buf_view(&cursor);
 	}
 	if (path_is_within(next, l.closed)) {
 		rt_buf_clear(&cursor);
 		history_cursor_encode(&cursor, (struct history_cursor){ l.closed, true });
-		a.cursor = history_slice(&cursor);
+		a.cursor = rt_buf_view(&cursor);
 	}
 	a.nodes = (struct rt_vec){ l.bytes.p, (uint32_t)l.bytes.len, l.count };
-	HISTORY_APPEND(out, wire_history_nodes_response, &a);
+	RT_APPEND(out, wire_history_nodes_response, &a);
 	rt_buf_done(&l.bytes);
 	rt_buf_done(&cursor);
 	return err;

@@ -25,7 +25,7 @@ enum walk_step { STEP_DOWN, STEP_UP, STEP_FULL, STEP_LATER };
 static bool visit(struct walk *w, const struct znode *n, bool with_data)
 {
 	struct base_stat stat;
-	struct rt_slice path = history_slice(&w->path);
+	struct rt_slice path = rt_buf_view(&w->path);
 	ASSERT(path.len >= w->request->path.len); /* the walk never leaves the subtree */
 	w->visited += 1 + path.len / PATH_BYTES_PER_VISIT;
 	if (n == NULL)
@@ -42,7 +42,7 @@ static bool visit(struct walk *w, const struct znode *n, bool with_data)
 			state_node_acl(w->view, n), state_wire_stat(&stat), state_node_ttl_ms(n) },
 	};
 	keyspace_note_flags(keyspace_node_block(n), &node.version);
-	HISTORY_APPEND(&w->q->live, wire_history_node, &node);
+	RT_APPEND(&w->q->live, wire_history_node, &node);
 	w->added++;
 	bool is_top = path.len == w->request->path.len;
 	return readable && stat.children > 0 &&
@@ -61,7 +61,7 @@ static bool go_to_cursor(struct walk *w)
 		while (end < cursor.path.len && cursor.path.p[end] != '/')
 			end++;
 		rt_buf_put(&w->path, cursor.path.p + w->path.len, end - w->path.len);
-		down = visit(w, state_find(w->view, history_slice(&w->path)), false);
+		down = visit(w, state_find(w->view, rt_buf_view(&w->path)), false);
 	}
 	/* The cursor's ancestors have been listed already, and must not keep the page from advancing. */
 	if (cursor.path.len > 0) {
@@ -82,7 +82,7 @@ static bool is_full(const struct walk *w)
  * or none is left. */
 static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 {
-	struct rt_name_range range = { .after = history_slice(&w->name) };
+	struct rt_name_range range = { .after = rt_buf_view(&w->name) };
 	struct state_children children;
 	const struct znode *parent = state_find(w->view, rt_slice_of(w->path.p, parent_bytes));
 	ASSERT(parent != NULL);
@@ -123,7 +123,7 @@ bool history_add_live_nodes(struct srv *s, struct srv_conn *c, const struct stat
 		size_t parent_bytes = w.path.len;
 		rt_buf_clear(&w.name);
 		if (step == STEP_UP) {
-			parent_bytes = path_parent(history_slice(&w.path)).len;
+			parent_bytes = path_parent(rt_buf_view(&w.path)).len;
 			size_t name_at = parent_bytes + (parent_bytes > 1);
 			rt_buf_put(&w.name, w.path.p + name_at, w.path.len - name_at);
 		}

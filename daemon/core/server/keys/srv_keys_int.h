@@ -158,17 +158,6 @@ void refuse_long_answer(struct srv *s, struct srv_conn *c, const struct wire_req
 uint64_t answer_bytes_max(const struct srv *s);
 /* Answers with MARSHALLING_ERROR. */
 void refuse_malformed(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
-/* A writer over `bytes` new bytes of a buffer that has no maximum. */
-static inline struct rt_writer buf_writer(struct rt_buf *b, size_t bytes)
-{
-	return rt_writer_of(rt_buf_grow(b, bytes), bytes);
-}
-/* Appends a record of keys.def to such a buffer. */
-#define BUF_PUT(buf, record, value)                                                                \
-	do {                                                                                       \
-		struct rt_writer writer_ = buf_writer(buf, keys_##record##_size(value));           \
-		keys_##record##_encode(&writer_, value);                                           \
-	} while (0)
 
 /* srv_keys_past.c */
 /* The key history's floor. */

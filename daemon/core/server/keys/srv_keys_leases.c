@@ -73,7 +73,7 @@ static enum key_outcome list_leases(struct lease_read *read, struct key_pass *pa
 			return KEY_DENIED;
 		struct keys_lease_state state =
 			keyspace_lease_state(pass->ks, n, pass->s->given.wall_ms);
-		BUF_PUT(&read->items, lease_state, &state);
+		RT_APPEND(&read->items, keys_lease_state, &state);
 		read->count++;
 		read->next_lease = state_next_place(pass->view, n);
 		pass->steps -= 2 + state.lease.note.len / KEY_STEP_BYTES;
@@ -98,7 +98,7 @@ static enum key_outcome list_keys(
 		if (!pass_roles_allow(pass, (struct keys_span){ .key = key }) ||
 			!pass_may_read(pass, key, keyspace_scan_readers(&scan)))
 			return KEY_DENIED;
-		struct rt_writer w = buf_writer(&read->items, 4 + (size_t)key.len);
+		struct rt_writer w = rt_buf_writer(&read->items, 4 + (size_t)key.len);
 		rt_put_slice(&w, key);
 		read->count++;
 		pass->steps -= 1 + key.len / KEY_STEP_BYTES;

@@ -144,7 +144,7 @@ static void choose_branch(struct key_read *read, bool succeeded)
 	level->ops = rt_reader_of_vec(ops);
 	/* The results follow one by one. */
 	struct keys_txn_result head = { succeeded, { ops.p, 0, ops.count > 0 ? ops.count : 0 } };
-	BUF_PUT(&read->answer, txn_result, &head);
+	RT_APPEND(&read->answer, keys_txn_result, &head);
 	read->phase = NEXT_OP;
 }
 
@@ -152,7 +152,7 @@ static void choose_branch(struct key_read *read, bool succeeded)
 static void begin_result(struct key_read *read, uint8_t failure)
 {
 	struct keys_op_result head = { read->op.kind, failure, rt_slice_str("") };
-	BUF_PUT(&read->answer, op_result, &head);
+	RT_APPEND(&read->answer, keys_op_result, &head);
 }
 
 static void end_result(struct key_read *read, size_t body_at)
@@ -288,7 +288,7 @@ static void finish_range(struct key_read *read)
 	}
 	begin_result(read, KEYS_FAILURE_NONE);
 	size_t body_at = read->answer.len;
-	BUF_PUT(&read->answer, range_result, &read->result);
+	RT_APPEND(&read->answer, keys_range_result, &read->result);
 	end_result(read, body_at);
 	if (read->lends) {
 		read->lent_bytes += read->loan->bytes;

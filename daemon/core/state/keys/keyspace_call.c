@@ -99,7 +99,7 @@ static struct rt_slice encode_answer(const struct keys_call *call, uint8_t statu
 	struct keyspace_info info = keyspace_info(call->keyspace);
 	bool has_body = call->answer != NULL &&
 			(status == KEYS_STATUS_OK || status == KEYS_STATUS_FAILED);
-	struct rt_slice body = has_body ? buf_slice(call->answer) : rt_slice_str("");
+	struct rt_slice body = has_body ? rt_buf_view(call->answer) : rt_slice_str("");
 	size_t bytes = KEYS_HEADER_BYTES + (size_t)body.len;
 	struct rt_writer out = rt_writer_of(feed_alloc(call->context.fb, bytes), bytes);
 	struct rt_slice answer = rt_slice_of(out.p, bytes);

@@ -113,10 +113,10 @@ int run_delete(struct keys_call *call, const struct keys_delete *q)
 	int32_t pairs = outcome == ZK_OK && q->previous && !skips ? (int32_t)count : 0;
 	struct keys_delete_result head = { revision_of(call->keyspace), count,
 		{ (const uint8_t *)"", 0, pairs } };
-	KEYS_APPEND(call->answer, delete_result, &head);
+	RT_APPEND(call->answer, keys_delete_result, &head);
 	for (int32_t i = 0; i < pairs; i++) {
 		struct keys_pair pair = keyspace_pair(blocks[i]);
-		KEYS_APPEND(call->answer, pair, &pair);
+		RT_APPEND(call->answer, keys_pair, &pair);
 	}
 	rt_free(blocks);
 	return outcome;

@@ -71,19 +71,6 @@ struct key_put {
 	int64_t lock_index;
 };
 
-/* Appends a record of schema/keys.def to an rt_buf without a bound. */
-#define KEYS_APPEND(out, record, value)                                                            \
-	do {                                                                                       \
-		size_t bytes_ = keys_##record##_size(value);                                       \
-		struct rt_writer writer_ = rt_writer_of(rt_buf_grow(out, bytes_), bytes_);         \
-		keys_##record##_encode(&writer_, value);                                           \
-	} while (0)
-
-static inline struct rt_slice buf_slice(const struct rt_buf *b)
-{
-	return b->len > 0 ? rt_slice_of(b->p, b->len) : rt_slice_str("");
-}
-
 static inline struct key_root root_of(const struct keyspace *ks)
 {
 	return keyspace_key_root(ks->stored.root, ks->stored.dialect);

@@ -60,7 +60,7 @@ static struct rt_slice name_of(int64_t id, uint8_t room[NAME_BYTES])
 {
 	struct rt_buf name = { .p = room, .cap = NAME_BYTES, .max = NAME_BYTES };
 	rt_buf_fmt(&name, "%016llx", (unsigned long long)id);
-	return buf_slice(&name);
+	return rt_buf_view(&name);
 }
 
 struct lease *lease_add(struct state *s, struct keyspace *ks, uint32_t handle)
@@ -165,7 +165,7 @@ static int permit_write(
 	key_path(root_of(ks), keyspace_key(block), &path);
 	c->budget->acls.checked_bytes += KEY_CHECK_BYTES + path.len;
 	int err = call_permit(
-		c, WIRE_OP_SET_DATA, buf_slice(&path), state_find(c->s, buf_slice(&path)));
+		c, WIRE_OP_SET_DATA, rt_buf_view(&path), state_find(c->s, rt_buf_view(&path)));
 	rt_buf_done(&path);
 	return err;
 }
@@ -186,7 +186,7 @@ static bool is_uniform(const struct op_context *c, const struct lease *l, struct
 	rt_buf_init(&path, SIZE_MAX);
 	keyspace_span_path(&space, span, &path);
 	struct access access = op_metered(
-		c, keyspace_access(c->caller, WIRE_PERM_WRITE, &space, span, buf_slice(&path)));
+		c, keyspace_access(c->caller, WIRE_PERM_WRITE, &space, span, rt_buf_view(&path)));
 	rt_buf_done(&path);
 	/* Below that level, an ACL said the same of all keys that the roles let through. */
 	return c->level < ACCESS_EVERY_MODE_LEVEL
@@ -307,7 +307,7 @@ bool lock_is_delayed(const struct op_context *c, const struct keyspace *ks, stru
 	struct rt_buf delay_path;
 	rt_buf_init(&delay_path, SIZE_MAX);
 	key_delay_path(ks->stored.root, path, &delay_path);
-	const struct znode *delay = state_find(c->s, buf_slice(&delay_path));
+	const struct znode *delay = state_find(c->s, rt_buf_view(&delay_path));
 	rt_buf_done(&delay_path);
 	return delay != NULL && !ttl_over(c->s, delay, c->elapsed_ms, 0);
 }
@@ -318,10 +318,10 @@ static void add_delay(const struct op_context *c, const struct lease *l, struct 
 	rt_buf_init(&delay_path, SIZE_MAX);
 	key_delay_path(l->keyspace->stored.root, path, &delay_path);
 	/* Any earlier lock delay is over, since the key was acquired, but its znode may still exist. */
-	uint32_t earlier = tree_find(c->s, buf_slice(&delay_path));
+	uint32_t earlier = tree_find(c->s, rt_buf_view(&delay_path));
 	if (earlier != 0)
-		op_remove_node(c, earlier, feed_copy(c->fb, buf_slice(&delay_path)));
-	(void)keyspace_add_child(c, l->keyspace->delays, path_name(buf_slice(&delay_path)),
+		op_remove_node(c, earlier, feed_copy(c->fb, rt_buf_view(&delay_path)));
+	(void)keyspace_add_child(c, l->keyspace->delays, path_name(rt_buf_view(&delay_path)),
 		rt_slice_str(""), l->lock_delay_ms);
 	rt_buf_done(&delay_path);
 }
@@ -447,7 +447,7 @@ static void renew(struct keys_call *call, struct lease *l)
 	op_set_counter(c, l->node, c->zxid);
 	deadline_renew(c->s, l, c->elapsed_ms);
 	struct keys_lease_state state = state_of(tree_at(c->s, l->node));
-	KEYS_APPEND(call->answer, lease_state, &state);
+	RT_APPEND(call->answer, keys_lease_state, &state);
 }
 
 static int renew_lease(struct keys_call *call, const void *request)
@@ -494,13 +494,13 @@ static int add_lease(struct keys_call *call, const struct keys_stored_lease *sto
 	rt_buf_str(path, "/" KEY_LEASES_NAME "/");
 	rt_buf_slice(path, name);
 	int err = quota_judge_create(
-		c, ks->leases, buf_slice(path), (uint32_t)keys_stored_lease_size(stored));
+		c, ks->leases, rt_buf_view(path), (uint32_t)keys_stored_lease_size(stored));
 	if (err != ZK_OK)
 		return err;
 	rt_buf_init(&data, SIZE_MAX);
-	KEYS_APPEND(&data, stored_lease, stored);
+	RT_APPEND(&data, keys_stored_lease, stored);
 	struct lease *l =
-		lease_add(c->s, ks, keyspace_add_child(c, ks->leases, name, buf_slice(&data), 0));
+		lease_add(c->s, ks, keyspace_add_child(c, ks->leases, name, rt_buf_view(&data), 0));
 	ASSERT(l != NULL);
 	rt_buf_done(&data);
 	renew(call, l);

@@ -209,7 +209,7 @@ static struct keyspace *add_listing(const struct op_context *c, const struct key
 		.root = space->root, .dialect = space->dialect, .base_revision = 1
 	};
 	uint32_t listing =
-		keyspace_add_child(c, list, buf_slice(&name), encode_stored(c, &stored), 0);
+		keyspace_add_child(c, list, rt_buf_view(&name), encode_stored(c, &stored), 0);
 	op_set_counter(c, listing, stored.base_revision);
 	return keyspace_add(s, &stored, listing);
 }

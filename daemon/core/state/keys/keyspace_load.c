@@ -23,9 +23,9 @@ struct rt_blob *keyspace_load_block(struct state *s, uint32_t parent, struct rt_
 	struct rt_buf *key = &s->keyspaces->key;
 	rt_buf_clear(key);
 	if (key_of_path(root_of(ks), path, key) == KEY_PATH_INVALID ||
-		key_limit(buf_slice(key)) != COST_WITHIN_LIMITS)
+		key_limit(rt_buf_view(key)) != COST_WITHIN_LIMITS)
 		return NULL;
-	struct key_fields fields = { .key = buf_slice(key),
+	struct key_fields fields = { .key = rt_buf_view(key),
 		.is_directory = part == PART_DIRECTORY };
 	if (part == PART_KEY) {
 		fields.create_revision = revision_at(ks, row->czxid);

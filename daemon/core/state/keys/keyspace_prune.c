@@ -75,9 +75,9 @@ void keyspaces_prune(const struct op_context *c)
 		struct rt_buf *path = &c->s->keyspaces->path;
 		rt_buf_clear(path);
 		key_directory_path(root_of(ks), keyspace_key(first), path);
-		uint32_t directory = tree_find(c->s, buf_slice(path));
+		uint32_t directory = tree_find(c->s, rt_buf_view(path));
 		if (is_removable(c->s, directory)) {
-			keyspace_prune(c, directory, buf_slice(path), &pruned);
+			keyspace_prune(c, directory, rt_buf_view(path), &pruned);
 		} else { /* it has been given an ACL or a quota */
 			mark(c, directory, false);
 			pruned.nodes++;

@@ -23,7 +23,7 @@ static void locate(struct putting *p)
 	struct rt_buf *path = &s->keyspaces->path;
 	rt_buf_clear(path);
 	key_path(root_of(p->call->keyspace), p->request->key, path);
-	p->path = buf_slice(path);
+	p->path = rt_buf_view(path);
 	p->handle = tree_find(s, p->path);
 	if (p->handle != 0) {
 		p->directory = tree_at(s, p->handle)->parent;
@@ -184,7 +184,7 @@ static int answer_pair(struct keys_call *call, const struct keys_pair *pair)
 	int outcome = pair != NULL ? call_charge_answer(call, keys_pair_size(pair)) : ZK_OK;
 	rt_store32(rt_buf_grow(call->answer, sizeof(int32_t)), pair != NULL);
 	if (outcome == ZK_OK && pair != NULL)
-		KEYS_APPEND(call->answer, pair, pair);
+		RT_APPEND(call->answer, keys_pair, pair);
 	return outcome;
 }
 

@@ -116,7 +116,7 @@ static void sort(struct range_collector *c, bool drops_values)
 	for (uint32_t i = 0; i < c->count; i++) {
 		struct keys_pair pair = decode_at(&c->pairs, entries[i].at);
 		pair.value.len = drops_values ? 0 : pair.value.len;
-		KEYS_APPEND(&sorted, pair, &pair);
+		RT_APPEND(&sorted, keys_pair, &pair);
 	}
 	rt_free(entries);
 	rt_buf_done(&c->pairs);
@@ -139,7 +139,7 @@ bool range_collector_add(struct range_collector *c, const struct keys_pair *pair
 	if (kept.value.p == NULL ||
 		((q->flags & KEYS_RANGE_FLAG_KEYS_ONLY) && q->sort != KEYS_TARGET_VALUE))
 		kept.value = rt_slice_str("");
-	KEYS_APPEND(&c->pairs, pair, &kept);
+	RT_APPEND(&c->pairs, keys_pair, &kept);
 	c->count++;
 	if (!is_sorted(q) || q->limit <= 0 || c->count <= q->limit)
 		c->too_large = c->pairs.len > c->max_bytes;
@@ -166,6 +166,6 @@ struct rt_vec range_collector_finish(struct range_collector *c)
 {
 	if (is_sorted(&c->range) && !c->too_large)
 		sort(c, c->range.flags & KEYS_RANGE_FLAG_KEYS_ONLY);
-	struct rt_slice pairs = buf_slice(&c->pairs);
+	struct rt_slice pairs = rt_buf_view(&c->pairs);
 	return (struct rt_vec){ pairs.p, pairs.len, (int32_t)c->count };
 }

@@ -156,7 +156,7 @@ static const struct znode *find_key(const struct keyspace *ks, struct rt_slice k
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
 	key_path(root_of(ks), key, &path);
-	const struct znode *n = state_find(ks->state, buf_slice(&path));
+	const struct znode *n = state_find(ks->state, rt_buf_view(&path));
 	rt_buf_done(&path);
 	return n;
 }
@@ -216,8 +216,8 @@ struct outer_directories {
 
 static const struct znode *nearest(const struct keyspace *ks, struct rt_buf *path)
 {
-	const struct znode *n = state_find(ks->state, buf_slice(path));
-	n = n != NULL ? n : state_find_nearest(ks->state, buf_slice(path));
+	const struct znode *n = state_find(ks->state, rt_buf_view(path));
+	n = n != NULL ? n : state_find_nearest(ks->state, rt_buf_view(path));
 	rt_buf_clear(path);
 	return n;
 }

@@ -193,7 +193,7 @@ struct rt_slice path_of_key(
 	struct rt_buf *path = &c->s->keyspaces->path;
 	rt_buf_clear(path);
 	key_path(root_of(ks), keyspace_key(block), path);
-	return buf_slice(path);
+	return rt_buf_view(path);
 }
 
 /* --- checks */
@@ -215,7 +215,7 @@ static void check_znode(const struct keyspace *ks, const struct znode *n, struct
 	ASSERT(f.is_directory != znode_is_key(n));
 	rt_buf_clear(path);
 	(f.is_directory ? key_directory_path : key_path)(root_of(ks), f.key, path);
-	ASSERT(state_find(ks->state, buf_slice(path)) == n);
+	ASSERT(state_find(ks->state, rt_buf_view(path)) == n);
 	check_item(&ks->index, n, &f);
 	if (f.is_directory) {
 		ASSERT(directory_is_leftover(n) == is_among_leftovers(ks, n));
@@ -244,7 +244,7 @@ static void check_lease(const struct keyspace *ks, const struct lease *l, struct
 	for (const struct rt_blob *block; (block = keyspace_scan_next(&scan)) != NULL;) {
 		rt_buf_clear(path);
 		key_path(root_of(ks), keyspace_key(block), path);
-		const struct znode *n = state_find(ks->state, buf_slice(path));
+		const struct znode *n = state_find(ks->state, rt_buf_view(path));
 		bytes += lease_key_bytes(l, n->parent, znode_name(n).len);
 		value_bytes += block->len;
 	}

@@ -31,8 +31,8 @@ int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span, 
 	if (c->caller->policy != NULL) /* only roles need it */
 		keyspace_span_path(&call->space, span, &path);
 	*ret = op_metered(
-		c, keyspace_access(c->caller, right, &call->space, span, buf_slice(&path)));
-	op_note_roles(c, ret->roles, right, buf_slice(&path));
+		c, keyspace_access(c->caller, right, &call->space, span, rt_buf_view(&path)));
+	op_note_roles(c, ret->roles, right, rt_buf_view(&path));
 	rt_buf_done(&path);
 	return ret->roles != POLICY_REFUSED ? ZK_OK : call_deny_span(call, op, span);
 }
@@ -42,7 +42,7 @@ int call_deny_span(struct keys_call *call, int32_t op, struct keys_span span)
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
 	keyspace_span_path(&call->space, span, &path);
-	provenance_failure(&call->context, op, buf_slice(&path), ZK_NO_AUTH);
+	provenance_failure(&call->context, op, rt_buf_view(&path), ZK_NO_AUTH);
 	rt_buf_done(&path);
 	return ZK_NO_AUTH;
 }
@@ -197,7 +197,7 @@ static int run_range(struct keys_call *call, const struct keys_range *q)
 	if (q->flags & KEYS_RANGE_FLAG_LAST_CHANGE)
 		result.last_change = keyspace_last_change(ks, q->span);
 	if (outcome == ZK_OK)
-		KEYS_APPEND(call->answer, range_result, &result);
+		RT_APPEND(call->answer, keys_range_result, &result);
 	else /* the work was done, although it has no result */
 		call->context.fb->expanded_bytes += pairs.pairs.len;
 	range_collector_done(&pairs);
@@ -262,12 +262,12 @@ static int run_branch(struct txn_run *t, const struct keys_txn *q, bool succeeds
 	struct rt_buf *answer = t->call->answer;
 	struct rt_vec ops = succeeds ? q->success : q->failure;
 	struct keys_txn_result head = { succeeds, { answer->p, 0, ops.count > 0 ? ops.count : 0 } };
-	KEYS_APPEND(answer, txn_result, &head);
+	RT_APPEND(answer, keys_txn_result, &head);
 	struct rt_reader r = rt_reader_of_vec(ops);
 	for (struct decoded_op d; branch_next(&r, &d);) {
 		size_t at = answer->len;
 		struct keys_op_result result = { d.op.kind, KEYS_FAILURE_NONE, rt_slice_str("") };
-		KEYS_APPEND(answer, op_result, &result);
+		RT_APPEND(answer, keys_op_result, &result);
 		int outcome = run_body(t, &d, &result.failure);
 		if (outcome != ZK_OK)
 			return outcome;

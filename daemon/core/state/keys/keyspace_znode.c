@@ -70,7 +70,7 @@ static enum cost_limit parse(const struct op_context *c, const struct keyspace *
 	rt_buf_clear(key);
 	if (key_of_path(root_of(ks), path, key) == KEY_PATH_INVALID)
 		return COST_KEY_NAME;
-	*ret_key = buf_slice(key);
+	*ret_key = rt_buf_view(key);
 	return key_limit(*ret_key);
 }
 

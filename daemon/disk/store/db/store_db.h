@@ -179,10 +179,7 @@ struct store_db_status {
 
 	/* Since the open. */
 	uint64_t transactions;
-	uint64_t rows_put;
-	uint64_t rows_deleted;
 	uint64_t rows_merged;
-	uint64_t checkpoints;
 	uint64_t wal_written_bytes;
 	uint64_t file_written_bytes;
 	uint64_t syncs;

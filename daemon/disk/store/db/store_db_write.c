@@ -157,8 +157,6 @@ static int write_row(void *arg, const struct store_row *r)
 	struct store_db *db = w->db;
 	if (++w->rows % STORE_DB_SLICE_ROWS == 0 && !store_db_vfs_pace(db->vfs, 0))
 		return SQLITE_INTERRUPT;
-	db->status.rows_deleted += r->deleted;
-	db->status.rows_put += !r->deleted;
 	if (r->table == STORE_TABLE_NODES && r->fresh) /* these fill pages at the end of the table */
 		return w->together != NULL ? put_together(w, r) : put_row(db, db->put[r->table], r);
 	int rc = r->deleted ? step_for_id(w->drop[r->table], r->id) : put_row(db, w->put[r->table], r);
@@ -440,7 +438,6 @@ int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_e
 		rc = sync_file(db);
 	if (rc != SQLITE_OK)
 		return store_db_fail(db, rc, "checkpoint", ret_err);
-	db->status.checkpoints++;
 	db->status.checkpointed_index = db->meta.applied_index;
 	db->wal_frames = 0;
 	db->wal_recovered = false;

@@ -48,8 +48,6 @@
  * one more block. */
 #define STORE_LOG_SEGMENT_BYTES_MIN 8192u
 #define STORE_LOG_SEGMENT_BYTES_MAX (1u << 30)
-/* Key logRetainBytes. */
-#define STORE_LOG_RETAIN_BYTES (1u << 30)
 /* Recycling keeps so many files for the changes of segment to come; the rest is removed. */
 #define STORE_LOG_SPARES_MAX 4u
 
