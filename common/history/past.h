@@ -137,7 +137,6 @@ size_t past_drop_requeues(const struct pando_change **changes, size_t count,
 
 /* Whether a contender has been asked to release its lock, which overwrites its name. If its data were not read, their
  * length and its version decide. */
-#define PAST_REVOKE_TEXT "__REVOKE__"
 bool past_is_revoked(const struct pando_past_node *contender);
 
 /* ---- past_diff.c ---- */

@@ -47,9 +47,9 @@ bool past_is_key_contender(const char *path, const struct pando_stat *stat)
 bool past_is_revoked(const struct pando_past_node *contender)
 {
 	return contender->stat->version > 0 &&
-	       contender->stat->data_length == sizeof PAST_REVOKE_TEXT - 1 &&
+	       contender->stat->data_length == sizeof RC_REVOKE_TEXT - 1 &&
 	       place_of(contender->path).mark != RC_OTHER &&
-	       (contender->data == NULL || strcmp(contender->data, PAST_REVOKE_TEXT) == 0);
+	       (contender->data == NULL || strcmp(contender->data, RC_REVOKE_TEXT) == 0);
 }
 
 static int by_address(const void *a, const void *b)

@@ -7,6 +7,7 @@
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
 #include "tools/pando/keyspace/spelling.h"
+#include "tools/pando/tree/tree.h"
 
 /* ---- warnings ---- */
 
@@ -213,13 +214,9 @@ static void warn_of_missing_parent(struct app *a, const char *prefix)
 	if (len == 0)
 		return;
 	snprintf(parent, sizeof parent, "%.*s", len, prefix);
-	struct ask *k = ask_new();
-	k->quiet = true;
-	(void)ask_wait(
-		a, k, pando_exists_async(a->main.client, parent, NULL, 0, ask_done, k), parent);
-	if (k->result == PANDO_NO_NODE)
+	int result;
+	if (tree_stat(a, &a->main, parent, &result, NULL) == OK && result == PANDO_NO_NODE)
 		app_warn(a, "%s does not exist, and this grant does not allow creating it", parent);
-	ask_free(k);
 }
 
 /* A grant outlasts today's keys, so its prefix is taken literally. Another spelling only gets a warning. */

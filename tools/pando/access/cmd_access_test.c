@@ -50,8 +50,7 @@ static void assume_identities(
 /* A node that is missing has no ACL to refuse anything. */
 static int read_acl(struct app *a, const char *path, struct ask **ret)
 {
-	struct ask *k = *ret = ask_new();
-	k->quiet = true;
+	struct ask *k = *ret = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
 	if (k->result == PANDO_NO_NODE)
 		return OK;

@@ -9,8 +9,7 @@ static struct path_list find(struct app *a, const char *path, bool with_missing)
 		return (struct path_list){ 0 };
 	struct path_set found;
 	rt_set_init(&found.set);
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_my_subtrees_async(a->main.client, 0, ask_done, k), NULL);
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {
 		const struct pando_acl *one = &k->reply->acl[i];

@@ -25,13 +25,6 @@ static int refused(struct app *a, const struct super_node_kind *kind, int result
 	return app_refused(a, result, kind->path);
 }
 
-static struct ask *quiet_ask(void)
-{
-	struct ask *k = ask_new();
-	k->quiet = true;
-	return k;
-}
-
 /* Waits for a request about the node, which may be missing. */
 static int wait_for(struct app *a, const struct super_node_kind *kind, struct ask *k, int accepted)
 {
@@ -50,15 +43,15 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 		return app_fail(a, USAGE,
 			"%s belong to the whole tree; give the servers without the chroot %s",
 			kind->what, chroot);
-	struct ask *sync = quiet_ask(), *acl = NULL, *data = NULL;
+	struct ask *sync = ask_new_quiet(), *acl = NULL, *data = NULL;
 	int r = wait_for(a, kind, sync, pando_sync_async(c, "/", 0, ask_done, sync));
 	if (r == OK) {
-		data = ret->data = quiet_ask();
+		data = ret->data = ask_new_quiet();
 		r = wait_for(
 			a, kind, data, pando_get_async(c, kind->path, NULL, 0, ask_done, data));
 	}
 	if (r == OK) {
-		acl = quiet_ask();
+		acl = ask_new_quiet();
 		r = wait_for(a, kind, acl, pando_get_acl_async(c, kind->path, 0, ask_done, acl));
 	}
 	ret->exists = r == OK && data->result == PANDO_OK && acl->result == PANDO_OK;
@@ -93,7 +86,7 @@ int super_node_write(struct app *a, const struct super_node *old, struct rt_slic
 	*ret_raced = false;
 	if (old->exists && rt_slice_eq(text, old->text))
 		return OK;
-	struct ask *k = quiet_ask();
+	struct ask *k = ask_new_quiet();
 	int accepted = old->exists
 			       ? pando_set_async(a->main.client, path, text.p, text.len,
 					 old->version, 0, ask_done, k)
@@ -111,7 +104,7 @@ bool super_user_is_caller(struct app *a, const char *name)
 {
 	if (!link_is_pandod(&a->main))
 		return false;
-	struct ask *k = quiet_ask();
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL);
 	bool is_super = false;
 	for (size_t i = 1; r == OK && i < k->reply->acl_count; i++) {

@@ -4,6 +4,7 @@
 #include "tools/pando/access/cross_check.h"
 #include "tools/pando/cli/level.h"
 #include "tools/pando/keyspace/ports.h"
+#include "tools/pando/tree/tree.h"
 
 static const enum pando_dialect dialects[] = { PANDO_DIALECT_ETCD, PANDO_DIALECT_CONSUL };
 
@@ -96,17 +97,13 @@ static void warn_of_sharing(struct app *a, const struct team *team, const struct
 static void warn_of_data(struct app *a, const struct team *team)
 {
 	for (const char *path = first_path(team); path != NULL; path = next_path(team, path)) {
-		struct ask *k = ask_new();
-		k->quiet = true;
-		int r = ask_wait(
-			a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
-		if (r == OK && k->result == PANDO_OK &&
-			(k->reply->stat->num_children > 0 || k->reply->stat->data_length > 0))
+		struct pando_stat stat = { 0 };
+		int result, r = tree_stat(a, &a->main, path, &result, &stat);
+		if (r == OK && (stat.num_children > 0 || stat.data_length > 0))
 			app_warn(a,
 				"%s already holds data, which the team %s now gets; if they are another's, "
 				"move or delete them before you hand out the password",
 				path, team->name);
-		ask_free(k);
 	}
 }
 
@@ -148,8 +145,7 @@ static int create_znode(struct app *a, const char *prefix)
 			continue;
 		char path[POLICY_TARGET_MAX + 1];
 		(void)snprintf(path, sizeof path, "%.*s", (int)len, prefix);
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k,
 			pando_create_async(a->main.client, path, &(struct pando_node){ .data = "" },
 				0, ask_done, k),

@@ -141,8 +141,7 @@ static int copy_part(struct job *j, struct backup_writer *w, int64_t part, bool 
 {
 	struct app *a = j->app;
 	struct rt_err err;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_backup_part_async(a->main.client, part, 0, ask_done, k), NULL);
 	if (r == OK) {
 		if (backup_writer_add(w, rt_slice_of(k->reply->data, k->reply->data_len), &err) !=

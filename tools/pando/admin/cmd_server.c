@@ -360,8 +360,7 @@ static int members(struct app *a, const struct call *c)
 		m.joining = transfer;
 		change = true;
 	}
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = change ? change_members(a, &m, k)
 		       : ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k),
 				 "/zookeeper/config");

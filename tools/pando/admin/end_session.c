@@ -59,8 +59,7 @@ int end_session(struct app *a, const char *text, bool now)
 	int r = app_open(a, &a->main, a->servers);
 	if (r != OK)
 		return r;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	r = ask_wait(
 		a, k, pando_terminate_session_async(a->main.client, id, now, 0, ask_done, k), NULL);
 	if (r == OK)

@@ -178,6 +178,7 @@ struct ask {
 };
 
 struct ask *ask_new(void);
+struct ask *ask_new_quiet(void);
 void ask_done(struct pando *c, const struct pando_reply *reply, void *k);
 int ask_wait(struct app *a, struct ask *k, int accepted, const char *path);
 void ask_free(struct ask *k);

@@ -11,6 +11,13 @@ struct ask *ask_new(void)
 	return k;
 }
 
+struct ask *ask_new_quiet(void)
+{
+	struct ask *k = ask_new();
+	k->quiet = true;
+	return k;
+}
+
 void ask_done(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct ask *k = arg;

@@ -138,8 +138,7 @@ static int write_plan(struct app *a, const struct reencryption *job, const struc
 	*ret_result = PANDO_UNIMPLEMENTED;
 	for (int compares = !p->is_layer && link_has_transactions(&a->main);
 		r == OK && compares >= 0 && *ret_result == PANDO_UNIMPLEMENTED; compares--) {
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k,
 			p->is_layer ? send_layer(a, job, p, k) : send_node(a, p, node, compares, k),
 			p->path);
@@ -215,8 +214,7 @@ static int reencrypt_node(struct app *a, struct reencryption *job, const struct 
 		if (r != OK || !should_retry(result) || attempt == ATTEMPTS)
 			break;
 		ask_free(again);
-		again = ask_new();
-		again->quiet = true;
+		again = ask_new_quiet();
 		r = ask_wait(a, again,
 			pando_get_async(a->main.client, n->path, NULL, 0, ask_done, again),
 			n->path);

@@ -105,8 +105,7 @@ static int catch_up(struct app *a, struct link *l)
 {
 	int r, result;
 	do {
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k, pando_sync_async(l->client, "/", 0, ask_done, k), "/");
 		result = k->result;
 		ask_free(k);

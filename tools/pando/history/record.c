@@ -72,8 +72,7 @@ static bool has_own_author(struct app *a, const struct past_changeset *changeset
 {
 	if (changeset->address == NULL)
 		return true;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	bool is_own = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL) ==
 			      OK &&
 		      has_identity(k->reply, "ip", changeset->address) &&

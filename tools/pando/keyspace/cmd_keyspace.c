@@ -7,6 +7,7 @@
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/path_set.h"
+#include "tools/pando/tree/tree.h"
 #include "tools/pando/tree/walk.h"
 
 enum { OPT_ACL = OPT_IMPORT_NEXT, OPT_DIALECT };
@@ -33,13 +34,9 @@ static int count_leases(struct app *a, const struct keyspace *ks, int64_t *ret)
 {
 	char path[sizeof ks->root + sizeof KEY_LEASES_NAME];
 	(void)snprintf(path, sizeof path, "%s/%s", ks->root, KEY_LEASES_NAME);
-	struct ask *k = ask_new();
-	k->quiet = true;
-	int r = ask_wait(
-		a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), NULL);
-	*ret = r == OK ? k->reply->stat->num_children : -1;
-	r = k->result != PANDO_OK ? OK : r;
-	ask_free(k);
+	struct pando_stat stat = { 0 };
+	int result, r = tree_stat(a, &a->main, path, &result, &stat);
+	*ret = r == OK && result == PANDO_OK ? stat.num_children : -1;
 	return r;
 }
 

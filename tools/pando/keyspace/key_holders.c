@@ -184,20 +184,15 @@ static int warn_of_delay(
 	rt_buf_fmt(&key, "%s%s", path, suffix);
 	key_delay_path(rt_slice_str(ks->root), rt_slice_of(key.p, key.len), &delay);
 	rt_buf_char(&delay, '\0');
-	struct ask *k = ask_new();
-	k->quiet = true;
-	int r = ask_wait(a, k,
-		pando_exists_async(a->main.client, (const char *)delay.p, NULL, 0, ask_done, k),
-		NULL);
-	if (r == OK) {
+	struct pando_stat stat = { 0 };
+	int result, r = tree_stat(a, &a->main, (const char *)delay.p, &result, &stat);
+	if (r == OK && result == PANDO_OK) {
 		char when[32];
-		text_time(when, k->reply->stat->ctime, false);
+		text_time(when, stat.ctime, false);
 		app_warn(a,
 			"%s%s: its session ended at %s; nobody can acquire it during the lock delay",
 			path, suffix, when);
 	}
-	r = k->result != PANDO_OK ? OK : r;
-	ask_free(k);
 	rt_buf_done(&key);
 	rt_buf_done(&delay);
 	return r;

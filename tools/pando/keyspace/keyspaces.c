@@ -39,8 +39,7 @@ int keyspaces_load(struct app *a, struct link *l)
 	for (unsigned id = 0; id < KEYS_SPACES && r == OK && result == PANDO_OK; id++) {
 		char path[sizeof KEYSPACES_PATH + 12];
 		(void)snprintf(path, sizeof path, KEYSPACES_PATH "/%u", id);
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k, pando_get_async(l->client, path, NULL, 0, ask_done, k), NULL);
 		result = k->result;
 		if (r == OK)
@@ -210,8 +209,7 @@ void keyspace_warn_if_missing(struct app *a, struct link *l, const char *path)
 int keyspace_open(struct app *a, const char *root, enum pando_dialect dialect, int64_t min_revision,
 	int *ret_result)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_keyspace_open_async(
 			a->main.client, root, dialect, min_revision, 0, ask_done, k),
@@ -262,8 +260,7 @@ int keyspace_fail_open(struct app *a, const char *root, enum pando_dialect diale
 int keyspace_figure(struct app *a, struct link *l, const struct keyspace *ks,
 	enum pando_keyspace_figure figure, int64_t *ret)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_keyspace_query_async(
 			l->client, ks->root, ks->dialect, figure, 0, ask_done, k),
@@ -323,8 +320,7 @@ static int set_each(
 
 static bool may_read(struct app *a, const char *path)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	(void)ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), NULL);
 	bool is_denied = k->result == PANDO_NO_AUTH;
 	ask_free(k);

@@ -13,7 +13,7 @@
 
 const char *contender_name(const char *data)
 {
-	return strcmp(data, PAST_REVOKE_TEXT) == 0 ? "(asked to release)" : data;
+	return strcmp(data, RC_REVOKE_TEXT) == 0 ? "(asked to release)" : data;
 }
 
 /* ---- Finding locks ---- */

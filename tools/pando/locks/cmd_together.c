@@ -242,8 +242,7 @@ static int work(struct app *a, const struct call *c, struct pando_item *item)
 			"cannot write the output: %s; the item was returned to the queue",
 			strerror(a->out.error));
 	}
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	r = ask_wait(a, k, pando_item_done_async(item, ask_done, k), c->args[0]);
 	if (k->result == PANDO_NO_NODE || k->result == PANDO_SESSION_EXPIRED)
 		r = app_fail(a, NO_SERVER,

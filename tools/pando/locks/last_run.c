@@ -80,8 +80,7 @@ static bool is_due(const struct last_run *run, const struct record *last, int64_
 /* This needs no sync: the session has seen the previous holder's node go, and so all that it wrote. */
 static int read_record(struct app *a, const char *path, struct record *record)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (r == NO_NODE)
 		r = OK;

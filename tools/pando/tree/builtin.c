@@ -39,8 +39,7 @@ static int missing(struct app *a, const struct item *item)
 static int compare(struct app *a, const struct item *item, bool *ret_data, bool *ret_acl)
 {
 	struct pando *client = a->main.client;
-	struct ask *data = ask_new();
-	data->quiet = true;
+	struct ask *data = ask_new_quiet();
 	int r = ask_wait(
 		a, data, pando_get_async(client, item->path, NULL, 0, ask_done, data), item->path);
 	if (r == OK) {

@@ -44,8 +44,7 @@ static bool settle(struct app *a, int64_t until_ms)
 int bulk_commit(struct bulk *b, struct pando_multi *m, uint64_t count, struct bulk_outcome *ret)
 {
 	struct app *a = b->progress.app;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), NULL);
 	r = k->answered ? OK : r;
 	for (int64_t until_ms = r != OK ? begin_settling(a, r) : 0;

@@ -243,8 +243,7 @@ static int verify_source(struct app *a, const char *path, const struct sum *read
 /* Sets *ret to the reply with a node's ACL, for ask_free. Its result says whether the ACL could be read. */
 static int read_acl(struct app *a, struct link *l, const char *path, struct ask **ret)
 {
-	struct ask *k = *ret = ask_new();
-	k->quiet = true;
+	struct ask *k = *ret = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
 	return k->result == PANDO_OK ? r : OK;
 }

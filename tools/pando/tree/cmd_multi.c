@@ -376,8 +376,7 @@ static int multi(struct app *a, const struct call *c)
 	struct batch b = { .multi = pando_multi_new(a->main.client) };
 	int r = read_lines(a, &b, call_arg(c, 0, NULL));
 	if (r == OK && b.n > 0) {
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(
 			a, k, pando_multi_run_async(a->main.client, b.multi, 0, ask_done, k), NULL);
 		if (r == OK)

@@ -199,8 +199,7 @@ static int check_absent(struct app *a, const struct call *c)
 	const char *path = c->args[0];
 	if (call_has(c, 'v'))
 		return app_fail(a, USAGE, "--absent and -v cannot be combined");
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (r == OK)
 		r = app_fail(a, NODE_EXISTS, "%s: the node exists", path);
@@ -259,8 +258,7 @@ static int write_key(
 	struct app *a, struct pando_multi *m, struct ask **ret, const struct pando_reply **ret_reply)
 {
 	ask_free(*ret);
-	struct ask *k = *ret = ask_new();
-	k->quiet = true;
+	struct ask *k = *ret = ask_new_quiet();
 	int r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), NULL);
 	pando_multi_free(m);
 	*ret_reply = r == OK ? k->reply->parts : NULL;
@@ -270,8 +268,7 @@ static int write_key(
 static int set_data(struct app *a, const struct call *c, const void *data, size_t len, int version)
 {
 	const char *path = c->args[0];
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(
 		a, k, pando_set_async(a->main.client, path, data, len, version, 0, ask_done, k), path);
 	const struct pando_reply *reply = k->reply;
@@ -350,8 +347,7 @@ static int hold(struct app *a, const struct call *c, const char *path)
 static int create_once(struct app *a, const struct made *m, bool parents, struct ask **ret)
 {
 	struct pando *c = a->main.client;
-	struct ask *k = *ret = ask_new();
-	k->quiet = true;
+	struct ask *k = *ret = ask_new_quiet();
 	return ask_wait(a, k,
 		parents ? pando_create_with_parents_async(c, m->path, &m->node, NULL, 0, ask_done, k)
 			: pando_create_async(c, m->path, &m->node, 0, ask_done, k),
@@ -546,8 +542,7 @@ static int delete_subtree(struct app *a, const struct call *c, const char *path,
 		return show_subtree(a, c, path, atomic, limit);
 	if (!atomic && !link_has_transactions(&a->main))
 		return delete_all(a, c, path);
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	a->hint = "the subtree is either untouched or deleted whole; `count` tells which";
 	int r = ask_wait(a, k,
 		pando_delete_recursive_async(a->main.client, path, limit, 0, ask_done, k), path);

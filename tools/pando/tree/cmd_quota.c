@@ -63,8 +63,7 @@ static int read_text(
 {
 	char *whole = rt_alloc(strlen(ROOT) + strlen(path) + strlen(name) + 1);
 	strcpy(stpcpy(stpcpy(whole, ROOT), path), name);
-	struct ask *k = *ret = ask_new();
-	k->quiet = true;
+	struct ask *k = *ret = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_async(l->client, whole, NULL, 0, ask_done, k), whole);
 	if (k->result != PANDO_OK && k->result != PANDO_NO_NODE)
 		app_refused(a, k->result, whole);
@@ -179,8 +178,7 @@ static void put_text(char *ret, size_t size, const struct quota *q)
 static int ensure(struct app *a, struct link *l, const char *path, const char *text)
 {
 	struct pando_node node = { .data = text, .data_len = text != NULL ? strlen(text) : 0 };
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_create_async(l->client, path, &node, 0, ask_done, k), path);
 	if (k->result == PANDO_NODE_EXISTS)
 		r = OK;
@@ -283,8 +281,7 @@ static int remove_node(struct app *a, struct link *l, const char *path, const ch
 {
 	char *whole = rt_alloc(strlen(ROOT) + strlen(path) + strlen(name) + 1);
 	strcpy(stpcpy(stpcpy(whole, ROOT), path), name);
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_delete_async(l->client, whole, PANDO_ANY_VERSION, 0, ask_done, k), whole);
 	if (k->result == PANDO_NO_NODE)
@@ -303,8 +300,7 @@ static void remove_way(struct app *a, struct link *l, const char *path)
 	int r = OK;
 	strcpy(stpcpy(whole, ROOT), path);
 	while (r == OK && strlen(whole) > strlen(ROOT)) {
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k,
 			pando_delete_async(l->client, whole, PANDO_ANY_VERSION, 0, ask_done, k),
 			whole);

@@ -37,8 +37,7 @@ static struct ask *read_data(struct app *a, const struct news *n)
 {
 	if (n->type != PANDO_EVENT_CREATED && n->type != PANDO_EVENT_CHANGED)
 		return NULL;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	if (ask_wait(a, k, pando_get_async(a->main.client, n->path, NULL, 0, ask_done, k),
 		    n->path) == OK)
 		return k;

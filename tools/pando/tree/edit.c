@@ -12,6 +12,7 @@
 #include "tools/pando/keyspace/leases.h"
 #include "tools/pando/locks/run.h"
 #include "tools/pando/tree/node.h"
+#include "tools/pando/tree/tree.h"
 #include "tools/pando/tree/write_rules.h"
 
 enum { EXTENSION_BYTES_MAX = 12 };
@@ -89,23 +90,19 @@ static int require_mzxid(struct app *a, struct pando_multi *m, const char *path,
 		pando_multi_if(m, path, PANDO_FIELD_MZXID, PANDO_EQUAL, mzxid);
 		return OK;
 	}
-	struct ask *k = ask_new();
-	k->quiet = true;
-	int r = ask_wait(
-		a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
-	if (k->result == PANDO_NO_NODE || (r == OK && k->reply->stat->mzxid != mzxid))
-		r = refuse_conflict(a, path);
-	else if (k->result != PANDO_OK)
-		r = app_refused(a, k->result, path);
-	ask_free(k);
-	return r;
+	struct pando_stat stat = { 0 };
+	int result, r = tree_stat(a, &a->main, path, &result, &stat);
+	if (result != PANDO_OK && result != PANDO_NO_NODE)
+		return app_refused(a, result, path);
+	return r == OK && (result == PANDO_NO_NODE || stat.mzxid != mzxid)
+		       ? refuse_conflict(a, path)
+		       : r;
 }
 
 static int save(struct app *a, const char *path, const struct pando_stat *old, struct rt_slice text)
 {
 	struct pando_multi *m = pando_multi_new(a->main.client);
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = require_mzxid(a, m, path, old->mzxid);
 	if (keyspace_of(&a->main, path) != NULL) /* a key's value may be larger than a znode's */
 		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
@@ -173,8 +170,7 @@ static int edit_node(struct app *a, const char *path, const struct pando_reply *
 int edit_run(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (k->result == PANDO_NO_NODE)
 		r = keyspace_fail_set(a, path);

@@ -107,8 +107,7 @@ static void on_timer(struct pando *client, void *arg) { report(arg); }
 static int set_watch(struct follower *f)
 {
 	struct app *a = f->app;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	const char *root = f->mirror.root;
 	int r = ask_wait(a, k, pando_watch_add_async(f->watch, root, true, 0, ask_done, k), root);
 	f->scans_only = k->result == PANDO_UNIMPLEMENTED;

@@ -228,8 +228,7 @@ static int compare_names(const void *a, const void *b)
 static int read_all(struct listing *l, struct pando_watch *watch, struct rt_buf *names)
 {
 	struct app *a = l->app;
-	struct ask *k = l->current = ask_new();
-	k->quiet = true;
+	struct ask *k = l->current = ask_new_quiet();
 	int r = ask_wait(a, k, pando_children_async(a->main.client, l->path, watch, 0, ask_done, k),
 		l->path);
 	if ((k->result == PANDO_SYSTEM_ERROR || k->result == PANDO_TOO_LARGE) &&
@@ -323,8 +322,7 @@ static int show_child(
 static struct ask *ask_for_child(const struct listing *l, const char *path)
 {
 	struct pando *client = l->app->main.client;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	k->result = l->with_data ? pando_get_async(client, path, NULL, 0, ask_done, k)
 				 : pando_exists_async(client, path, NULL, 0, ask_done, k);
 	k->answered = k->result != PANDO_OK;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/config/secrets.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/node.h"
@@ -86,15 +87,6 @@ static struct root root_of(const struct link *l, const struct walk_node *n)
 		n != NULL ? n->stat->ctime : 0 };
 }
 
-/* For rt_free. */
-static char *absolute_path(const char *chroot, const char *path)
-{
-	size_t size = strlen(chroot) + strlen(path) + 1;
-	char *whole = rt_alloc(size);
-	snprintf(whole, size, "%s%s", chroot, strcmp(path, "/") != 0 ? path : "");
-	return whole;
-}
-
 /* Whether a node below the root of one tree is the root of the other. An equal czxid and ctime show that the ensemble
  * is the same, and the path tells the node apart from others of that transaction. */
 static bool is_other_root(
@@ -103,8 +95,7 @@ static bool is_other_root(
 	if (n == NULL || n->stat->czxid == 0 || n->stat->czxid != other.czxid ||
 		n->stat->ctime != other.ctime || strcmp(n->path, m->root) == 0)
 		return false;
-	char *here = absolute_path(own.chroot, n->path),
-	     *there = absolute_path(other.chroot, m->root);
+	char *here = full_path(own.chroot, n->path), *there = full_path(other.chroot, m->root);
 	bool same = strcmp(here, there) == 0;
 	rt_free(here);
 	rt_free(there);
@@ -177,13 +168,6 @@ struct applying {
 	bool replaces;              /* a deleted node is to come back as another kind of node */
 };
 
-static struct ask *quiet_ask(void)
-{
-	struct ask *k = ask_new();
-	k->quiet = true;
-	return k;
-}
-
 /* A request that was not accepted counts as answered with that result. */
 static void sent(struct ask *k, int accepted)
 {
@@ -195,12 +179,12 @@ static void sent(struct ask *k, int accepted)
 
 static struct probe probe_start(struct app *a, const char *path)
 {
-	struct probe p = { path, quiet_ask(), quiet_ask(), quiet_ask(), NULL };
+	struct probe p = { path, ask_new_quiet(), ask_new_quiet(), ask_new_quiet(), NULL };
 	sent(p.data, pando_get_async(a->other.client, path, NULL, 0, ask_done, p.data));
 	sent(p.acl, pando_get_acl_async(a->other.client, path, 0, ask_done, p.acl));
 	sent(p.copy, pando_exists_async(a->main.client, path, NULL, 0, ask_done, p.copy));
 	if (keyspace_has_flags(&a->other, path)) {
-		p.flags = quiet_ask();
+		p.flags = ask_new_quiet();
 		sent(p.flags, keyspace_ask_flags(&a->other, path, ask_done, p.flags));
 	}
 	return p;

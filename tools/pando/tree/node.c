@@ -296,8 +296,7 @@ void made_done(struct made *m)
 
 static bool is_there(struct app *a, struct link *l, const char *path)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_exists_async(l->client, path, NULL, 0, ask_done, k), path);
 	ask_free(k);
 	return r == OK;
@@ -315,8 +314,7 @@ static int parents_at_once(struct app *a, struct link *l, char *path, bool *ret_
 	if (slash == NULL || slash == path || !link_has_transactions(l))
 		return OK;
 	*slash = 0;
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_create_with_parents_async(l->client, path, NULL, NULL, 0, ask_done, k), path);
 	*ret_done = r == OK || k->result == PANDO_NODE_EXISTS;
@@ -337,8 +335,7 @@ int node_parents(struct app *a, struct link *l, const char *path)
 	int r = parents_at_once(a, l, above, &done);
 	for (char *p = above + 1; r == OK && !done && (p = strchr(p, '/')) != NULL; p++) {
 		*p = 0;
-		struct ask *k = ask_new();
-		k->quiet = true;
+		struct ask *k = ask_new_quiet();
 		r = ask_wait(
 			a, k, pando_create_async(l->client, above, NULL, 0, ask_done, k), above);
 		if (k->result == PANDO_NODE_EXISTS ||

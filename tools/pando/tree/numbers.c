@@ -136,8 +136,7 @@ static int make_and_delete(
 		pando_multi_create(m, name, NULL);
 		pando_multi_delete(m, name, PANDO_ANY_VERSION);
 	}
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_multi_run_async(l->client, m, 0, ask_done, k), path);
 	r = k->answered ? OK : r;
 	*ret_result = k->result;

@@ -34,8 +34,7 @@ bool tree_may_be_locked(const struct link *l, const struct walk_node *n)
 int tree_stat(
 	struct app *a, struct link *l, const char *path, int *ret_result, struct pando_stat *ret_stat)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_exists_async(l->client, path, NULL, 0, ask_done, k), path);
 	*ret_result = k->result;
 	if (r == OK && ret_stat != NULL)
@@ -47,8 +46,7 @@ int tree_stat(
 int tree_nearest_acl(struct app *a, char *path, struct ask **ret)
 {
 	for (;; path_up(path)) {
-		struct ask *k = *ret = ask_new();
-		k->quiet = true;
+		struct ask *k = *ret = ask_new_quiet();
 		int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
 		if (k->result != PANDO_NO_NODE || path[1] == '\0')
 			return k->answered ? OK : r;
@@ -105,8 +103,7 @@ int tree_zxid(struct app *a, struct link *l, int64_t *ret)
 
 int tree_count(struct app *a, struct link *l, const char *path, uint64_t *ret)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
+	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_count_async(l->client, path, 0, ask_done, k), path),
 	    result = k->result;
 	*ret = (uint64_t)k->reply->number;
