@@ -18,7 +18,7 @@ static bool has_mntr(const struct doctor *d, int server)
 	return d->health.mntr[server].answer.len > 0 && !four_not_serving(&d->health.mntr[server]);
 }
 
-/* For a figure that no server has reported. */
+/* The remedy for a figure that no server has reported. */
 static const char *remedy_for_silence(const struct doctor *d)
 {
 	const char *remedy = "name all members with -s";
@@ -133,7 +133,7 @@ void check_log_sync(struct doctor *d)
 		char tail[60] = "";
 		bool has_p99 = doctor_metric(d, i, "zk_pando_fsync_p99_ms", &p99);
 		most += 1;                     /* it was rounded down */
-		p99 = p99 < most ? p99 : most; /* and this up, to the bound of a bucket */
+		p99 = p99 < most ? p99 : most; /* p99 was rounded up to a bucket's bound */
 		if (has_p99)
 			(void)snprintf(tail, sizeof tail, ", 99%% within %g ms", p99);
 		if (verdict == VERDICT_OK && p99 > SYNC_P99_WARN_MS)

@@ -203,7 +203,7 @@ void check_setup(struct doctor *d)
 				"%s cannot be used", conf);
 		setup_dir_done(&dir);
 	}
-	/* One that needs a password cannot be read here. */
+	/* A certificate file that needs a password cannot be read here. */
 	if (*own != 0 && cert_expiry_of(own).at_s != 0)
 		note_expiry(d, own, "have its CA renew it", true);
 }
