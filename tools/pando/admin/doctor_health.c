@@ -281,7 +281,8 @@ static void note_refused_client(struct doctor *d, int server, const struct cons_
 	int host_len = port != NULL ? (int)(port - line->client) : 0;
 	if (strcmp(line->refused_by, "role") == 0)
 		doctor_note(d, VERDICT_WARNING, server,
-			"find the role with `pando top`, run `pando access limit ROLE watches N`, and restart that client",
+			"find the role with `pando top`, run `pando access limit ROLE watches N`, "
+			"and restart that client",
 			"a client at %.*s lacks a watch, because its role has too many", host_len,
 			line->client);
 	else
