@@ -305,7 +305,8 @@ def the_wait_includes_connecting(t, server):
 def bad_options(t, server):
     for option, value in (*(("--forward", v) for v in ("", "KILL", "HUP,", "SIG", "HUPP")), ("--lost-status", "256")):
         Tool(t, server).fails(2, f"{option} {value}: expected", "lock", option, value, "/a", "--", "true")
-    Tool(t, server).fails(2, "put -- before the command", "lock", "/a", "sleep", "1")
+    Tool(t, server).fails(2, "put -- before the command); usage: lock PATH -- COMMAND", "lock", "/a", "sleep", "1")
+    Tool(t, server).fails(2, "usage: semaphore PATH N -- COMMAND", "semaphore", "/a")
 
 
 def changing_a_container_warns(t, server):

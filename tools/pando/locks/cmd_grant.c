@@ -385,11 +385,10 @@ static const struct opt elect_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "lock", "PATH [-- COMMAND...]", "run a command while holding a lock", lock_opts, lock,
-		0 },
+	{ "lock", "PATH -- COMMAND...", "run a command while holding a lock", lock_opts, lock, 0 },
 	{ "elect", "PATH [-- COMMAND...]", "run a command as the elected leader", elect_opts, elect,
 		0 },
-	{ "semaphore", "PATH N [-- COMMAND...]", "run a command while holding one of N leases",
+	{ "semaphore", "PATH N -- COMMAND...", "run a command while holding one of N leases",
 		hold_opts, semaphore, 0 },
 	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", NULL, census_run,
 		CMD_HERE | CMD_SUBTREE },
