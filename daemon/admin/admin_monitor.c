@@ -293,7 +293,8 @@ static const char *refusal(
 	/* before the start there is no policy, and no path or session to show */
 	if (m->started && words_reveal(word) != WORD_REVEALS_NOTHING &&
 		!has_monitor_right(m, caller, word))
-		return "No role of this caller's address or certificate has the monitor right.";
+		return "No role of this caller's address or certificate has the monitor right. "
+		       "Passwords do not count here, not even the super user's.";
 	return NULL;
 }
 
