@@ -8,7 +8,7 @@ static const char *const not_reached[] = {
 	"the log and the state file of each member",
 	"backups, dumps and quarantined files",
 	"the configuration's own history, which is in nodes",
-	"the past revisions of etcd's keys, until `etcdctl compact`",
+	"etcd's past revisions in memory, which clients can no longer read, until `etcdctl compact`",
 	"paths, ACLs and roles",
 	"a member whose history is off, until it is switched on",
 	NULL,
