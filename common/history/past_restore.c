@@ -280,6 +280,18 @@ static bool loses_moved_nodes(const struct past_restore *x)
 	return (e->deletes_elsewhere || e->unseen_count > 0) && past_extent_lacks_sources(e);
 }
 
+/* Without an id, nothing says which nodes belong to a move, so any path that the history cannot restore may be the
+ * source of a node that the plan deletes. Returns the first such path, or NULL. */
+static const char *unknown_source(const struct past_restore *x)
+{
+	if (!x->may_span_move || x->options.extent != NULL || past_plan_deletes(&x->plan) == 0)
+		return NULL;
+	for (size_t i = x->plan.write_count; i < x->plan.step_count; i++)
+		if (x->plan.steps[i].action == PAST_SKIP_UNKNOWN)
+			return x->plan.steps[i].path;
+	return NULL;
+}
+
 static void review(struct past_restore *x)
 {
 	const struct past_restore_options *o = &x->options;
@@ -291,6 +303,8 @@ static void review(struct past_restore *x)
 		object_to_conflict(x);
 	else if (loses_moved_nodes(x))
 		object(x, PAST_LOSES_MOVED_NODES, o->extent->creations.top);
+	else if (!o->skips_conflicts && unknown_source(x) != NULL)
+		object(x, PAST_LOSES_MOVED_NODES, unknown_source(x));
 	else if (o->atomic && past_restore_transactions(x) > 1)
 		object(x, PAST_NOT_ATOMIC, o->paths[0]);
 	need(x, PAST_NEED_REVIEW, o->dry_run ? NULL : write_next);
@@ -299,16 +313,20 @@ static void review(struct past_restore *x)
 static void take_surveyed(struct past_restore *x, const struct pando_change *change)
 {
 	const struct past_who *by = x->options.by;
+	x->may_span_move |= (change->command != NULL && strcmp(change->command->verb, "mv") == 0) ||
+			    (change->kind == PANDO_CHANGE_DELETED && change->before->unknown != 0);
 	past_authors_add(&x->authors, change);
 	past_survey_add(&x->survey, change,
 		is_selected(x, change->path) &&
 			(by == NULL || past_match_who(by, change) != PAST_BY_OTHER));
 }
 
-/* The plan stands without the survey, so what cannot be read only makes the list of authors incomplete. */
+/* The plan stands without the survey, so changes that cannot be read are no error. */
 static void on_surveyed(struct past_restore *x)
 {
-	x->authors.incomplete |= x->read.is_incomplete || x->read.hidden_count > 0;
+	bool is_partial = x->read.is_incomplete || x->read.hidden_count > 0;
+	x->authors.incomplete |= is_partial;
+	x->may_span_move |= is_partial;
 	x->at++;
 	survey(x);
 }

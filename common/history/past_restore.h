@@ -111,6 +111,8 @@ struct past_restore {
 	size_t at; /* the index of the current subtree */
 	size_t budget, raised;
 	int64_t checked_zxid, previous_zxid;
+	/* The survey has found a recorded move or the deletion of a purged value, or could not see every change. */
+	bool may_span_move;
 	bool is_subtree_too_large; /* for a transaction to compare all of it */
 };
 

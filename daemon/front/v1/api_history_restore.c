@@ -386,8 +386,10 @@ static void answer(struct call *call, const struct past_restore *x)
 		break;
 	case PAST_LOSES_MOVED_NODES:
 		fail(call, ZK_BAD_VERSION,
-			"a moved node would be deleted without returning to its old path, so nothing was undone",
-			"use pando mv, or pando undo with the id and the old path");
+			"a moved node could be deleted without returning to its old path, so nothing was undone",
+			x->options.extent != NULL
+				? "use pando mv, or pando undo with the id and the old path"
+				: "restore smaller subtrees, or delete it anyway with ?skip-conflicts");
 		break;
 	case PAST_WRITTEN_MEANWHILE:
 		fail(call, ZK_BAD_VERSION,

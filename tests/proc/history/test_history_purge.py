@@ -24,7 +24,7 @@ from pandotest import metric, wait_until  # noqa: E402
 SUPER = ("--auth", "digest:super:test")
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU="}
 PURGE, LIST, MOST_PURGES = 1083, "/zookeeper/purges", 256
-FAILED, NOT_ALLOWED = 1, 7
+FAILED, CONFLICT, NOT_ALLOWED, NO_HISTORY = 1, 5, 7, 12
 ZSTD = ctypes.CDLL("libzstd.so.1")
 ZSTD.ZSTD_getFrameContentSize.restype = ctypes.c_uint64
 
@@ -87,7 +87,7 @@ def erases_values_and_keeps_authors(t, server):
     expect(t, pando(server, "history", "purge", "/app/db"), NOT_ALLOWED, "only the super user")
     t.eq(audit_line(server, operation="purgeHistory", event="denied")["reason"], "super_user_only", "the refusal")
     expect(t, purge(server, "/app/db"), 0, "purged /app/db", "the log and the state file", "backups", "quarantined",
-           "the configuration's own history")
+           "the configuration's own history", "clients can no longer read")
     line = audit_line(server, operation="purgeHistory", event="admin")
     t.eq((line["znode"], line["ip"]), ("/app/db", "127.0.0.1"), "the audit log")
     t.eq((traces(server, values), traces(server, others)), ((0, 0), (6, 6)), "after it, there and in a sibling")
@@ -107,6 +107,19 @@ def erases_values_and_keeps_authors(t, server):
              "it leaves that path, and restores the rest")
         t.eq(hw.changes(client, "/app/db").changes[-1].after, b"later", "later changes have their values")
     expect(t, pando(server, "dump", "/"), 0)
+
+
+def a_move_from_a_purged_path_is_kept(t, server):
+    """Another client's move, which has no record."""
+    with server.client() as client:
+        at = client.call("multi", [("create", "/m", b""), ("create", "/m/old", b"v")]).zxid
+        client.must("create", "/m/new", b"v")
+        client.must("delete", "/m/old")
+        expect(t, purge(server, "/m/old"), 0)
+        for words in ("undo", "-y", "--since"), ("restore", "--at"), ("restore", "--by", "ip:127.0.0.1", "--at"):
+            expect(t, pando(server, *words, at, "/m"), CONFLICT, "/m/old", "moved")
+            t.eq(client.must("children", "/m"), ["new"], "nothing is written")
+        expect(t, pando(server, "restore", "--skip-conflicts", "--at", at, "/m"), NO_HISTORY, "1 write")
 
 
 def only_a_purge_writes_the_list(t, server):
@@ -215,7 +228,7 @@ def main():
         server.settings.update({"audit.enable": "true", "audit.keyFile": str(key),
                                 "audit.dir": os.path.join(server.folder, "audit")})
         server.start()
-        for test in erases_values_and_keeps_authors, only_a_purge_writes_the_list:
+        for test in erases_values_and_keeps_authors, a_move_from_a_purged_path_is_kept, only_a_purge_writes_the_list:
             runner.run(test.__name__.replace("_", " "), test, server)
     for test in (a_replay_brings_nothing_back, pruned_and_thinned_values_go_too, a_member_that_missed_too_many,
                  reaches_every_member, needs_version_6):

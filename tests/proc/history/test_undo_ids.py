@@ -136,6 +136,15 @@ def a_source_out_of_sight(t, tool, client):
         t.eq(tool.server.api.post("/history/undo/?id=" + move["id"]).status // 100, 4, "over HTTP")
 
 
+def a_restore_of_a_move_from_an_excluded_path(t, tool, client):
+    tool.must("create", "-p", "/excluded/y")
+    at = str(client.call("set", "/excluded/y", b"v").zxid)
+    tool.must("mv", "/excluded/y", "/only")
+    tool.fails(CONFLICT, "moved", "restore", "--force", "--at", at, "/")
+    t.ok("moved" in tool.server.api.post("/history/restore/?force&at=" + at)["error"]["message"], "over HTTP")
+    t.eq(tool.must("get", "/only"), "v", "the only copy")
+
+
 def half_of_a_move(t, tool, client):
     fill(client, "/old", 2)
     tool.must("mv", "/old", "/new")
@@ -164,10 +173,13 @@ def a_move_out_of_a_keyspace(t, tool, client):
 
 def a_resumed_copy(t, tool, client):
     fill(client, "/right", 300)
-    tool.must("create", "-p", "/wrong/0", "other")
+    client.must("multi", [("create", "/wrong", b"top"), ("create", "/wrong/0", b"other")])
     with Interloper(tool.server, lambda: client.must("set", "/right/1", b"later")) as link:
         expect(t, pando(link, "cp", "-r", "/right", "/resumed"), 0)
     tool.fails(CONFLICT, "differs from /wrong", "cp", "-r", "--resume", "/wrong", "/resumed")
+    client.must("set", "/wrong/0", b"set after the copy")
+    for verb in ("cp", "-r"), ("mv",):
+        tool.fails(CONFLICT, "differs from /wrong/0", *verb, "--resume", "/wrong", "/resumed")
     tool.must("cp", "-r", "--resume", "/right", "/resumed")
     t.eq(tool.must("get", "/resumed/1"), "later", "a source that was set between the snapshot and its copy")
     t.eq(len(changesets(tool, "/resumed")), 1, "both runs are one command")
@@ -242,7 +254,8 @@ def main():
             server.client(timeout=600000) as client:
         server.consul = consul
         consul_cluster.wait_serving([server])
-        for case in (beside_a_producer, lines_of_a_shell, conflicts, an_emptied_container, without_a_record,
+        for case in (a_restore_of_a_move_from_an_excluded_path,  # first, while all of / is readable
+                     beside_a_producer, lines_of_a_shell, conflicts, an_emptied_container, without_a_record,
                      a_record_is_its_authors, a_source_out_of_sight, a_resumed_load, a_copy_beside_a_writer,
                      half_of_a_move, a_move_whose_source_is_taken, a_move_out_of_a_keyspace, a_resumed_copy,
                      checks_before_writing, a_large_move):

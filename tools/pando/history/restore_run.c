@@ -242,6 +242,12 @@ static int report_outcome(const struct restore_run *run)
 	case PAST_HAS_CONFLICTS:
 		return fail_conflicts(run, BAD_VERSION);
 	case PAST_LOSES_MOVED_NODES:
+		if (x->options.extent == NULL)
+			return app_fail(a, BAD_VERSION,
+				"%s cannot be restored from the history, and nodes that would be deleted may "
+				"have been moved from there; see `log -r`, then restore smaller subtrees, "
+				"or delete those nodes anyway with --skip-conflicts",
+				x->culprit);
 		return app_fail(a, BAD_VERSION,
 			"%s is not deleted, because not all of it would return to where it was moved from; "
 			"use `mv`, or undo only the source's deletion with `pando undo%s %s SOURCE`",

@@ -208,10 +208,13 @@ static int by_destination(const void *path, const void *node)
 	return path_order(path, ((const struct source_node *)node)->to);
 }
 
-/* Sets *ret if the history shows that the source has had the copy's value. */
+/* Sets *ret if the history shows that the source had the copy's value when the copy was made, or later. A recorded cp
+ * may have read a snapshot, which is older than its copies, so there an earlier value counts too. */
 static int find_earlier_value(
-	struct app *a, const struct source_node *n, const struct walk_node *copy, bool *ret)
+	const struct copy *x, const struct source_node *n, const struct walk_node *copy, bool *ret)
 {
+	struct app *a = x->app;
+	bool was_snapshot = x->continues_record && !x->moves && x->has_children;
 	struct history_scan scan = { .query = { .path = n->from,
 					     .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL |
 						      PANDO_WITH_DATA,
@@ -220,15 +223,16 @@ static int find_earlier_value(
 	const struct item copied = item_of_node(copy);
 	const struct pando_change *change;
 	int r = OK;
-	while (!*ret && (r = history_next(a, &scan, &change)) == OK && change != NULL)
+	while (!*ret && (r = history_next(a, &scan, &change)) == OK && change != NULL &&
+		(was_snapshot || change->zxid > copy->stat->czxid))
 		*ret = change->before != NULL && change->before->unknown == 0 &&
 		       item_has_data(&copied, change->before->data, change->before->data_len);
 	history_scan_done(&scan);
 	return r;
 }
 
-/* A copy is overwritten only if its source has been set since, and it has not. A snapshot was older than its
- * copies, so there the zxids cannot tell an outdated copy from that of another source. */
+/* Zxids cannot tell an outdated copy from that of another source, so a copy's value is replaced only if the history
+ * shows that this source has had it. An equal copy is written again if its source was, to take over the version. */
 static int match_copy(struct copy *x, const struct walk_node *copy)
 {
 	struct source_node *n = bsearch(copy->path, x->nodes, x->count, sizeof *n, by_destination);
@@ -239,15 +243,16 @@ static int match_copy(struct copy *x, const struct walk_node *copy)
 	bool is_same = item_has_data(n->item, copy->data, copy->data_len) &&
 		       (!n->item->has_flags || n->item->flags == copy->flags);
 	bool may_be_copy = stat->mzxid == stat->czxid && n->stat.czxid < stat->czxid;
-	bool is_outdated = may_be_copy && stat->czxid < n->stat.mzxid;
-	if (may_be_copy && !is_outdated && !is_same && x->continues_record && !x->moves)
-		r = find_earlier_value(x->app, n, copy, &is_outdated);
+	bool is_outdated = may_be_copy && is_same && stat->czxid < n->stat.mzxid;
+	if (may_be_copy && !is_same && pando_features(x->app->main.client) & PANDO_HISTORY)
+		r = find_earlier_value(x, n, copy, &is_outdated);
 	if (r != OK)
 		return r;
 	if (copy->class != NODE_DATA || !item_has_acl(n->item, copy->acl) ||
 		!(is_same || is_outdated))
 		return app_fail(x->app, BAD_VERSION,
-			"%s differs from %s, and may be the newer one; make their data and ACLs equal, then resume",
+			"%s differs from %s, and may be newer or from another source; "
+			"check the paths, or make their data and ACLs equal, then resume",
 			n->to, n->from);
 	n->copy = is_outdated ? COPY_OUTDATED : COPY_SAME;
 	n->copy_version = stat->version;
