@@ -124,14 +124,15 @@ void check_versions(struct doctor *d)
 	check_feature_version(d);
 }
 
-/* Keys that describe one member's machine or place. */
+/* Keys that describe one member's machine or place, or whose default follows its memory. */
 static bool may_differ(const char *key)
 {
 	static const char *const patterns[] = { "*Dir", "*DirSize", "*LogSize", "*File",
 		"*.location", "*Port", "*Address", "*Host", "*Hosts", "*.config", "*[kK]ey[tT]ab",
 		"*rincipal", "server.*", "serverId", "peerType", "leaderPriority", "ioThreads",
 		"memoryBudgetBytes", "initialZxid", "diskReserveBytes", "bootstrapWaitMs",
-		"ignoreZooKeeperData", "logLevel", "backup*", "httpKeyring", "etcdAdvertise" };
+		"ignoreZooKeeperData", "logLevel", "backup*", "httpKeyring", "etcdAdvertise",
+		"maxWatchBytesPerConnection" };
 	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
 		if (fnmatch(patterns[i], key, 0) == 0)
 			return true;
