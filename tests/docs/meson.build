@@ -12,6 +12,8 @@ test('docs-procedures', docs_python, args: [files('test_procedures.py')], env: d
 test('docs-releases', docs_python, args: files('test_releases.py'), suite: ['fast', 'docs', 'big'])
 test('docs-messages', docs_python, args: [files('test_messages.py')], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs', 'big'], timeout: 300)
+test('docs-advice', docs_python, args: [files('test_advice.py')], env: docs_env, depends: pandod_exe,
+  suite: ['fast', 'docs', 'big'], timeout: 120)
 test('docs-securing', docs_python,
   args: [files('test_securing.py'), with_sasl ? [] : '--no-sasl', with_etcd ? [] : '--no-etcd'], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs', 'big'], timeout: 600)

@@ -12,5 +12,10 @@ foreach name : ['backups', 'security', 'first_year', 'by_hand', 'guides', 'setup
   test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: tool_env, suite: 'hosts',
     depends: [pandod_exe, pando_exe], timeout: 3600)
 endforeach
+foreach name : ['member_incidents', 'resource_incidents', 'client_incidents', 'disasters', 'settings_advice',
+    'key_advice']
+  test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: faults_env, suite: 'hosts',
+    depends: faults_depends, timeout: 3600)
+endforeach
 test('hosts-chart', debian_python, args: files('test_chart.py'), env: tool_env, depends: [pandod_exe, pando_exe],
   suite: 'hosts', is_parallel: false, timeout: 7200)
