@@ -421,6 +421,17 @@ static void commit_with_server_1(void)
 	commit();
 }
 
+/* At level 1 there are no containers, without which Curator elects nobody. */
+TEST(test_a_member_that_was_never_met_counts_as_the_oldest_release)
+{
+	join_three();
+	lead();
+	step((struct node_event){ .kind = NODE_TICK });
+	struct node_status st;
+	node_status(n, &st);
+	ck_assert_uint_eq(st.level, 2);
+}
+
 /* Another leader, who has not met everybody, would give a forwarded write the old level. */
 TEST(test_shards_hear_of_a_raised_level_once_an_entry_has_it)
 {

@@ -25,6 +25,8 @@
 #define GIVE_UP_MS 3000      /* without a leader: whoever asked should ask somebody else */
 #define ANSWERS_KEPT 16u     /* of changes, for servers that ask again in the same term */
 #define CHECK_LEVEL 3u       /* from which a leader understands RECONFIG_CHECK */
+/* Every release supports this level, which has ZooKeeper's containers, TTLs and quotas. */
+#define OLDEST_LEVEL 2u
 
 static bool list_read(const struct node *n, struct list *ret)
 {
@@ -183,8 +185,8 @@ static bool put_folders(const struct node *n, struct list *l)
 	return changed;
 }
 
-/* Entries may need what every member knows: so old and new programs can serve side by side, and the old ones be
- * the last to go. Who was not met since this leader's start may know less. */
+/* Entries use only what every member supports, so that old and new releases can serve side by side. A member that this
+ * server has not met since it started may run the oldest release. */
 uint32_t members_agreed_level(const struct node *n)
 {
 	const struct node_changes *c = &n->changes;
@@ -196,7 +198,9 @@ uint32_t members_agreed_level(const struct node *n)
 			met++;
 			level = c->met[k].level < level ? c->met[k].level : level;
 		}
-	return met == n->member_count && level > n->level ? level : n->level;
+	if (met < n->member_count && level > OLDEST_LEVEL)
+		level = OLDEST_LEVEL;
+	return level > n->level ? level : n->level;
 }
 
 static void raise_level(struct node *n)
