@@ -186,6 +186,8 @@ def live_ensemble(t, apis):
         restart(6, lambda host: host.add(for_apis("ini")))
         site.run(for_apis("sh"))
         site.run(block(STEPS[7], "sh"))
+        site.run("echo set /app/alive x | pando --cert pki/app.crt --key pki/app.key multi")
+        t.eq([host.metric("zk_pando_access_would_refuse") for host in site.hosts], [0] * 3, "the role is enough")
         app.check("in the dry run")
         t.ok(site.hosts[1].metric("zk_pando_access_would_refuse"), "the dry run reveals a client without a certificate")
         app.address = zkwire.TlsAddress(app.address, site.context("app"))

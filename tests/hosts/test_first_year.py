@@ -79,7 +79,7 @@ def changing_settings(t, s):
         host.must("id pando || apt-get install -y /packages/*.deb\n"
                   "install -d -o pando /srv/audit; systemctl daemon-reload")
     s.thrice(*blocks("security", "The audit log"), "needs a restart", "Not finished")
-    head = s.must(f"pando -s {VOTERS[0]} audit head")
+    head = s.must(f"pando -s {VOTERS[0]} audit head").split()[0]
     expect(t, s.members[0].run(f"pando audit verify --key-file /etc/pando/audit.key --head {head} /srv/audit"), 0)
     until("the preferred member leads", lambda: s.members[1].show("StatusText") == "leader")
     s.doctor_is_content()

@@ -86,6 +86,7 @@ def sasl_passwords(t, s):
     for host in s.members:
         host.must("pandod --check")
     s.save("prod/jaas.conf", jaas)
+    s.must("pando setup prod")
 
 
 def kerberos(t, s):
