@@ -69,7 +69,7 @@ def deploying_the_release(t, s):
     s.close()
     for host in s.members:
         give_packages(host, debian.released_packages(RELEASE_COMMIT))
-        host.must("sudo apt-get purge -y pando-server; sudo rm -r /var/lib/pando\n"
+        host.must("sudo apt-get purge -y pando-server; sudo rm -rf /var/lib/pando\n"
                   "sudo apt-get install -y --allow-downgrades ./*.deb; rm *.deb", USER)
     for host in *s.members, s.members[0]:
         if host is s.members[2]:
