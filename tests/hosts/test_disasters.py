@@ -127,7 +127,7 @@ def a_wiped_server_started_a_tree(t, s):
     s.until(f"pando -s {name_of(victim)} get /second")
     victim.must("sed -i /hostnameVerification/d /etc/pando/pando.conf")
     steps()
-    s.until("pando status", "the data directory is empty", status=DEGRADED)
+    s.until("pando status", "not a member yet", status=DEGRADED)
     s.must(f"pando members --add server.3={name_of(victim)}:2888:3888")
     restart_clients(t, s)
     s.recovered()
