@@ -12,11 +12,12 @@ import debian
 import machines
 import pages
 import pandotest
+import releases
 from machines import until
 
 USER = "ann"
 SECURED = ". prod/admin.env\n"
-RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
+RELEASE, RELEASE_COMMIT = releases.LAST, releases.LAST_COMMIT
 PACKAGES = "PANDO_TEST_PACKAGES"
 
 

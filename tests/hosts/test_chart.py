@@ -28,11 +28,14 @@ import image  # noqa: E402
 import kubelet  # noqa: E402
 import pages  # noqa: E402
 import pandotest  # noqa: E402
+import releases  # noqa: E402
 from command import expect, pando  # noqa: E402
 from machines import call, until  # noqa: E402
 from programs import Service  # noqa: E402
 
-RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
+# The guide has steps of its own for this release's chart.
+RELEASE = "0.5.0"
+RELEASE_COMMIT = releases.COMMITS[RELEASE]
 CHART = "tools/deploy/container/chart"
 RELEASED_CHART = "tools/container/chart"
 SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"

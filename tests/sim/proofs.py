@@ -208,7 +208,7 @@ INVARIANTS = {
          "daemon/core/node/node_readiness.c", "#define BUSY_SYNCS 8", "#define BUSY_SYNCS 0"),
         (BAD_DISKS, "no election can end", "disks: a stalled leader goes without a successor",
          "daemon/core/node/node_transfer.c", "	if (!log->hangs)\n",
-         "	if (log->hangs && n->now_ms - log->synced_ms > 2000)\n		raft_abstain(n->raft);\n	if (!log->hangs)\n"),
+         "	if (log->hangs && n->now_ms - log->synced_ms > 2000) raft_abstain(n->raft);\nif (!log->hangs)\n"),
         (scenario("all-stall"), "no other would", "disks: a member ignores that nobody commits",
          "daemon/core/node/node_readiness.c", "if (h->term != n->now.term)", "if (true)"),
     ],

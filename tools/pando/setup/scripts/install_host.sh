@@ -45,7 +45,8 @@ is_retired() {
 check_keys() {
 	for file in "$dir"/*.key; do
 		name=${file##*/}
-		[ "$name" = server.key ] || [ ! -e "$etc/$name" ] || cmp -s "$file" "$etc/$name" || is_retired "$name" ||
+		[ "$name" = server.key ] || [ ! -e "$etc/$name" ] || cmp -s "$file" "$etc/$name" ||
+			is_retired "$name" ||
 			die "$etc/$name is another key, and is never overwritten; nothing was changed." \
 				"If you have made the setup directory again, see \"The setup directory is lost\"" \
 				"in docs/operate/incidents.md"
