@@ -37,7 +37,7 @@ def decompress(frame):
 
 
 def traces(server, values):
-    """How many of the values are in the history's raw bytes, and in its blocks or values file. It kills the server."""
+    """How many of the values are anywhere in the history, and in its blocks or values file. It kills the server."""
     with server.client() as client:
         client.must("sync", "/")
         zxid = hw.status(client).newest_zxid
@@ -50,8 +50,9 @@ def traces(server, values):
             blocks = b"".join(decompress(body) for body, in db.execute("SELECT body FROM blocks"))
         blocks += b"".join(path.read_bytes() for path in files if path.name == "history.db-values")
     server.start()
-    # Random bytes do not compress, but a page's end may cut them in two.
-    return tuple(sum(value[:16] in found or value[-16:] in found for value in values) for found in (raw, blocks))
+    # Random bytes seldom compress, so they show in freed pages too. A page's end may cut them in two.
+    return tuple(sum(value[:16] in found or value[-16:] in found for value in values)
+                 for found in (raw + blocks, blocks))
 
 
 def leak(server, root, count=6):
