@@ -374,13 +374,18 @@ def check_audit_logs(t, servers, expected):
                         cwd=server.folder), 0, "intact")
 
 
+def without_lock_delays(tree):
+    """Those of the Consul sessions that this test destroys end by themselves, after 15 seconds."""
+    return {path: node for path, node in tree.items() if not path.startswith("/consul/%delays")}
+
+
 def verify(t, servers, wait_ready, expected):
     def start_and_compare(want, what):
         for server in servers:
             server.start()
         wait_ready()
         for server in servers:
-            same_tree(t, tree_of(server), want, what)
+            same_tree(t, without_lock_delays(tree_of(server)), without_lock_delays(want), what)
         check_answers(t, servers[0], expected, what)
         for revision, old in expected.get("revisions", {}).items():
             t.eq(keys_at(servers[0], revision), old, "%s: the keys at revision %s" % (what, revision))
