@@ -6,6 +6,10 @@ run_command('sh', '-c', 'test ! -d "$0" || rm -r "$0"', meson.current_build_dir(
 jansson_dep = dependency('jansson', version: '>=2.10')
 edit_dep = dependency('libedit')
 subdir('config_file')
+plan_lib = static_library('pando_plan', 'pando/lib/plan/facts.c', 'pando/lib/plan/plan.c',
+  'pando/lib/plan/plan_members.c', 'pando/lib/plan/plan_restore.c', 'pando/lib/plan/plan_start.c',
+  'pando/lib/plan/survey.c', include_directories: root_inc, dependencies: rt_dep)
+plan_dep = declare_dependency(link_with: plan_lib, dependencies: rt_dep)
 pando_sources = files(
   'pando/access/cert_check.c',
   'pando/access/cmd_access.c',
@@ -153,6 +157,9 @@ pando_sources = files(
   'pando/locks/release.c',
   'pando/main.c',
   'pando/setup/cmd_setup.c',
+  'pando/setup/script_look.c',
+  'pando/setup/script_plan.c',
+  'pando/setup/script_relay.c',
   'pando/shell/cmd_shell.c',
   'pando/shell/pipeline.c',
   'pando/shell/wildcards.c',
@@ -190,7 +197,7 @@ pando_sources += custom_target('setup_scripts', input: setup_scripts, output: 's
 pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
   dependencies: [config_file_dep, static_dep,
-    audit_verify_dep,
+    audit_verify_dep, plan_dep,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
     secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),

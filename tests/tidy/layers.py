@@ -128,6 +128,7 @@ LAYERS = {
     "recipes/": (["common/", "pando/"], ANY_SYSTEM),
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/pando/cli/": (FRAME, ANY_SYSTEM),
+    "tools/pando/lib/plan/": (RUNTIME, PURE_HEADERS),
     "tools/": (LIBRARY + ["tools/setup_scripts.h"], ANY_SYSTEM),
 }
 
@@ -183,6 +184,7 @@ PURE_ARCHIVES = {
     "peer": ["rt", "errors"],
     "keys": ["rt", "errors"],
     "text": ["rt"],
+    "plan": ["rt"],
     "policy": ["rt", "text", "disk"],
     "past_decode": ["rt", "text", "wire"],
     "base": ["rt", "text"],

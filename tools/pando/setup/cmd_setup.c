@@ -7,6 +7,7 @@
 #include "tools/pando/lib/setup/setup_pull.h"
 #include "tools/pando/lib/setup/setup_record.h"
 #include "tools/pando/lib/setup/setup_secure.h"
+#include "tools/pando/setup/script_commands.h"
 
 /* Those from OPT_PULL on cannot be combined. */
 enum {
@@ -250,6 +251,10 @@ static const struct opt opts[] = {
 static const struct cmd cmds[] = {
 	{ "setup", "DIR [HOST...]",
 		"write the settings and keys of a secure ensemble, or add hosts", opts, setup,
+		CMD_OFFLINE | CMD_NO_SHELL },
+	{ "setup-look", "", NULL, NULL, script_look, CMD_OFFLINE | CMD_NO_SHELL },
+	{ "setup-plan", "", NULL, NULL, script_plan, CMD_OFFLINE | CMD_NO_SHELL },
+	{ "setup-relay", "TRANSPORT -- COMMAND...", NULL, NULL, script_relay,
 		CMD_OFFLINE | CMD_NO_SHELL },
 	{ 0 },
 };
