@@ -10,6 +10,13 @@ project('pando', 'c',
 cc = meson.get_compiler('c')
 python = find_program('python3')
 
+with_programs = get_option('programs').disable_auto_if(meson.is_subproject()).allowed()
+with_shared = get_option('default_library') != 'static' and not get_option('static')
+with_archives = get_option('default_library') != 'shared' or get_option('static')
+# The tests run the programs, and load the shared libraries.
+with_tests = get_option('tests') and with_programs and with_shared
+summary({'programs': with_programs, 'tests': with_tests}, bool_yn: true)
+
 # Strict on purpose; CI adds --werror.
 add_project_arguments(cc.get_supported_arguments([
   '-Wconversion', '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wold-style-definition',
@@ -18,6 +25,10 @@ add_project_arguments(cc.get_supported_arguments([
   '-fno-omit-frame-pointer', '-fvisibility=hidden', '-fno-common',
 ]), language: 'c')
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
+if meson.is_subproject()
+  # c_std is then the parent's.
+  add_project_arguments('-std=gnu11', language: 'c')
+endif
 subdir('tools/hardening')
 
 if get_option('checks') or get_option('buildtype') == 'debug'
@@ -43,26 +54,32 @@ config_h = configure_file(output: 'config.h', configuration: {'PANDO_VERSION': '
 lib_version = meson.project_version().split('-')[0]
 root_inc = include_directories('.', 'common/include')
 threads_dep = dependency('threads')
-event_dep = dependency('libevent_core', version: '>=2.1')
-event_threads_dep = dependency('libevent_pthreads', version: '>=2.1')
-if get_option('tests')
+if with_tests
   check_dep = dependency('check', version: '>=0.15', required: false)
   if not check_dep.found()
     error('The tests need the check library, 0.15 or later. Install it, or configure with -Dtests=false.')
   endif
 endif
 
+# Cyrus SASL is optional, for the server and for libpando. Both get Kerberos credentials for it.
+cyrus_dep = dependency('libsasl2', version: '>=2.1.26', required: get_option('sasl'))
+kerberos_deps = [dependency('krb5-gssapi', required: get_option('sasl')),
+  dependency('krb5', required: get_option('sasl'))]
+with_sasl = cyrus_dep.found() and kerberos_deps[0].found() and kerberos_deps[1].found()
+summary('SASL', with_sasl, bool_yn: true)
+
 # musl gives a thread 128 KiB of stack unless the program asks for more. Ask for glibc's usual 8 MiB.
 if not cc.has_header_symbol('features.h', '__GLIBC__')
   add_project_link_arguments('-Wl,-z,stack-size=8388608', language: 'c')
 endif
 
+relative_path = [python, '-c', 'import os, sys; print(os.path.relpath(*sys.argv[1:]))']
 # Outside /usr the dynamic linker may not search the library directory, so installed files record where it is.
 bin_rpath = ''
 lib_rpath = ''
 pkgconfig_rpath = []
 if get_option('prefix') != '/usr' and not get_option('static')
-  bin_rpath = '$ORIGIN' / run_command(python, '-c', 'import os, sys; print(os.path.relpath(*sys.argv[1:]))',
+  bin_rpath = '$ORIGIN' / run_command(relative_path,
     get_option('prefix') / get_option('libdir'), get_option('prefix') / get_option('bindir'),
     check: true).stdout().strip()
   lib_rpath = '$ORIGIN'
@@ -70,13 +87,18 @@ if get_option('prefix') != '/usr' and not get_option('static')
 endif
 
 subdir('tools/deploy/archive')
+subdir('tools/deploy/library')
 subdir('schema')
 subdir('common')
-subdir('daemon')
 subdir('libclient')
 subdir('recipes')
-subdir('tools')
-subdir('tools/deploy/install')
-# The simulator is installed, for `pando sim`, so it is built even without the tests.
-subdir(get_option('tests') ? 'tests' : 'tests/sim')
+if with_programs
+  event_dep = dependency('libevent_core', version: '>=2.1')
+  event_threads_dep = dependency('libevent_pthreads', version: '>=2.1')
+  subdir('daemon')
+  subdir('tools')
+  subdir('tools/deploy/install')
+  # The simulator is installed, for `pando sim`, so it is built even without the tests.
+  subdir(with_tests ? 'tests' : 'tests/sim')
+endif
 subdir('man')

@@ -2,14 +2,16 @@
 install_headers('include/pando/types.h', 'include/pando/history_types.h', subdir: 'pando')
 
 subdir('text')
-subdir('files')
 subdir('pki')
 subdir('locks')
 subdir('secrets')
 subdir('settings')
 subdir('history')
-subdir('lock_guard')
-subdir('audit')
-subdir('backup')
-subdir('policy')
-subdir('accounts')
+if with_programs
+  subdir('files')
+  subdir('lock_guard')
+  subdir('audit')
+  subdir('backup')
+  subdir('policy')
+  subdir('accounts')
+endif

@@ -25,24 +25,32 @@ client_sources = files(
   'loop/lp_login.c', 'loop/lp_sasl.c', with_sasl ? 'loop/lp_cyrus.c' : 'loop/lp_cyrus_none.c', 'sync/sy_login.c',
   'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c', 'sync/sy_tls.c',
   'sync/sy_history.c')
-client_options = {
-  'include_directories': [root_inc, client_inc],
-  'dependencies': [client_core_dep, client_tls_dep,
-    with_sasl ? [cyrus_dep, kerberos_deps[0], cc.find_library('dl', required: false)] : []],
-  'link_whole': client_core_lib,
-  # its threads may outlive a dlclose by the time of a name's look-up
-  'link_args': ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando.map', '-Wl,-z,nodelete'],
-  'link_depends': client_map,
-  'install': true,
-}
-# Only shared_library keeps what it links out of the pkg-config file, which would otherwise demand those headers too.
-if get_option('static')
-  client_lib = static_library('pando', client_sources, kwargs: client_options)
-else
-  client_lib = shared_library('pando', client_sources, version: lib_version, soversion: '0', kwargs: client_options)
-endif
-# What tools, recipes and tests are linked with: the same library that is installed.
-pando_dep = declare_dependency(link_with: client_lib, include_directories: client_inc)
+client_system_deps = [pki_deps, threads_dep,
+  with_sasl ? [cyrus_dep, kerberos_deps[0], cc.find_library('dl', required: false)] : []]
+client_code_lib = static_library('pando_client', client_sources, link_whole: client_core_lib,
+  dependencies: [client_core_dep, client_tls_dep, client_system_deps])
+client_parts = [client_tls_lib, pki_lib, past_decode_lib, text_lib, schema_libs['wire'], schema_libs['keys'],
+  errors_lib, rt_lib]
 
-import('pkgconfig').generate(client_lib, libraries: pkgconfig_rpath,
+if with_shared
+  client_lib = shared_library('pando', link_whole: client_code_lib, link_with: client_parts,
+    include_directories: client_inc, dependencies: client_system_deps,
+    version: lib_version, soversion: '0', install: true, link_depends: client_map,
+    # its threads may outlive a dlclose by the time of a name's look-up
+    link_args: ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando.map', '-Wl,-z,nodelete'])
+  # What tools, recipes and tests are linked with: the same library that is installed.
+  pando_dep = declare_dependency(link_with: client_lib, include_directories: client_inc)
+  meson.override_dependency('libpando', pando_dep, static: false)
+endif
+if with_archives
+  client_archive = custom_target(input: [client_code_lib, client_parts], output: 'libpando.a', kwargs: archive_options)
+  pando_static_dep = declare_dependency(link_with: client_archive, include_directories: client_inc,
+    dependencies: client_system_deps)
+  meson.override_dependency('libpando', pando_static_dep, static: true)
+  pando_dep = with_shared ? pando_dep : pando_static_dep
+endif
+
+# With Requires.private, pkg-config would demand those libraries' headers from users of the shared library too.
+import('pkgconfig').generate(libraries: [with_shared ? client_lib : [client_archive, archive_libs], pkgconfig_rpath],
+  libraries_private: archive_libs, version: meson.project_version(),
   name: 'libpando', filebase: 'libpando', description: 'Client of pando and of Apache ZooKeeper')

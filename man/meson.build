@@ -18,9 +18,14 @@ man_names = [
   'pando-environment.5', 'pando-extensions.7', 'pando-history.7', 'pando-http.7',
 ]
 man_sources = []
+man_outputs = []
 man_dirs = []
 library_pages = [] # a link for each function
 foreach name : man_names
+  if not with_programs and not name.endswith('.3')
+    continue
+  endif
+  man_outputs += name
   man_sources += files(name + '.md')
   man_dirs += get_option('mandir') / 'man' + name.substring(-1)
   if name.endswith('.3')
@@ -30,11 +35,14 @@ endforeach
 generator_inputs = files('manual.py', 'from_headers.py', 'from_metrics.py', '../daemon/admin/admin_metrics.c',
   '../schema/errors.def', run_command('sh', '-c', 'cd "$0" && echo ../*/include/pando/*.h', meson.current_source_dir(),
     check: true).stdout().split())
-man_pages = custom_target('pages', input: man_sources, output: man_names, install: true, install_dir: man_dirs,
+man_pages = custom_target('pages', input: man_sources, output: man_outputs, install: true, install_dir: man_dirs,
   depend_files: generator_inputs,
   command: [python, '-B', files('to_man.py'), meson.project_version(), '@OUTDIR@', '@INPUT@'])
 meson.add_install_script(python, '-B', files('link_pages.py'), get_option('mandir'), library_pages)
 
+if not with_programs
+  subdir_done()
+endif
 # Status 77 is a skip. The pages have a version and no date, so that builds are reproducible.
 test('man pages', find_program('sh'), suite: ['man', 'quick'], args: ['-c',
   'command -v mandoc >/dev/null || exit 77; ! mandoc -Tlint -Wwarning "$@" 2>&1 | grep -v "missing date"', 'sh',

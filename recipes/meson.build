@@ -18,23 +18,32 @@ recipes_simulated_sources = files(
   'settings/settings_protect.c',
   'settings/settings_prune.c', 'settings/settings_record.c')
 recipes_sources = recipes_simulated_sources + files('mutex.c', 'rc_system.c')
-recipes_options = {
-  'include_directories': [root_inc, recipes_inc],
-  'dependencies': [settings_dep, locks_dep, pando_dep, threads_dep],
-  # replies to a freed object may still call into it after a dlclose
-  'link_args': ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando-recipes.map', '-Wl,-z,nodelete'],
-  'link_depends': recipes_map,
-  'install': true,
-}
-if get_option('static')
-  recipes_lib = static_library('pando-recipes', recipes_sources, kwargs: recipes_options)
-else
-  recipes_lib = shared_library('pando-recipes', recipes_sources, version: lib_version, soversion: '0',
-    install_rpath: lib_rpath, kwargs: recipes_options)
-endif
-recipes_dep = declare_dependency(link_with: recipes_lib, include_directories: recipes_inc, dependencies: pando_dep)
+recipes_system_deps = [pki_deps, threads_dep]
+recipes_code_lib = static_library('pando_recipes', recipes_sources,
+  include_directories: [root_inc, recipes_inc, client_inc], dependencies: recipes_system_deps)
+recipes_parts = [settings_lib, secrets_lib, pki_lib, locks_lib]
 
-import('pkgconfig').generate(recipes_lib, requires: 'libpando',
+if with_shared
+  recipes_lib = shared_library('pando-recipes', link_whole: recipes_code_lib, link_with: recipes_parts,
+    include_directories: recipes_inc, dependencies: [pando_dep, recipes_system_deps],
+    version: lib_version, soversion: '0',
+    install: true, install_rpath: lib_rpath, link_depends: recipes_map,
+    # replies to a freed object may still call into it after a dlclose
+    link_args: ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando-recipes.map', '-Wl,-z,nodelete'])
+  recipes_dep = declare_dependency(link_with: recipes_lib, include_directories: recipes_inc, dependencies: pando_dep)
+  meson.override_dependency('libpando-recipes', recipes_dep, static: false)
+endif
+if with_archives
+  recipes_archive = custom_target(input: [recipes_code_lib, recipes_parts], output: 'libpando-recipes.a',
+    kwargs: archive_options)
+  recipes_static_dep = declare_dependency(link_with: recipes_archive, include_directories: recipes_inc,
+    dependencies: pando_static_dep)
+  meson.override_dependency('libpando-recipes', recipes_static_dep, static: true)
+  recipes_dep = with_shared ? recipes_dep : recipes_static_dep
+endif
+
+import('pkgconfig').generate(libraries: with_shared ? recipes_lib : recipes_archive, requires: 'libpando',
+  version: meson.project_version(),
   name: 'libpando-recipes', filebase: 'libpando-recipes',
   description: 'Locks, elections, queues and other recipes for pando and Apache ZooKeeper')
 

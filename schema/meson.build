@@ -16,6 +16,7 @@ errors_dep = declare_dependency(sources: errors_gen[0], link_with: errors_lib, i
 
 # Beside the two modules a sample of every type, which only tests use.
 schema_deps = {}
+schema_libs = {}
 schema_random_libs = []
 schema_random_headers = []
 foreach name, def : {
@@ -34,7 +35,8 @@ foreach name, def : {
     command: [python, schema_gen, 'module', '@INPUT@', '@OUTDIR@'])
   lib = static_library('pando_' + name, gen[0], gen[1],
     dependencies: [rt_dep, errors_dep],
-    build_by_default: name != 'sample')
+    build_by_default: false)
+  schema_libs += {name: lib}
   dep = declare_dependency(sources: gen[0], link_with: lib, dependencies: [rt_dep, errors_dep])
   schema_deps += {name: dep}
   schema_random_headers += [gen[0], gen[2]]

@@ -10,7 +10,7 @@ PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev l
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 PACKAGING_PACKAGES=(build-essential debhelper)
 CLANG_PACKAGES=(clang libclang-rt-dev llvm lld)
-INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc-aarch64-linux-gnu
+INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser cmake musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3

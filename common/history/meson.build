@@ -4,6 +4,9 @@ past_decode_lib = static_library('pando_past_decode', 'past_decode.c',
 past_decode_dep = declare_dependency(link_with: past_decode_lib, include_directories: root_inc,
   dependencies: [text_dep, wire_dep])
 
+if not with_programs
+  subdir_done()
+endif
 past_deps = [past_decode_dep, locks_dep, text_dep, values_dep]
 past_lib = static_library('pando_past', 'node_class.c', 'past_changeset.c', 'past_authors.c', 'past_diff.c',
   'past_plan.c', 'past_point.c', 'past_restore.c', 'past_survey.c', 'past_tenure.c',

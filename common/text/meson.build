@@ -2,6 +2,9 @@ text_lib = static_library('pando_text', 'ip.c', 'key_path.c', 'path.c', 'propert
   include_directories: root_inc, dependencies: [rt_dep, errors_dep])
 text_dep = declare_dependency(link_with: text_lib, dependencies: [rt_dep, errors_dep])
 
+if not with_programs
+  subdir_done()
+endif
 # Apart from the rest, which the pure modules link.
 values_deps = [text_dep, dependency('libcrypto')]
 values_lib = static_library('pando_values', 'base64.c', 'duration.c', 'key_spelling.c', dependencies: values_deps)

@@ -59,6 +59,16 @@ check_guides() {
 	expect "the installed guides have no dead links" "" "${dead[*]}"
 }
 
+# check_archives LIBDIR: each static archive defines the global names that its shared library exports, and no others.
+check_archives() {
+	local library names
+	for library in "$1"/libpando{,-recipes}; do
+		names=$(nm -gj --defined-only "$library.a" | sort)
+		expect "${library##*/}.a exposes only the API" \
+			"$(nm -Dj --defined-only "$library.so" | grep -o '^pando_\w*' | sort)" "$names"
+	done
+}
+
 # start_server COMMAND...: start pandod in the background, set $server, and wait until it serves.
 start_server() {
 	ip link set lo up

@@ -16,6 +16,8 @@ endif
 test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: ['install', 'ci'], timeout: 300)
 test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'ci'], timeout: 900,
   priority: 1)
+test('consumers', find_program('test_consumers.sh'), args: [source_root, pandod_exe], suite: ['install', 'ci'],
+  timeout: 600)
 foreach arch : ['amd64', 'arm64']
   test('archive-' + arch, python, args: [files('test_archive.py'), arch, '--pandod', pandod_exe],
     suite: ['install', 'long'], timeout: 3600)

@@ -75,6 +75,8 @@ check_life_cycle() {
 
 	start_service
 	use_installation /usr
+	check_archives "$(pkg-config --variable=libdir libpando)"
+	[[ -s $(pkg-config --variable=libdir libpando)/cmake/pando/pando-config.cmake ]] || fail "nothing for CMake"
 	pando sim --seed 1 >/dev/null || fail "pando sim does not run"
 	stop_server
 	pandod --check-data /var/lib/pando >/dev/null || fail "the data is not in /var/lib/pando"

@@ -36,7 +36,7 @@ sim_exe = executable('sim', sim_commit_h,
     history_dep, replica_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
-if not get_option('tests')
+if not with_tests
   subdir_done()
 endif
 

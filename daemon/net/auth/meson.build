@@ -1,12 +1,5 @@
 crypto_dep = dependency('libcrypto')
 
-# Cyrus SASL is optional, for the server and for libpando. Both get Kerberos credentials for it.
-cyrus_dep = dependency('libsasl2', version: '>=2.1.26', required: get_option('sasl'))
-kerberos_deps = [dependency('krb5-gssapi', required: get_option('sasl')),
-  dependency('krb5', required: get_option('sasl'))]
-with_sasl = cyrus_dep.found() and kerberos_deps[0].found() and kerberos_deps[1].found()
-summary('SASL', with_sasl, bool_yn: true)
-
 auth_deps = [rt_dep, errors_dep, secret_dep, credentials_dep] + (with_sasl ? [cyrus_dep] + kerberos_deps : [])
 auth_lib = static_library('pando_auth', 'auth.c', 'auth_digest.c', 'auth_jaas.c', 'auth_principal.c', 'srv_throttle.c',
   'auth_account.c', 'auth_guesses.c', with_sasl ? ['auth_kerberos.c', 'auth_sasl.c'] : ['auth_sasl_none.c'],
