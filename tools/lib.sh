@@ -8,13 +8,13 @@ PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev l
 	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev
 	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
-PACKAGING_PACKAGES=(build-essential debhelper)
+PACKAGING_PACKAGES=(build-essential cmark-gfm debhelper)
 CLANG_PACKAGES=(clang libclang-rt-dev llvm lld)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser cmake musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
-	e2fsprogs xfsprogs locales xz-utils
+	e2fsprogs xfsprogs locales xz-utils cmark-gfm
 	python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
 # For the suite interop: other projects' servers and clients.
 INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2-databind-java

@@ -121,7 +121,8 @@ printf 'Name: check\nDescription: none\nVersion: 0\n' >"$work/pkgconfig/check.pc
 # Optimisation and debug information would take most of the time, and nothing here looks at them.
 PKG_CONFIG_PATH=$work/pkgconfig DEB_CFLAGS_STRIP=-g DEB_BUILD_OPTIONS="noautodbgsym noopt" \
 	DPKG_DEB_COMPRESSOR_LEVEL=1 DEBFULLNAME="pando test" DEBEMAIL=test@example.org BUILD=$work "$1/tools/package"
-expect "each package has its checksum" "${#packages[@]}" "$(env -C "$work" sha256sum --check SHA256SUMS | grep -c OK$)"
+expect "each package and the manual have a checksum" "$((${#packages[@]} + 1))" \
+	"$(env -C "$work" sha256sum --check SHA256SUMS | grep -c OK$)"
 lintian --fail-on error "$work"/*.changes || fail "lintian reports errors"
 # The command's package can be installed without the others, so its links must stay within it.
 dpkg-deb --extract "$work"/pando_*.deb "$work/command"
