@@ -33,3 +33,15 @@ bool tls_crl_never_expires(const X509_CRL *crl)
 	return next != NULL && ASN1_STRING_length(next) == (int)strlen(TLS_CRL_NEVER) &&
 	       memcmp(ASN1_STRING_get0_data(next), TLS_CRL_NEVER, strlen(TLS_CRL_NEVER)) == 0;
 }
+
+uint64_t tls_count_revocations(STACK_OF(X509_CRL) * crls)
+{
+	uint64_t count = 0;
+	for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
+		X509_CRL *crl = sk_X509_CRL_value(crls, i);
+		int entries = sk_X509_REVOKED_num(X509_CRL_get_REVOKED(crl));
+		if (entries > 0 && tls_crl_never_expires(crl))
+			count += (uint64_t)entries;
+	}
+	return count;
+}

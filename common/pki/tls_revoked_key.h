@@ -5,6 +5,7 @@
 #define PANDO_PKI_TLS_REVOKED_KEY_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <openssl/x509.h>
 
@@ -18,5 +19,8 @@ bool tls_key_is_revoked(STACK_OF(X509_CRL) * crls, const X509 *certificate);
 /* The nextUpdate of pando's CRLs, which RFC 5280 uses for "no expiry", and whether a CRL has it. */
 #define TLS_CRL_NEVER "99991231235959Z"
 bool tls_crl_never_expires(const X509_CRL *crl);
+
+/* The number of entries in such CRLs. */
+uint64_t tls_count_revocations(STACK_OF(X509_CRL) * crls);
 
 #endif

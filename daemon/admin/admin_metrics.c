@@ -660,6 +660,11 @@ static const struct metric metrics[] = {
 		"When the first CRL expires.", CLIENT_TLS, FN(client_crl_expiry) },
 	{ "zk_pando_tls_peer_crl_expiry", "pando_tls_crl_expiry_timestamp_seconds{port=peer}",
 		NULL, PEER_TLS, FN(peer_crl_expiry) },
+	{ "zk_pando_tls_client_revocations", "pando_tls_revocations{port=client}",
+		"Certificates and keys that pando's own lists in the trust store revoke.",
+		CLIENT_TLS, RUN(client_tls.revocations) },
+	{ "zk_pando_tls_peer_revocations", "pando_tls_revocations{port=peer}",
+		NULL, PEER_TLS, RUN(peer_tls.revocations) },
 
 	/* HTTP. Only its own thread knows these. */
 	{ NULL, "pando_http_connections", "Open HTTP connections.", 0, REPORT(http.connections) },

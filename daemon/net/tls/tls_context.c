@@ -324,6 +324,7 @@ void tls_context_stats(struct tls_context *context, struct tls_stats *ret)
 	ret->configured = true;
 	ret->certificate_expiry_s = context->current.own.at_s;
 	ret->ca_expiry_s = context->current.trusted.at_s;
+	ret->revocations = context->current.revocations;
 	ret->crl_expiry_s = context->current.crl_expiry_s;
 	pthread_mutex_unlock(&context->mutex);
 }

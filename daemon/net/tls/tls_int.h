@@ -46,6 +46,7 @@ struct tls_credentials {
 	struct tls_expiry own, trusted;
 	uint64_t crl_expiry_s, delta_expiry_s; /* of the first complete CRL, and delta CRL */
 	uint64_t choose_again_s;               /* see tls_key_pair */
+	uint64_t revocations;                  /* see tls_stats */
 };
 
 /* Reads the files into a new SSL_CTX, which the caller owns. Only the first load logs warnings

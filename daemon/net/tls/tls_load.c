@@ -203,6 +203,7 @@ static int load_trust(struct loader *l)
 		(struct tls_source){ .needs = TLS_TRUSTED, .wants = TLS_CRLS }, &file);
 	if (result == 0)
 		warn_of_trust_store(l, &file);
+	l->made.revocations = tls_count_revocations(file.crls);
 	int count = sk_X509_num(file.trusted);
 	bool announce = l->port != TLS_PEERS && count <= ANNOUNCED_CAS_MAX;
 	for (int i = 0; result == 0 && i < count; i++) {
