@@ -50,7 +50,7 @@ def timer(t, stack, work):
         for library in re.findall(r"libpando\S+ => (\S+)", subprocess.check_output(["ldd", TOOL], text=True)):
             shutil.copy(library, root / "usr/lib")
         host = stack.enter_context(machines.Host(name, root))
-        host.write("/etc/pando/ca.crt", files["ca.crt"])
+        host.write("/etc/app/ca.crt", files["ca.crt"])
         host.write("/etc/app/app.password", files["app.password"])
         host.write("/opt/app/report", "#!/bin/sh\necho reported\n")
         for unit in "report.service", "report.timer":
