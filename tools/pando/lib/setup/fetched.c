@@ -191,12 +191,41 @@ const struct fetched_host *fetched_member(const struct fetched *f, const struct 
 
 /* ---- The settings of hosts that were configured by hand ---- */
 
-static bool all_agree(const struct fetched *f, struct rt_slice conf, const char *key)
+/* A machine may have been fetched under two names. */
+static bool is_repeat(const struct fetched *f, const struct fetched_host *host)
 {
-	for (const struct fetched_host *host = f->hosts; host < f->hosts + f->count; host++)
-		if (host->is_up && !conf_text_agree(conf, rt_buf_view(&host->conf), key))
+	for (const struct fetched_host *earlier = f->hosts; earlier < host; earlier++)
+		if (earlier->is_up && earlier->id == host->id &&
+			rt_slice_eq(rt_buf_view(&earlier->conf), rt_buf_view(&host->conf)))
+			return true;
+	return false;
+}
+
+/* The others can override a value, but could not say that they have none. */
+static bool is_usual(const struct fetched *f, struct rt_slice conf, const char *key)
+{
+	int lead = 0;
+	for (const struct fetched_host *host = f->hosts; host < f->hosts + f->count; host++) {
+		if (!host->is_up || is_repeat(f, host))
+			continue;
+		if (!conf_text_get(rt_buf_view(&host->conf), key).is_set)
 			return false;
-	return true;
+		lead += conf_text_agree(conf, rt_buf_view(&host->conf), key) ? 1 : -1;
+	}
+	return lead > 0;
+}
+
+static void append_usual(const struct fetched *f, const char *key, struct rt_buf *out)
+{
+	for (const struct fetched_host *host = f->hosts; host < f->hosts + f->count; host++) {
+		struct rt_slice rest = rt_buf_view(&host->conf);
+		if (!is_usual(f, rest, key))
+			continue;
+		for (struct conf_line line; conf_text_next(&rest, &line);)
+			if (strcmp(line.key, key) == 0)
+				conf_text_append(out, line.raw);
+		return;
+	}
 }
 
 /* A member's own line has its client port, but may have 0.0.0.0 where the others have its name. */
@@ -265,10 +294,15 @@ static int append_common(
 	struct rt_slice conf = rt_buf_view(&first->conf), rest = conf;
 	int r = check_one_ensemble(f, first);
 	for (struct conf_line line; r == OK && conf_text_next(&rest, &line);) {
-		if (is_server_line(&line) && !conf_text_get(rest, line.key).is_set)
+		bool is_last = !conf_text_get(rest, line.key).is_set;
+		if (is_server_line(&line) && is_last)
 			r = append_server(f, &line, out);
-		else if (!host_conf_is_identity(line.key) && all_agree(f, conf, line.key))
+		else if (host_conf_is_identity(line.key))
+			continue;
+		else if (!line.value.is_set || is_usual(f, conf, line.key))
 			conf_text_append(out, line.raw);
+		else if (is_last)
+			append_usual(f, line.key, out);
 	}
 	if (is_standalone(first)) {
 		struct setup_host only = { .id = first->id > 0 ? first->id : 1 };

@@ -39,8 +39,8 @@ const struct fetched_host *fetched_newest(const struct fetched *f);
 /* The copy of that member, or NULL. */
 const struct fetched_host *fetched_member(const struct fetched *f, const struct setup_host *member);
 
-/* Appends the text of ensemble.conf: that of the newest host if it is managed, and otherwise whatever all hosts have in
- * common. Some host must be up. */
+/* Appends the text of ensemble.conf: that of the newest host if it is managed, and otherwise what all hosts set,
+ * if most have the same value. Some host must be up. */
 int fetched_settings(const struct fetched *f, struct rt_buf *out);
 
 /* Appends the running ensemble's server lines, or nothing if they cannot be read. Needs admin.env. */
