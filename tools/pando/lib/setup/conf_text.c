@@ -71,6 +71,14 @@ static struct conf_line find(struct rt_slice text, const char *key)
 	return last;
 }
 
+bool conf_text_next_setting(struct rt_slice *rest, struct conf_line *ret)
+{
+	while (conf_text_next(rest, ret))
+		if (ret->value.is_set && !find(*rest, ret->key).value.is_set)
+			return true;
+	return false;
+}
+
 struct conf_value conf_text_get(struct rt_slice text, const char *key)
 {
 	return find(text, key).value;

@@ -23,6 +23,8 @@ bool conf_value_is_on(struct conf_value value);
 
 /* Takes the first logical line off *rest. False at the end. */
 bool conf_text_next(struct rt_slice *rest, struct conf_line *ret);
+/* The same for the first line that counts: no comment, and none whose key comes again. */
+bool conf_text_next_setting(struct rt_slice *rest, struct conf_line *ret);
 
 struct conf_value conf_text_get(struct rt_slice text, const char *key);
 bool conf_text_is(struct rt_slice text, const char *key, const char *value);

@@ -1,9 +1,12 @@
 #include "tools/pando/lib/setup/ensemble_conf.h"
 
 #include <limits.h>
+#include <stdlib.h>
 #include <strings.h>
 
 #include "common/text/properties.h"
+
+#define DIGITS "0123456789"
 
 enum { PEER_PORT = 2888, ELECTION_PORT = 3888, FIELD_BYTES = 512 };
 
@@ -185,6 +188,102 @@ int ensemble_conf_init(
 
 void ensemble_conf_done(struct ensemble_conf *conf) { rt_buf_done(&conf->text); }
 
+struct conf_value ensemble_conf_line(
+	const struct ensemble_conf *conf, const struct setup_host *host)
+{
+	char key[sizeof "server.-2147483648"];
+	(void)snprintf(key, sizeof key, "server.%d", host->id);
+	return conf_text_get(rt_buf_view(&conf->text), key);
+}
+
+bool setup_address_is_anywhere(const char *address)
+{
+	return address[strspn(address, "[]0.:*")] == 0;
+}
+
+struct conf_value setup_host_like(
+	const struct setup_host *host, const struct setup_host *other, const char *listens)
+{
+	struct conf_value like = { .is_set = true };
+	char address[FIELD_BYTES];
+	const char *port = tls_is_address(listens) ? NULL : server_line_ports(listens);
+	int len = (int)(port != NULL ? (size_t)(port - listens) : strlen(listens));
+	int brackets = len > 2 && listens[0] == '[';
+	(void)snprintf(address, sizeof address, "%.*s", len - 2 * brackets, listens + brackets);
+	if (strcasecmp(address, other->name) == 0)
+		(void)snprintf(like.text, sizeof like.text,
+			port != NULL && strchr(host->name, ':') != NULL ? "[%s]%s" : "%s%s",
+			host->name, port ?: "");
+	else if (setup_address_is_anywhere(address) || address[strspn(address, DIGITS)] == 0 ||
+		 strcmp(address, "127.0.0.1") == 0 || strcmp(address, "::1") == 0 ||
+		 strcmp(address, "localhost") == 0)
+		(void)snprintf(like.text, sizeof like.text, "%s", listens);
+	else
+		like.is_set = false;
+	return like;
+}
+
+/* Appends the value of a line like the other's. False if it has to write the word ADDRESS for a client address. Since
+ * the election port is not used, all get that of the first host. */
+static bool append_line_like(const struct ensemble_conf *conf, const struct setup_host *host,
+	const struct setup_host *other, struct rt_buf *out)
+{
+	struct conf_value line = ensemble_conf_line(conf, other),
+			  first = ensemble_conf_line(conf, &conf->hosts[0]);
+	const char *election = (server_line_ports(first.text) ?: ":") + 1;
+	char *rest = server_line_ports(line.text);
+	bool is_known = rest != NULL;
+	election += strspn(election, DIGITS);
+	setup_host_address(
+		host, is_known ? strtol(strsep(&rest, ";") + 1, NULL, 10) : PEER_PORT, out);
+	if (*election == ':' && strspn(election + 1, DIGITS) > 0)
+		rt_buf_put(out, election, 1 + strspn(election + 1, DIGITS));
+	rt_buf_str(out, host->observer ? ":observer" : "");
+	for (const char *part; (part = strsep(&rest, ";")) != NULL;) {
+		if (strncmp(part, "0.0.0.0:", strlen("0.0.0.0:")) == 0)
+			part += strlen("0.0.0.0:");
+		struct conf_value like = setup_host_like(host, other, part);
+		is_known &= like.is_set;
+		if (like.is_set)
+			rt_buf_fmt(out, ";%s", like.text);
+		else
+			rt_buf_fmt(out, ";ADDRESS%s", strrchr(part, ':') ?: "");
+	}
+	return is_known;
+}
+
+/* For the last host. */
+static int append_line(struct app *a, struct ensemble_conf *conf)
+{
+	const struct setup_host *host = &conf->hosts[conf->count - 1];
+	if (conf->count == 1) {
+		setup_host_line(host, &conf->text);
+		rt_buf_char(&conf->text, '\n');
+		return OK;
+	}
+	struct rt_buf line, next;
+	rt_buf_init(&line, SIZE_MAX);
+	rt_buf_init(&next, SIZE_MAX);
+	bool follows = append_line_like(conf, host, &conf->hosts[0], &line);
+	for (const struct setup_host *other = conf->hosts + 1; follows && other < host; other++) {
+		rt_buf_clear(&next);
+		follows = append_line_like(conf, host, other, &next) &&
+			  rt_slice_eq(rt_buf_view(&line), rt_buf_view(&next));
+	}
+	int r = OK;
+	rt_buf_char(&line, 0);
+	if (follows)
+		rt_buf_fmt(&conf->text, "server.%d=%s\n", host->id, (const char *)line.p);
+	else
+		r = app_fail(a, USAGE,
+			"the members have ports or client addresses of their own, so those of %s are not "
+			"known; add its line to ensemble.conf yourself, as in server.%d=%s",
+			host->name, host->id, (const char *)line.p);
+	rt_buf_done(&next);
+	rt_buf_done(&line);
+	return r;
+}
+
 static int add_host(struct app *a, struct ensemble_conf *conf, const char *name, bool observer)
 {
 	const struct setup_host *known = ensemble_conf_find_host(conf, name);
@@ -205,12 +304,7 @@ static int add_host(struct app *a, struct ensemble_conf *conf, const char *name,
 	for (int i = 0; i < conf->count; i++)
 		if (conf->hosts[i].id >= host.id)
 			host.id = conf->hosts[i].id + 1;
-	int r = append_host(a, conf, "HOST", name, host);
-	if (r == OK) {
-		setup_host_line(&conf->hosts[conf->count - 1], &conf->text);
-		rt_buf_char(&conf->text, '\n');
-	}
-	return r;
+	return append_host(a, conf, "HOST", name, host) ?: append_line(a, conf);
 }
 
 int ensemble_conf_add_hosts(
@@ -241,8 +335,4 @@ void setup_host_line(const struct setup_host *host, struct rt_buf *out)
 	rt_buf_fmt(out, "server.%d=", host->id);
 	setup_host_address(host, PEER_PORT, out);
 	rt_buf_fmt(out, ":%d%s", ELECTION_PORT, host->observer ? ":observer" : "");
-	if (host->plain_port != 0)
-		rt_buf_fmt(out, ";%d", (int)host->plain_port);
-	if (host->secure_port != 0)
-		rt_buf_fmt(out, host->plain_port != 0 ? ";%d" : ";;%d", (int)host->secure_port);
 }

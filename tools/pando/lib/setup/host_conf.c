@@ -107,6 +107,32 @@ int host_conf_put(struct setup_dir *dir, const struct setup_host *host, struct r
 	return r;
 }
 
+int host_conf_draft(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own)
+{
+	char name[sizeof "hosts//pando.conf" + sizeof host->name];
+	struct rt_buf text;
+	(void)snprintf(name, sizeof name, "hosts/%s/pando.conf", host->name);
+	rt_buf_init(&text, SIZE_MAX);
+	rt_buf_str(&text, OWN_SETTINGS "\n");
+	rt_buf_slice(&text, own);
+	int r = setup_dir_create_host(dir, host)
+			?: setup_dir_put(dir, NULL, name, rt_buf_view(&text), 0600);
+	rt_buf_done(&text);
+	return r;
+}
+
+bool host_conf_is_edited(
+	const struct setup_dir *dir, const struct setup_host *host, const char *key)
+{
+	struct tls_file conf, adopted;
+	struct rt_slice then = peek(dir, NULL, SETUP_ADOPTED, &adopted), own;
+	(void)host_conf_split(peek(dir, host, "pando.conf", &conf), &then, &own);
+	bool edited = !conf_text_agree(then, rt_buf_view(&dir->conf.text), key);
+	tls_file_done(&conf);
+	tls_file_done(&adopted);
+	return edited;
+}
+
 bool host_conf_is_as_found(const struct setup_dir *dir, const struct setup_host *host)
 {
 	struct tls_file conf, adopted;
@@ -143,4 +169,29 @@ struct conf_value host_conf_get(
 	rt_buf_done(&own);
 	tls_file_done(&conf);
 	return value.is_set ? value : conf_text_get(rt_buf_view(&dir->conf.text), key);
+}
+
+bool host_conf_any_sets(const struct setup_dir *dir, const char *key)
+{
+	for (int i = 0; i < dir->conf.count; i++)
+		if (host_conf_get(dir, &dir->conf.hosts[i], key).is_set)
+			return true;
+	return false;
+}
+
+struct conf_value host_conf_plain_address(
+	const struct setup_dir *dir, const struct setup_host *host)
+{
+	struct conf_value address = host_conf_get(dir, host, "clientPortAddress"),
+			  line = ensemble_conf_line(&dir->conf, host);
+	char *part = strchr(line.text, ';');
+	if (!address.is_set && host->plain_port != 0 && part != NULL) {
+		part++;
+		part[strcspn(part, ";")] = 0;
+		*(strrchr(part, ':') ?: part) = 0;
+		(void)snprintf(address.text, sizeof address.text, "%s", part);
+	} else if (!address.is_set && !host_conf_get(dir, host, "clientPort").is_set) {
+		address = (struct conf_value){ "127.0.0.1", true };
+	}
+	return address;
 }
