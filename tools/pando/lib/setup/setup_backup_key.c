@@ -7,6 +7,7 @@
 #include "common/files/durable.h"
 #include "common/pki/secret.h"
 #include "common/pki/tls_files.h"
+#include "tools/pando/lib/setup/host_conf.h"
 
 #define KEY_NAME "backup.key"
 
@@ -68,16 +69,59 @@ static int retire(struct setup_dir *dir, struct rt_slice key)
 	return r;
 }
 
-int setup_backup_key_replace(struct setup_dir *dir)
+static int replace(struct setup_dir *dir)
 {
 	struct setup_path path = setup_path_of(dir, NULL, KEY_NAME);
 	struct tls_file old = { 0 };
 	struct tls_error error;
-	secret_forbid_core_dumps();
 	int r = tls_file_read(path.text, path.text, &old, &error)
 			? retire(dir, bytes_of(&old))
 			: app_fail(dir->app, FAILED, "%s; --new-backup-key needs the present key",
 				  error.text);
 	tls_file_done(&old);
 	return r;
+}
+
+/* The unit's sandbox lets pandod write below its dataDir, and in /var/lib/pando. */
+static void turn_on_backups(struct setup_dir *dir)
+{
+	struct rt_buf *settings = &dir->conf.text;
+	struct conf_value data = conf_text_get(rt_buf_view(settings), "dataDir");
+	char path[sizeof data.text + sizeof "/backups"];
+	bool is_common = data.text[0] == '/' && strchr(data.text, '\\') == NULL;
+	for (int i = 0; i < dir->conf.count; i++)
+		is_common &= strcmp(host_conf_get(dir, &dir->conf.hosts[i], "dataDir").text,
+				     data.text) == 0;
+	(void)snprintf(path, sizeof path, "%s/backups", is_common ? data.text : "/var/lib/pando");
+	if (!host_conf_any_sets(dir, "backupDir"))
+		conf_text_set(settings, "backupDir", path);
+	conf_text_set(settings, "backupKeyFile", SETUP_ETC KEY_NAME);
+}
+
+static int create_first(struct setup_dir *dir)
+{
+	int r = setup_dir_create_key(dir, KEY_NAME);
+	if (r == OK && !dir->app->out.json)
+		out_fmt(&dir->app->out,
+			"%s/" KEY_NAME
+			" is new, and the members will take backups with it; keep a copy of %s\n",
+			dir->path, dir->path);
+	return r;
+}
+
+int setup_backup_key_replace(struct setup_dir *dir)
+{
+	for (int i = 0; i < dir->conf.count; i++) {
+		struct conf_value file = host_conf_get(dir, &dir->conf.hosts[i], "backupKeyFile");
+		if (file.is_set && strcmp(file.text, SETUP_ETC KEY_NAME) != 0)
+			return app_fail(dir->app, FAILED,
+				"%s has its backup key in %s; copy that to %s/" KEY_NAME
+				", set backupKeyFile=" SETUP_ETC KEY_NAME ", and run this again",
+				dir->conf.hosts[i].name, file.text, dir->path);
+	}
+	secret_forbid_core_dumps();
+	if (host_conf_any_sets(dir, "backupKeyFile"))
+		return replace(dir);
+	turn_on_backups(dir);
+	return setup_dir_has(dir, NULL, KEY_NAME) ? replace(dir) : create_first(dir);
 }
