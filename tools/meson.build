@@ -127,6 +127,7 @@ pando_sources = files(
   'pando/lib/setup/ensemble_conf.c',
   'pando/lib/setup/fetched.c',
   'pando/lib/setup/host_conf.c',
+  'pando/lib/setup/own_settings.c',
   'pando/lib/setup/setup_backup_key.c',
   'pando/lib/setup/setup_ca.c',
   'pando/lib/setup/setup_certs.c',
@@ -136,6 +137,7 @@ pando_sources = files(
   'pando/lib/setup/setup_revoked.c',
   'pando/lib/setup/setup_secure.c',
   'pando/lib/setup/setup_shell.c',
+  'pando/lib/setup/setup_trust.c',
   'pando/lib/tree/bulk.c',
   'pando/lib/tree/losses.c',
   'pando/lib/tree/node.c',
@@ -184,7 +186,8 @@ pando_sources = files(
   'pando/tree/watch_history.c',
 )
 setup_scripts = []
-setup_script_parts = files('pando/setup/scripts/change_files.sh', 'pando/setup/scripts/install_software.sh',
+setup_script_parts = files('pando/setup/scripts/merge_files.sh',
+  'pando/setup/scripts/change_files.sh', 'pando/setup/scripts/install_software.sh',
   'pando/setup/scripts/library.sh', 'pando/setup/scripts/member_list.sh', 'pando/setup/scripts/outdated.sh',
   'pando/setup/scripts/restart.sh', 'pando/setup/scripts/restore_member.sh')
 foreach name : ['bootstrap.sh', 'fetch.sh', 'install_all.sh', 'install_host.sh', 'relocate.sh', 'restore.sh']

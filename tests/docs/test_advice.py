@@ -34,7 +34,8 @@ def arguments_of(function, position=slice(None)):
 def remedies():
     source = "".join(map(pages.read, pages.ROOT.glob("tools/pando/admin/doctor*.[ch]")))
     certificates = pages.read(pages.ROOT / "tools/pando/lib/setup/setup_certs.c")
-    source += certificates.split("*setup_cert_remedy")[1].split("\n}")[0]
+    source += "".join(certificates.split(name)[1].split("\n}")[0]
+                      for name in ("*setup_cert_remedy", "setup_cert_advise"))
     source = re.sub(r"/\*.*?\*/|#define SEE_[^\n]*", "", source.replace("\\\n", ""), flags=re.S)
     source = re.sub(r'SEE_INCIDENT\(\s*"(.*?)"\)', r'"see \\"\1\\""', source, flags=re.S)
     # For each open parenthesis: what it follows, and the number of the present argument.

@@ -61,7 +61,7 @@ def a_certificate_is_damaged(t, s):
         s.logs(victim, "/etc/pando/server.crt")
         s.finds("TLS files have become unusable", "correct the file")
 
-    s.works_thrice(cause, s.apply)
+    s.works_thrice(cause, lambda: (victim.must("rm /etc/pando/server.crt"), s.apply()))
 
 
 def a_crl_expires(t, s):
@@ -77,7 +77,8 @@ def a_crl_expires(t, s):
     s.waits_for_all(steps)
 
     for host in s.members:
-        host.write("/etc/pando/ca.crl", s.must(ISSUE_CRL + "-crlsec 15 2>/dev/null; cat prod/ca.crl"))
+        s.must(ISSUE_CRL + "-crlsec 15; pando setup prod")
+        host.write("/etc/pando/ca.crl", s.must("cat prod/ca.crl"))
     s.until("pando status", status=8)
     s.finds("members: .*expired", 'see "A certificate has expired"')
     with s.one_down(quorum=False):

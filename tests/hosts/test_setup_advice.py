@@ -130,7 +130,7 @@ def damaged_files(t, s):
 def expired_before_installation(t, s):
     s.run("pando setup prod --renew --lifetime 1s")
     until("they have expired", lambda: s.run(f"pando cert check --ca prod/ca.crt {FIRST}/server.crt")[0] != 0)
-    expect(t, s.run("prod/install"), 1, "run pando setup with --renew")
+    expect(t, s.run("prod/install"), 1, "--renew")
     s.twice(printed_commands(s.must("pando setup prod --renew")))
 
 

@@ -20,8 +20,8 @@ _CA_EXTENSIONS = ["basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCer
 _CONFIG = """[ca]
 default_ca = test
 [test]
-database = {folder}/index.txt
-new_certs_dir = {folder}
+database = "{folder}/index.txt"
+new_certs_dir = "{folder}"
 rand_serial = yes
 default_md = sha256
 unique_subject = no
@@ -63,6 +63,11 @@ class Identity:
 
     def __init__(self, stem):
         self.stem, self.cert, self.key = stem, stem + ".crt", stem + ".key"
+
+    def copy_to(self, stem):
+        """As STEM.crt and STEM.key."""
+        write(f"{stem}.crt", read(self.cert))
+        write(f"{stem}.key", read(self.key))
 
     def pem(self):
         """A PEM key store, as ZooKeeper reads it: key and certificates in one file."""

@@ -138,7 +138,8 @@ def a_host_without_a_record_keeps_its_revocations(t, m):
     before_the_second = copy_of(prod, "one")
     revoke(t, prod, "solr")
     expect(t, m.install(prod), 0)
-    (m.etc / ".installed.revisions").unlink()
+    for record in "revisions", "files":
+        (m.etc / f".installed.{record}").unlink()
     for directory in before_any, before_the_second:
         is_refused(t, m, directory)
     revoke(t, prod, "hbase")
@@ -155,6 +156,34 @@ def the_script_of_an_old_copy_keeps_the_crl(t, m):
     revoke(t, prod, "kafka")
     expect(t, m.install(prod), 0)
     expect(t, m.install(old), 1, "would be lost: ssl.crlFile")
+
+
+def a_file_that_has_changed_on_the_host(t, m):
+    prod = m.begin(t, "merge")
+    ours, theirs = prod / "hosts" / HOST / "a file", m.etc / "a file"
+    for here, there, status, says, result in (("1", None, 0, ": updated", "1"), ("2", None, 0, ": updated", "2"),
+                                              (None, "1", 0, "kept", "1"), (None, "3", 0, "kept", "3"),
+                                              ("4", None, 1, "--pull", "3"), ("3", None, 0, "up to date", "3")):
+        for file, text in (ours, here), (theirs, there):
+            if text:
+                file.write_text(text)
+        expect(t, m.install(prod, "--force"), status, says)
+        t.eq(theirs.read_text(), result, f"after {here} in the directory and {there} on the host")
+    (m.etc / "server.crt").write_text("damaged")
+    expect(t, m.install(prod), 1, "remove it on the host")
+    (m.etc / "server.crt").unlink()
+    expect(t, m.install(prod), 0, "installed /etc/pando/server.crt")
+
+
+def a_dry_run_shows_the_differences(t, m):
+    prod = m.begin(t, "dry")
+    before = m.files()
+    expect(t, m.install(prod, "--dry-run"), 0, "up to date")
+    configure(t, prod, "ssl.clientAuth : need\nexistsNeedsRead = \\\n  true\nssl.keyStore.password=se\\\n  cret")
+    text = expect(t, m.install(prod, "--dry-run"), 0, "need a restart")
+    t.eq([line.split(":   ")[1] for line in text.splitlines() if ":   " in line],
+         ["- ssl.clientAuth=want", "+ ssl.clientAuth=need", "+ ssl.keyStore.password=(hidden)"], text)
+    t.eq(m.files(), before, "the host's files")
 
 
 def a_cut_leaves_the_old_files_or_the_new(t, m):
@@ -227,7 +256,7 @@ def only_an_empty_member_restarts_for_another_members_line(t, m):
     expect(t, m.install(prod), 0, "has started")
     (m.work / "data/state.db").touch()
     configure(t, prod, "server.3=127.0.0.3:2888:3888:observer")
-    expect(t, m.install(prod), 0, "up to date")
+    expect(t, m.install(prod), 0, ": updated")
     (m.work / "data/state.db").unlink()
 
 
@@ -240,6 +269,7 @@ def main():
             machine = Machine(disk, pathlib.Path(work), server_class.path)
             for case in (an_outdated_copy_is_refused, a_host_without_a_record_keeps_its_revocations,
                          the_script_of_an_old_copy_keeps_the_crl, rejected_files_are_taken_back,
+                         a_file_that_has_changed_on_the_host, a_dry_run_shows_the_differences,
                          only_an_empty_member_restarts_for_another_members_line, a_cut_leaves_the_old_files_or_the_new,
                          a_cut_while_an_archive_is_unpacked):
                 runner.run(case.__name__.replace("_", " "), case, machine)

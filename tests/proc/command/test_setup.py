@@ -15,6 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
+import pki  # noqa: E402
 from command import expect, pando  # noqa: E402
 from deployment import Deployment  # noqa: E402
 
@@ -32,8 +33,8 @@ def keys(t, prod):
     for host, check in ("admin", "-verify_hostname"), ("ca.key", "-verify_hostname"), ("2001:db8::1", "-verify_ip"):
         files = prod / "hosts" / host
         t.eq(sorted(path.name for path in files.iterdir()),
-             [".installed.revisions", "backup.key", "ca.crt", "install", "pando.conf", "server.crt", "server.key",
-              "servers"], "what a host gets")
+             [".installed.revisions", ".versions", "backup.key", "ca.crt", "install", "pando.conf", "pandod-trust.pem",
+              "server.crt", "server.key", "servers"], "what a host gets")
         verified = subprocess.run(["openssl", "verify", "-show_chain", "-CAfile", "ca.crt", check, host, "server.crt"],
                                   cwd=files, capture_output=True, text=True, check=True)
         t.ok(re.search("depth=0: CN ?= ?server", verified.stdout), "no host is the super user: " + verified.stdout)
@@ -84,8 +85,8 @@ def renewal(t, prod):
 
 
 def openssl_accepts(prod, certificate):
-    return subprocess.run(["openssl", "verify", "-crl_check", "-CAfile", prod / "hosts/a/ca.crt", certificate],
-                          capture_output=True, check=False).returncode == 0
+    return subprocess.run(["openssl", "verify", "-crl_check", "-CAfile", prod / "hosts/a/pandod-trust.pem",
+                           certificate], capture_output=True, check=False).returncode == 0
 
 
 def revocation(t, prod):
@@ -182,6 +183,7 @@ def lost_files(t, prod):
         expect(t, pando("setup", prod, "b", "c"), 1, name)
         t.ok(not (prod / name).exists() and contents(prod, "*.conf") == confs, f"no new {name}, and no new member")
         (prod / "away").rename(prod / name)
+    (prod / "hosts/a/ca.crt").unlink()  # so that a file is written before the failure
     for name, says in ("backup.key", "differs from"), ("pando.conf", "was not written by"):
         (prod / "hosts/a" / name).write_text("mine")
         expect(t, pando("setup", prod, "b", "c"), 1, says)
@@ -190,6 +192,58 @@ def lost_files(t, prod):
     t.ok((prod / ".unfinished").exists(), "install would refuse what the failures have left")
     expect(t, pando("setup", prod, "b", "c"), 0, "b: server 2, new", "c: server 3, new")
     t.ok(not (prod / ".unfinished").exists(), "install would accept it now")
+
+
+def a_ca_without_its_key(t, prod):
+    ca = pki.CA(prod.parent)
+    prod.mkdir()
+    shutil.copy(ca.cert, prod / "ca.crt")
+    expect(t, pando("setup", prod, "a", "b"), 1, "a/server.crt and server.key: serverAuth and clientAuth, for a\n",
+           "b/server.crt", "admin.crt and admin.key: clientAuth, for CN=admin")
+    ca.member("a", ["a"]).copy_to(prod / "hosts/a/server")
+    ca.member("b", ["b"], dates=pki.EXPIRED).copy_to(prod / "hosts/b/server")
+    ca.client("admin").copy_to(prod / "admin")
+    expect(t, pando("setup", prod, "a", "b"), 0, "bootstrap", "b/server.crt expired", "if that is done on the host")
+    t.ok("ssl.caFile=/etc/pando/ca.crt" in (prod / "ensemble.conf").read_text(), "the file that the CA's agent updates")
+    t.eq(expect(t, pando("setup", prod, "c"), 1, "c/server.crt").count("supply"), 1, "certificates for a new host")
+    expect(t, pando("cert", "issue", prod, "app"), 1, "whoever runs that CA")
+    append(prod / "ensemble.conf", "ssl.crlFile=/etc/pando/ours.crl\n")
+    lists = [ca.numbered_crl(1, {}), ca.numbered_crl(2, {ca.client("x"): "superseded"}), ca.numbered_crl(3, {})]
+    for given, kept in (1, 1), (0, 1), (2, 2):
+        shutil.copy(lists[given], prod / "ours.crl")
+        t.eq("lacks revocations" in expect(t, pando("setup", prod), 0), given != kept, "a warning")
+        t.eq(pki.read(prod / "hosts/a/ours.crl"), pki.read(lists[kept]), "the CA's latest list")
+
+
+def a_new_line(t, prod):
+    for first, second, status, third in (
+            ("3181:4181;2191", "3181:4181:observer;0.0.0.0:2191", 0, "3181:4181;2191"),
+            ("3181;a:2181;[::1]:2281", "3181:participant;B:2181;[::1]:2281", 0, "3181;c:2181;[::1]:2281"),
+            ("1:2;;2281", "1:3;;2281", 0, "1:2;;2281"), ("1:2", "3:2", 2, "1:2"), ("1;2", "1;192.0.2.2:2", 2, "1;2"),
+            ("3181:4181;192.0.2.1:2181", "3181:4181;192.0.2.2:2181", 2, "3181:4181;ADDRESS:2181")):
+        shutil.rmtree(prod, ignore_errors=True)
+        prod.mkdir()
+        (prod / "ensemble.conf").write_text(f"server.1=a:{first}\nserver.2=b:{second}\n")
+        text = expect(t, pando("setup", prod, "c"), status) + (prod / "ensemble.conf").read_text()
+        t.ok(f"server.3=c:{third}\n" in text, text)
+
+
+def own_settings(t, prod):
+    expect(t, pando("setup", prod, "a", "b"), 0)
+    for n, host in enumerate("ab", 1):
+        append(prod / f"hosts/{host}/pando.conf",
+               f"secureClientPortAddress=192.0.2.{n}\nhttpsAddress={host}:8443\nmaxClientCnxns={n}\n")
+    good = (prod / "ensemble.conf").read_text()
+    append(prod / "ensemble.conf", "maxClientCnxns=2000\n")
+    expect(t, pando("setup", prod), 1, "would have no effect", "a/pando.conf", "b/pando.conf")
+    (prod / "ensemble.conf").write_text(good)
+    expect(t, pando("setup", prod, "c"), 1, "own secureClientPortAddress; add that of c", "maxClientCnxns; c has none")
+    t.ok(not (prod / ".unfinished").exists(), "the others can still be installed")
+    append(prod / "hosts/c/pando.conf", "secureClientPortAddress=192.0.2.3\n")
+    expect(t, pando("setup", prod, "c"), 0, "server 3, new")
+    t.eq((prod / "hosts/c/pando.conf").read_text().splitlines()[-2:],
+         ["httpsAddress=c:8443", "secureClientPortAddress=192.0.2.3"], "its own settings")
+    expect(t, pando("cert", "check", prod / "hosts/c/server.crt", "--ca", prod / "ca.crt", "--member", "192.0.2.3"), 0)
 
 
 def bad_input(t, prod):
@@ -341,6 +395,9 @@ def main():
                        ("an edit of a released directory is known as one", released_directory),
                        ("a host with another name keeps its revisions", renamed_host),
                        ("shared keys are never made twice, and foreign files stay", lost_files),
+                       ("without the CA's key, it says which certificates to supply", a_ca_without_its_key),
+                       ("a new server line is like the others, or is asked for", a_new_line),
+                       ("so are a new host's own settings, and an edit that reaches no host fails", own_settings),
                        ("bad hosts and lines are named", bad_input)):
         with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
             runner.run(name, test, pathlib.Path(directory, "prod"))

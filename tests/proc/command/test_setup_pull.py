@@ -145,10 +145,10 @@ def revoked_by_the_old_guide(t):
               f"printf '[ca]\\ndatabase=revoked\\n' >conf; {ca} -revoke app.crt; {ca} -gencrl -crldays 99 >crl.pem\n"
               "rm app.*; printf '%s.crlFile=/etc/pando/crl.pem\\n' ssl ssl.quorum >>ensemble.conf")
         d.run("pando setup prod; prod/install; prod/bootstrap")
-        d.on(1, "rm /etc/pando/.installed.revisions; systemctl restart pandod")
+        d.on(1, "rm /etc/pando/.installed.[fr]*; systemctl restart pandod")
         d.run("rm -r prod; mv safe prod; pando setup prod --renew; cp prod/app.crt old.crt; cp prod/app.key old.key")
         expect(t, d.shell("prod/install"), 1, "--pull")
-        expect(t, d.shell("pando setup prod --pull; prod/install"), 0, "app.crt is revoked", "up to date")
+        expect(t, d.shell("pando setup prod --pull; prod/install"), 0, "app.crt is revoked", ": updated")
         is_refused(d, [1])
         for step in "--new-ca", "--renew", "--drop-old-ca":
             d.run(f"pando setup prod {step}; prod/install")

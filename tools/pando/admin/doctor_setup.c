@@ -14,24 +14,19 @@
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_certs.h"
 #include "tools/pando/lib/setup/setup_record.h"
+#include "tools/pando/lib/setup/setup_trust.h"
 
 enum { FIELD_BYTES = 512 };
 
 #define INSTALL "run `pando setup DIR`, and then DIR/install"
 #define PULL "use the newer copy, or update this one with `pando setup DIR --pull`"
 
-static void note_expiry(struct doctor *d, const char *path, const char *remedy, bool is_vital)
-{
-	struct cert_expiry expiry = cert_expiry_of(path);
-	if (expiry.is_near)
-		doctor_note(d, expiry.is_over && is_vital ? VERDICT_FAILED : VERDICT_WARNING, -1,
-			expiry.at_s != 0 ? remedy : "restore it from a copy", "%s", expiry.text);
-}
-
 static int note_certificate(void *d, const struct setup_cert *cert)
 {
-	note_expiry(d, cert->path, setup_cert_remedy(cert->kind),
-		cert->kind == SETUP_CERT_HOST || cert->kind == SETUP_CERT_ADMIN);
+	struct setup_cert_advice advice = setup_cert_advise(cert);
+	if (advice.expiry.is_near)
+		doctor_note(d, advice.is_fatal ? VERDICT_FAILED : VERDICT_WARNING, -1,
+			advice.remedy, "%s", advice.expiry.text);
 	return OK;
 }
 
@@ -122,13 +117,43 @@ static void compare_backup_key(struct doctor *d, int server, const struct setup_
 	secret_done(&key);
 }
 
-static void compare_certificate(struct doctor *d, int server, const char *path)
+/* Another CA renews certificates on the hosts, and install keeps those. */
+static void compare_certificate(
+	struct doctor *d, int server, const struct setup_dir *dir, const struct setup_host *host)
 {
-	double running;
+	double running,
+		own = (double)cert_expiry_of(setup_path_of(dir, host, "server.crt").text).at_s;
 	if (doctor_metric(d, server, "zk_pando_tls_peer_certificate_expiry", &running) &&
-		running != (double)cert_expiry_of(path).at_s)
+		(running < own || (running > own && setup_dir_has(dir, NULL, "ca.key"))))
 		doctor_note(d, VERDICT_WARNING, server, INSTALL,
 			"the certificate in use is not the one in the setup directory");
+}
+
+/* A member of 0.7.0 has no such metric, but shows where it keeps the revocations. */
+static void compare_revocations(struct doctor *d, int server, const struct setup_dir *dir)
+{
+	static const char *const ports[][2] = {
+		{ "ssl.trustStore.location", "zk_pando_tls_client_revocations" },
+		{ "ssl.quorum.trustStore.location", "zk_pando_tls_peer_revocations" },
+	};
+	double running,
+		wanted = (double)crl_file_count_own(setup_path_of(dir, NULL, "crl.pem").text);
+	bool lacks = false, is_exposed = false;
+	for (size_t i = 0; wanted > 0 && i < sizeof ports / sizeof ports[0]; i++) {
+		char store[FIELD_BYTES];
+		four_field(&d->conf[server], ports[i][0], store, sizeof store);
+		bool in_ca = strcmp(store, SETUP_ETC "ca.crt") == 0;
+		is_exposed |= in_ca;
+		lacks |= (in_ca || strcmp(store, SETUP_ETC SETUP_TRUST) == 0) &&
+			 doctor_metric(d, server, ports[i][1], &running) && running < wanted;
+	}
+	if (lacks)
+		doctor_note(d, VERDICT_FAILED, server, INSTALL,
+			"the member accepts certificates that %s/crl.pem revokes", dir->path);
+	else if (is_exposed)
+		doctor_note(d, VERDICT_WARNING, server, INSTALL,
+			"the revocations depend on " SETUP_ETC
+			"ca.crt, and a client's copy of that file undoes them");
 }
 
 /* A member whose files came from 0.6.0 or earlier has no revision, but still shows that it revokes certificates. */
@@ -245,7 +270,8 @@ static void compare_directory(struct doctor *d, const struct setup_dir *dir)
 		compare_revision(d, i, conf.text);
 		compare_conf(d, i, dir, host);
 		if (setup_dir_certifies_hosts(dir))
-			compare_certificate(d, i, setup_path_of(dir, host, "server.crt").text);
+			compare_certificate(d, i, dir, host);
+		compare_revocations(d, i, dir);
 		compare_backup_key(d, i, dir);
 	}
 	if (d->count == before && compared > 0)
@@ -271,5 +297,6 @@ void check_setup(struct doctor *d)
 	}
 	/* A certificate file that needs a password cannot be read here. */
 	if (*own != 0 && cert_expiry_of(own).at_s != 0)
-		note_expiry(d, own, "have its CA renew it", true);
+		(void)note_certificate(
+			d, &(struct setup_cert){ .kind = SETUP_CERT_ADMIN, .path = own });
 }

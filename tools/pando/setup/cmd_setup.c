@@ -1,6 +1,6 @@
 /* pando setup: its options, and what it tells the administrator to do next. */
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/lib/setup/conf_text.h"
+#include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_backup_key.h"
 #include "tools/pando/lib/setup/setup_ca.h"
 #include "tools/pando/lib/setup/setup_certs.h"
@@ -161,6 +161,10 @@ static int pull(struct app *a, const struct call *c, struct setup_dir *dir)
 		print_host(&a->out, dir, i);
 	out_fmt(&a->out, "%s agrees with the hosts. Let them record that:\n  %s/install\n",
 		dir->path, dir->path);
+	if (!host_conf_any_sets(dir, "backupDir") && !host_conf_any_sets(dir, "backupKeyFile"))
+		out_fmt(&a->out,
+			"The members take no backups. To turn them on:\n  pando setup %s --new-backup-key\n",
+			dir->path);
 	if (setup_dir_has(dir, NULL, "ca.crt") && !setup_dir_has(dir, NULL, "ca.key"))
 		out_fmt(&a->out,
 			"To issue, renew or revoke certificates, copy the CA's key to %s/ca.key, or replace the CA:\n"
@@ -182,7 +186,7 @@ static int secure(struct app *a, struct setup_dir *dir)
 
 static int write_directory(struct app *a, const struct call *c, struct setup_dir *dir)
 {
-	int r = apply_options(a, c, &dir->conf);
+	int r = apply_options(a, c, &dir->conf) ?: setup_dir_prepare(dir);
 	if (r == OK && call_has(c, OPT_BACKUP_KEY))
 		r = setup_backup_key_replace(dir);
 	if (r == OK && call_has(c, OPT_AUDIT))
@@ -237,7 +241,7 @@ static const struct opt opts[] = {
 	{ OPT_RENEW, "renew", NULL,
 		"renew the certificates of the hosts, the super user and clients" },
 	{ OPT_BACKUP_KEY, "new-backup-key", NULL,
-		"replace the backups' key, and keep the old one" },
+		"create or replace the backups' key, and keep the old one" },
 	{ OPT_AUDIT, "audit", NULL, "turn on the audit log, and create its key" },
 	{ OPT_PULL, "pull", NULL,
 		"adopt a running ensemble, or update the directory from its hosts" },

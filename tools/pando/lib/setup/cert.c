@@ -1,4 +1,4 @@
-/* The options that the cert commands share, and a certificate's expiry. */
+/* The options that the cert commands share, and a certificate's validity. */
 #include "tools/pando/lib/setup/cert.h"
 
 #include <string.h>
@@ -93,4 +93,31 @@ struct cert_expiry cert_expiry_of(const char *path)
 	}
 	tls_bundle_done(&bundle);
 	return expiry;
+}
+
+static bool verifies(X509_STORE *store, STACK_OF(X509) * chain, const char *host, int purpose)
+{
+	X509_STORE_CTX *check = X509_STORE_CTX_new();
+	bool good = check != NULL &&
+		    X509_STORE_CTX_init(check, store, sk_X509_value(chain, 0), chain) == 1 &&
+		    X509_STORE_CTX_set_purpose(check, purpose) == 1 &&
+		    tls_expect_host(X509_STORE_CTX_get0_param(check), host) &&
+		    X509_verify_cert(check) == 1;
+	X509_STORE_CTX_free(check);
+	return good;
+}
+
+bool cert_suits_member(const char *ca_path, const char *path, const char *host)
+{
+	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES };
+	struct tls_bundle file = { 0 };
+	struct tls_error error;
+	X509_STORE *store = X509_STORE_new();
+	bool suits = store != NULL && tls_trust(store, ca_path, NULL, &error) &&
+		     tls_bundle_read(&source, &file, &error) &&
+		     verifies(store, file.certificates, host, X509_PURPOSE_SSL_SERVER) &&
+		     verifies(store, file.certificates, host, X509_PURPOSE_SSL_CLIENT);
+	tls_bundle_done(&file);
+	X509_STORE_free(store);
+	return suits;
 }

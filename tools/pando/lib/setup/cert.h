@@ -59,6 +59,9 @@ struct cert_expiry {
 };
 struct cert_expiry cert_expiry_of(const char *path);
 
+/* Whether peers that trust the CAs in one file would accept the certificate in the other as that host's. */
+bool cert_suits_member(const char *ca_path, const char *path, const char *host);
+
 /* Appends the comma-separated names and addresses of an option; list may be NULL. OK, or USAGE after a message. */
 int cert_add_hosts(struct app *a, const char *option, const char *list, struct cert_hosts *hosts);
 

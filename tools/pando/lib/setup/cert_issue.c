@@ -318,6 +318,10 @@ int cert_ca_init(struct app *a, struct cert_ca *ret, const char *dir)
 	struct tls_source key_file = { .path = paths.key, .needs = TLS_KEYS };
 	if (!tls_bundle_read(&cert_file, certs, &error))
 		return app_fail(a, FAILED, "%s; `pando cert init DIR` creates a CA", error.text);
+	if (!exists(paths.key))
+		return app_fail(a, FAILED,
+			"%s is missing; copy the CA's key there, or ask whoever runs that CA",
+			paths.key);
 	if (!tls_bundle_read(&key_file, keys, &error))
 		return app_fail(a, FAILED, "%s", error.text);
 	if (!tls_choose_key_pair(certs, keys, 0, &pair))

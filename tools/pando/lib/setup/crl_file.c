@@ -31,15 +31,55 @@ static bool includes(X509_CRL *whole, X509_CRL *part)
 	return all;
 }
 
-/* Another CA's list is renewed without new entries, so there a later one counts as news. */
+static bool same_extension(const X509_CRL *a, const X509_CRL *b, int nid)
+{
+	X509_EXTENSION *of_a = X509_CRL_get_ext(a, X509_CRL_get_ext_by_NID(a, nid, -1)),
+		       *of_b = X509_CRL_get_ext(b, X509_CRL_get_ext_by_NID(b, nid, -1));
+	if (of_a == NULL || of_b == NULL)
+		return of_a == of_b;
+	return ASN1_STRING_cmp(X509_EXTENSION_get_data(of_a), X509_EXTENSION_get_data(of_b)) == 0;
+}
+
+/* Whether they are editions of one list: from the same CA and key, with the same scope and base. */
+static bool same_list(const X509_CRL *a, const X509_CRL *b)
+{
+	return X509_CRL_cmp(a, b) == 0 && same_extension(a, b, NID_authority_key_identifier) &&
+	       same_extension(a, b, NID_issuing_distribution_point) &&
+	       same_extension(a, b, NID_delta_crl);
+}
+
+/* As strcmp, and 0 unless both have a number. */
+static int compare_numbers(const X509_CRL *a, const X509_CRL *b)
+{
+	ASN1_INTEGER *of_a = X509_CRL_get_ext_d2i(a, NID_crl_number, NULL, NULL),
+		     *of_b = X509_CRL_get_ext_d2i(b, NID_crl_number, NULL, NULL);
+	int order = of_a != NULL && of_b != NULL ? ASN1_INTEGER_cmp(of_a, of_b) : 0;
+	ASN1_INTEGER_free(of_a);
+	ASN1_INTEGER_free(of_b);
+	return order;
+}
+
+/* Another CA renews its list without new entries, and drops those of expired certificates. The number tells which
+ * edition counts (RFC 5280, 5.2.3). */
 static bool supersedes(X509_CRL *crl, X509_CRL *other)
 {
-	if (!includes(crl, other))
-		return false;
 	if (tls_crl_never_expires(crl) || tls_crl_never_expires(other))
-		return tls_crl_never_expires(crl);
-	return ASN1_TIME_compare(X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_lastUpdate(other)) >=
-	       0;
+		return tls_crl_never_expires(crl) && includes(crl, other);
+	if (!same_list(crl, other))
+		return false;
+	int order = compare_numbers(crl, other);
+	if (order != 0)
+		return order > 0;
+	return includes(crl, other) && ASN1_TIME_compare(X509_CRL_get0_lastUpdate(crl),
+					       X509_CRL_get0_lastUpdate(other)) >= 0;
+}
+
+/* pandod refuses a file in which a CRL has expired, even beside its successor. */
+static void drop_superseded(struct crl_file *file, X509_CRL *crl)
+{
+	for (int i = sk_X509_CRL_num(file->crls); i-- > 0;)
+		if (supersedes(crl, sk_X509_CRL_value(file->crls, i)))
+			X509_CRL_free(sk_X509_CRL_delete(file->crls, i));
 }
 
 static bool is_news(const struct crl_file *file, X509_CRL *crl)
@@ -68,7 +108,10 @@ static int take(struct crl_file *file, const char *path, enum take which)
 		if ((which == TAKE_OWN_NEWS && !tls_crl_never_expires(crl)) ||
 			(which != TAKE_ALL && !is_news(file, crl)))
 			continue;
-		file->changed |= which != TAKE_ALL;
+		if (which != TAKE_ALL) {
+			drop_superseded(file, crl);
+			file->changed = true;
+		}
 		if (!push(file, crl))
 			r = app_fail(file->app, FAILED, "cannot read %s: %s", path, tls_reason());
 	}
@@ -88,6 +131,48 @@ void crl_file_done(struct crl_file *file) { sk_X509_CRL_pop_free(file->crls, X50
 int crl_file_merge(struct crl_file *file, const char *path, bool is_trust_store)
 {
 	return take(file, path, is_trust_store ? TAKE_OWN_NEWS : TAKE_NEWS);
+}
+
+bool crl_file_has_own(const struct crl_file *file)
+{
+	for (int i = 0; i < sk_X509_CRL_num(file->crls); i++)
+		if (tls_crl_never_expires(sk_X509_CRL_value(file->crls, i)))
+			return true;
+	return false;
+}
+
+/* Call tls_bundle_done even after a failure. */
+static bool read_crls(const char *path, struct tls_bundle *ret)
+{
+	struct tls_error error;
+	return tls_bundle_read(
+		&(struct tls_source){ .path = path, .needs = TLS_CRLS }, ret, &error);
+}
+
+uint64_t crl_file_count_own(const char *path)
+{
+	struct tls_bundle file = { 0 };
+	uint64_t count = read_crls(path, &file) ? tls_count_revocations(file.crls) : 0;
+	tls_bundle_done(&file);
+	return count;
+}
+
+bool crl_file_is_behind(const char *path, const char *other_path)
+{
+	struct tls_bundle file = { 0 }, other = { 0 };
+	bool behind = false, readable = read_crls(path, &file) && read_crls(other_path, &other);
+	for (int i = 0; readable && i < sk_X509_CRL_num(other.crls); i++) {
+		X509_CRL *later = sk_X509_CRL_value(other.crls, i);
+		if (!is_news(&(struct crl_file){ .crls = file.crls }, later))
+			continue;
+		for (int k = 0; k < sk_X509_CRL_num(file.crls); k++) {
+			X509_CRL *crl = sk_X509_CRL_value(file.crls, k);
+			behind |= supersedes(later, crl) && !includes(crl, later);
+		}
+	}
+	tls_bundle_done(&other);
+	tls_bundle_done(&file);
+	return behind;
 }
 
 bool crl_file_lists(const struct crl_file *file, X509 *cert)

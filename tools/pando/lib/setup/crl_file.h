@@ -1,4 +1,4 @@
-/* A CA directory's crl.pem. Entries are only ever added. Functions that return an exit status have printed a message
+/* A CA directory's crl.pem. Only a CA drops an entry. Functions that return an exit status have printed a message
  * unless it is OK. */
 #ifndef PANDO_CRL_FILE_H
 #define PANDO_CRL_FILE_H
@@ -15,8 +15,19 @@ struct crl_file {
 int crl_file_init(struct app *a, struct crl_file *file, const char *path);
 void crl_file_done(struct crl_file *file);
 
-/* Adds the CRLs of another file, if it exists, unless they say nothing new. Of a trust store, it takes only pando's. */
+/* Adds the CRLs of another file, if it exists, unless they say nothing new, and drops those that they supersede. Of a
+ * trust store, it takes only pando's. */
 int crl_file_merge(struct crl_file *file, const char *path, bool is_trust_store);
+
+/* Whether it has a CRL that pando has made. */
+bool crl_file_has_own(const struct crl_file *file);
+
+/* tls_count_revocations of any file; 0 if it cannot be read. */
+uint64_t crl_file_count_own(const char *path);
+
+/* Whether the first file lacks revocations because it has an earlier edition of a CRL in the second. False if either
+ * cannot be read, or has no CRLs. */
+bool crl_file_is_behind(const char *path, const char *other_path);
 
 /* Whether the certificate itself is listed. tls_key_is_revoked tells whether its key is. */
 bool crl_file_lists(const struct crl_file *file, X509 *cert);

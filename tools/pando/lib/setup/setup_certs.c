@@ -5,6 +5,8 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 
+#include "tools/pando/lib/setup/host_conf.h"
+
 static int is_certificate(const struct dirent *entry)
 {
 	return fnmatch("*.crt", entry->d_name, FNM_PERIOD) == 0;
@@ -36,6 +38,7 @@ int setup_certs_each(const struct setup_dir *dir, setup_cert_visitor *visit, voi
 		}
 		struct setup_path path = setup_path_of(dir, cert.host, cert.name);
 		cert.path = path.text;
+		cert.is_renewable = setup_dir_has(dir, NULL, "ca.key");
 		int status = visit(arg, &cert);
 		r = r != OK ? r : status;
 	}
@@ -52,6 +55,51 @@ const char *setup_cert_remedy(enum setup_cert_kind kind)
 	if (kind == SETUP_CERT_CLIENT)
 		return "run `pando setup DIR --renew` and give it to its client, or delete it if it is unused";
 	return "run `pando setup DIR --renew`, and then DIR/install";
+}
+
+int setup_certs_names(
+	const struct setup_dir *dir, const struct setup_host *host, struct cert_hosts *names)
+{
+	struct conf_value address = host_conf_get(dir, host, "secureClientPortAddress");
+	if (!address.is_set)
+		address = host_conf_plain_address(dir, host);
+	memcpy(names->host[names->n++], host->name, sizeof host->name);
+	bool is_further = !setup_host_like(host, host, address.text).is_set;
+	return is_further ? cert_add_hosts(dir->app, "the client address", address.text, names)
+			  : OK;
+}
+
+static int ask_for(const struct setup_dir *dir, const struct setup_host *host)
+{
+	struct cert_hosts names = { 0 };
+	int r = setup_dir_create_host(dir, host) ?: setup_certs_names(dir, host, &names);
+	if (r != OK)
+		return r;
+	return app_fail(dir->app, FAILED,
+		"supply %s and server.key: serverAuth and clientAuth, for %s%s%s",
+		setup_path_of(dir, host, "server.crt").text, names.host[0],
+		names.n > 1 ? " and " : "", names.host[1]);
+}
+
+int setup_certs_require(const struct setup_dir *dir)
+{
+	static const char key[] = "X509AuthenticationProvider.superUser";
+	int r = OK;
+	if (!setup_dir_certifies_hosts(dir) || setup_dir_has(dir, NULL, "ca.key"))
+		return OK;
+	for (int i = 0; i < dir->conf.count; i++)
+		if (!setup_dir_has(dir, &dir->conf.hosts[i], "server.crt"))
+			r = ask_for(dir, &dir->conf.hosts[i]);
+	if (r == OK)
+		return OK;
+	struct conf_value admin = conf_text_get(rt_buf_view(&dir->conf.text), key);
+	if (admin.is_set && !setup_dir_has(dir, NULL, "admin.crt"))
+		(void)app_fail(dir->app, FAILED,
+			"supply %s/admin.crt and admin.key: clientAuth, for %s or whatever you make %s",
+			dir->path, admin.text, key);
+	return app_fail(dir->app, r,
+		"there is no %s/ca.key to issue them with; get them from the CA, and run this again",
+		dir->path);
 }
 
 static int renew(void *arg, const struct setup_cert *cert)
@@ -85,15 +133,31 @@ int setup_certs_renew(struct setup_dir *dir)
 	return setup_certs_each(dir, renew, dir);
 }
 
-static int check(void *app, const struct setup_cert *cert)
+struct setup_cert_advice setup_cert_advise(const struct setup_cert *cert)
 {
 	struct cert_expiry expiry = cert_expiry_of(cert->path);
-	const char *remedy = expiry.at_s != 0 ? setup_cert_remedy(cert->kind)
-					      : "restore it from a copy";
-	if (expiry.is_over && (cert->kind == SETUP_CERT_HOST || cert->kind == SETUP_CERT_ADMIN))
-		return app_fail(app, FAILED, "%s; %s", expiry.text, remedy);
-	if (expiry.is_near)
-		app_warn(app, "%s; %s", expiry.text, remedy);
+	struct setup_cert_advice advice = { expiry, setup_cert_remedy(cert->kind),
+		expiry.is_over &&
+			(cert->kind == SETUP_CERT_HOST || cert->kind == SETUP_CERT_ADMIN) };
+	if (expiry.at_s == 0) {
+		advice.remedy = "restore it from a copy";
+	} else if (!cert->is_renewable && cert->kind == SETUP_CERT_HOST) {
+		advice.remedy = "have its CA renew it, or if that is done on the host, run "
+				"`pando setup DIR --pull`";
+		advice.is_fatal = false;
+	} else if (!cert->is_renewable && cert->kind != SETUP_CERT_CA) {
+		advice.remedy = "have its CA renew it";
+	}
+	return advice;
+}
+
+static int check(void *app, const struct setup_cert *cert)
+{
+	struct setup_cert_advice advice = setup_cert_advise(cert);
+	if (advice.is_fatal)
+		return app_fail(app, FAILED, "%s; %s", advice.expiry.text, advice.remedy);
+	if (advice.expiry.is_near)
+		app_warn(app, "%s; %s", advice.expiry.text, advice.remedy);
 	return OK;
 }
 

@@ -19,11 +19,13 @@
 #include "schema/runtime/rt_hex.h"
 #include "tools/pando/lib/setup/admin_env.h"
 #include "tools/pando/lib/setup/host_conf.h"
+#include "tools/pando/lib/setup/own_settings.h"
+#include "tools/pando/lib/setup/setup_certs.h"
 #include "tools/pando/lib/setup/setup_record.h"
 #include "tools/pando/lib/setup/setup_revoked.h"
+#include "tools/pando/lib/setup/setup_trust.h"
 #include "tools/setup_scripts.h"
 
-#define ETC "/etc/pando/"
 #define UNFINISHED ".unfinished"
 
 enum { KEY_BYTES = 32, DIR_BYTES_MAX = PATH_MAX - 2 * CERT_HOST_BYTES };
@@ -54,8 +56,8 @@ bool setup_dir_names(const struct setup_dir *dir, const char *name)
 {
 	struct rt_slice rest = rt_buf_view(&dir->conf.text);
 	for (struct conf_line line; conf_text_next(&rest, &line);)
-		if (strncmp(line.value.text, ETC, strlen(ETC)) == 0 &&
-			strcmp(line.value.text + strlen(ETC), name) == 0)
+		if (strncmp(line.value.text, SETUP_ETC, strlen(SETUP_ETC)) == 0 &&
+			strcmp(line.value.text + strlen(SETUP_ETC), name) == 0)
 			return true;
 	return false;
 }
@@ -303,8 +305,7 @@ static int ensure_certificate(struct setup_dir *dir, const struct setup_host *ho
 	if (exists(cert.text))
 		return OK;
 	if (host != NULL) {
-		memcpy(names.host[names.n++], host->name, sizeof host->name);
-		if (begin_change(dir, host) != OK)
+		if (setup_certs_names(dir, host, &names) != OK || begin_change(dir, host) != OK)
 			return FAILED;
 	}
 	return cert_create(dir->app, dir->path, stem, &names, dir->lifetime_s,
@@ -323,31 +324,11 @@ static int copy_to_host(
 		r = app_fail(dir->app, FAILED,
 			"%s differs from %s; move it away, and keep it for the files that it opens",
 			to.text, from.text);
-	if (r == OK)
+	if (r == OK && crl_file_is_behind(from.text, to.text))
+		app_warn(dir->app, "%s lacks revocations, so the later %s stays; copy that over it",
+			from.text, to.text);
+	else if (r == OK)
 		r = write_file(dir, host, name, bytes);
-	tls_file_done(&file);
-	return r;
-}
-
-/* In the trust store, a revocation needs no setting, and so no restart, which a member that is down would delay. */
-static int write_trust_store(
-	struct setup_dir *dir, const struct setup_host *host, const struct crl_file *revoked)
-{
-	struct tls_file file = { 0 };
-	struct rt_buf text, crls;
-	rt_buf_init(&text, SIZE_MAX);
-	rt_buf_init(&crls, SIZE_MAX);
-	int r = setup_dir_load(dir, setup_path_of(dir, NULL, "ca.crt").text, &file);
-	if (r == OK)
-		r = crl_file_print(revoked, false, &crls);
-	if (r == OK) {
-		rt_buf_put(&text, file.bytes, file.len);
-		if (crls.len > 0)
-			conf_text_append(&text, rt_buf_view(&crls));
-		r = write_file(dir, host, "ca.crt", rt_buf_view(&text));
-	}
-	rt_buf_done(&crls);
-	rt_buf_done(&text);
 	tls_file_done(&file);
 	return r;
 }
@@ -356,7 +337,7 @@ bool setup_dir_may_share(const char *name)
 {
 	static const char *const patterns[] = { "", ".*", "ca.key*", "admin.*", "server*",
 		"pando.conf", "install", "bootstrap", "restore", "ensemble.conf", "hosts",
-		"next-ca", SETUP_RETIRED };
+		"next-ca", SETUP_RETIRED, SETUP_TRUST };
 	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
 		if (fnmatch(patterns[i], name, 0) == 0)
 			return false;
@@ -367,7 +348,7 @@ bool setup_dir_may_share(const char *name)
 static int copy_named_files(
 	struct setup_dir *dir, const struct setup_host *host, struct rt_slice value)
 {
-	static const char etc[] = ETC;
+	static const char etc[] = SETUP_ETC;
 	int r = OK;
 	for (const uint8_t *at; r == OK && value.len > 0 &&
 				(at = memmem(value.p, value.len, etc, strlen(etc))) != NULL;) {
@@ -383,9 +364,7 @@ static int copy_named_files(
 	return r;
 }
 
-/* Adopted hosts may each have a file of that name, or none. Otherwise it is an error if the shared one is missing. */
-static bool gets_shared(
-	const struct setup_dir *dir, const struct setup_host *host, const char *name)
+bool setup_dir_shares(const struct setup_dir *dir, const struct setup_host *host, const char *name)
 {
 	return setup_dir_has(dir, NULL, name) ||
 	       (setup_dir_names(dir, name) && !(setup_dir_has(dir, NULL, SETUP_ADOPTED) &&
@@ -414,9 +393,9 @@ static int write_host_keys(
 {
 	int r = setup_dir_create_host(dir, host);
 	remove_partial_files(setup_path_of(dir, host, "").text);
-	if (r == OK && gets_shared(dir, host, "ca.crt"))
-		r = write_trust_store(dir, host, revoked);
-	if (r == OK && gets_shared(dir, host, "backup.key"))
+	if (r == OK)
+		r = setup_trust_write(dir, host, revoked);
+	if (r == OK && setup_dir_shares(dir, host, "backup.key"))
 		r = copy_to_host(dir, host, "backup.key", true);
 	struct properties reader;
 	properties_init(
@@ -447,6 +426,10 @@ static int write_keys(struct setup_dir *dir)
 	int r = setup_revoked_load(dir, &revoked);
 	if (r == OK)
 		r = setup_revoked_apply(dir, &revoked);
+	if (r == OK)
+		r = setup_certs_require(dir);
+	if (r == OK)
+		r = setup_trust_move_settings(dir, &revoked);
 	for (int i = 0; r == OK && i < dir->conf.count; i++)
 		r = write_host_keys(dir, &dir->conf.hosts[i], &revoked);
 	crl_file_done(&revoked);
@@ -492,12 +475,19 @@ static int retire_hosts(const struct setup_dir *dir)
 	return r;
 }
 
+int setup_dir_prepare(struct setup_dir *dir)
+{
+	if (dir->is_new)
+		return OK;
+	return setup_record_before(dir) ?: own_settings_check_edits(dir) ?: own_settings_complete(dir);
+}
+
 int setup_dir_write(struct setup_dir *dir)
 {
 	const struct ensemble_conf *conf = &dir->conf;
 	ASSERT(conf->count > 0);
 	secret_forbid_core_dumps();
-	int r = dir->is_new ? create_shared_keys(dir) : setup_record_before(dir);
+	int r = dir->is_new ? create_shared_keys(dir) : OK;
 	/* Keys first: no configuration may list a host that got no certificate. */
 	if (r == OK)
 		r = write_keys(dir);

@@ -14,6 +14,7 @@
 #include "common/pki/tls_files.h"
 #include "tools/pando/lib/setup/ensemble_conf.h"
 
+#define SETUP_ETC "/etc/pando/"
 #define SETUP_RETIRED "retired"
 
 struct setup_dir {
@@ -72,9 +73,13 @@ int setup_dir_create_key(struct setup_dir *dir, const char *name);
 
 /* Whether a file may be copied to the hosts: not the administrator's keys, nor files that differ by host. */
 bool setup_dir_may_share(const char *name);
+/* Whether the host gets the shared file of that name, which must then exist. An adopted host may have its own. */
+bool setup_dir_shares(const struct setup_dir *dir, const struct setup_host *host, const char *name);
 /* Whether the settings give each host a server.crt and a server.key. */
 bool setup_dir_certifies_hosts(const struct setup_dir *dir);
 
+/* Checks the administrator's edits, and records what an earlier release has not. Call it before changing any file. */
+int setup_dir_prepare(struct setup_dir *dir);
 /* Makes all files agree with dir->conf, and issues the certificates that are missing. */
 int setup_dir_write(struct setup_dir *dir);
 /* Declares the files complete (D4), also if an earlier command left them half-written. */

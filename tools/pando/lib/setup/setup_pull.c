@@ -16,6 +16,7 @@
 #include "tools/pando/lib/setup/setup_ca.h"
 #include "tools/pando/lib/setup/setup_record.h"
 #include "tools/pando/lib/setup/setup_revoked.h"
+#include "tools/pando/lib/setup/setup_trust.h"
 
 /* ---- Files ---- */
 
@@ -95,6 +96,31 @@ static int copy_own(const struct fetched *f, const struct fetched_host *from,
 	return copy(f->dir, fetched_path(f, from, name).text, to, name);
 }
 
+/* From now on the install script may replace that version (P2). */
+static int note_fetched(const struct fetched *f, const struct fetched_host *from,
+	const struct setup_host *to, const char *name)
+{
+	struct setup_dir *dir = f->dir;
+	struct setup_path path = fetched_path(f, from, name);
+	struct tls_file file = { 0 };
+	if (strcmp(name, "pando.conf") == 0)
+		return OK;
+	bool is_trust = strcmp(name, SETUP_TRUST) == 0;
+	int r = setup_dir_load(dir, path.text, &file);
+	if (r == OK && setup_dir_may_share(name) && setup_dir_has(dir, NULL, name) &&
+		!setup_dir_holds(dir, NULL, name, rt_slice_of(file.bytes, file.len)))
+		app_warn(dir->app,
+			"the %s of %s differs from the shared one; %s/" SETUP_RETIRED " has a copy",
+			name, to->name, dir->path);
+	if (r == OK && (is_trust || setup_dir_has(dir, NULL, name)) &&
+		!setup_dir_holds(dir, NULL, name, rt_slice_of(file.bytes, file.len)))
+		r = setup_dir_keep(dir, to, name);
+	tls_file_done(&file);
+	return r == OK ? setup_record_fetched(
+				 dir, to, revisions_last(path.text).digest, path.text, name)
+		       : r;
+}
+
 static bool is_old_backup_key(const char *name) { return fnmatch("backup-*.key", name, 0) == 0; }
 
 /* One member's file, such as a keytab, must not go to the others, so a second host has to confirm it. */
@@ -136,7 +162,12 @@ static int copy_shared(const struct fetched *f, const struct fetched_host *newes
 	const struct setup_host *unused, const char *name)
 {
 	struct setup_path path = fetched_path(f, newest, name);
-	if (!is_shared(f, newest, name))
+	/* Beside pandod's own trust store, ca.crt is only what somebody has given to clients. */
+	bool has_store = setup_trust_is_in(rt_buf_view(&newest->conf));
+	if (has_store && strcmp(name, SETUP_TRUST) == 0)
+		return copy(f->dir, path.text, NULL, "ca.crt");
+	if ((has_store && strcmp(name, "ca.crt") == 0) || !is_shared(f, newest, name) ||
+		crl_file_is_behind(path.text, setup_path_of(f->dir, NULL, name).text))
 		return OK;
 	int r = copy(f->dir, path.text, NULL, name);
 	for (int i = 0; r == OK && fnmatch("*.key", name, 0) == 0 && i < f->dir->conf.count; i++)
@@ -158,6 +189,8 @@ static int merge_revocations(const struct fetched *f)
 		return r;
 	r = setup_revoked_load(f->dir, &list);
 	for (const struct fetched_host *host = f->hosts; host < f->hosts + f->count; host++) {
+		if (r == OK && host->is_up)
+			r = crl_file_merge(&list, fetched_path(f, host, SETUP_TRUST).text, true);
 		if (r == OK && host->is_up)
 			r = crl_file_merge(&list, fetched_path(f, host, "ca.crt").text, true);
 		if (r == OK && host->is_up)
@@ -182,6 +215,11 @@ static int copy_files(const struct fetched *f)
 	}
 	if (r == OK)
 		r = each_file(f, newest, NULL, copy_shared);
+	for (int i = 0; r == OK && i < dir->conf.count; i++) {
+		const struct fetched_host *host = fetched_member(f, &dir->conf.hosts[i]);
+		if (host != NULL)
+			r = each_file(f, host, &dir->conf.hosts[i], note_fetched);
+	}
 	return r == OK ? setup_ca_retire_foreign(dir) : r;
 }
 
@@ -327,7 +365,7 @@ int setup_pull(struct setup_dir *dir, const struct cert_hosts *names)
 		return app_fail(dir->app, USAGE,
 			"%s is not a setup directory yet; name a member after --pull", dir->path);
 	secret_forbid_core_dumps();
-	int r = setup_dir_create(dir);
+	int r = setup_dir_create(dir) ?: setup_record_before(dir);
 	if (r != OK)
 		return r;
 	struct fetched *f = rt_alloc(sizeof *f);

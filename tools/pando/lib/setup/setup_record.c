@@ -5,12 +5,17 @@
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <openssl/evp.h>
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/files/revisions.h"
 #include "common/pki/tls_files.h"
 #include "common/text/properties.h"
+#include "schema/runtime/rt_hex.h"
+
+/* In a host's directory; merge_files.sh describes it. */
+#define VERSIONS_FILE ".versions"
 
 /* Appends the file, unless it is missing or empty. */
 static int append_file(const struct setup_dir *dir, const char *path, struct rt_buf *out)
@@ -47,7 +52,7 @@ static int write_members(struct setup_dir *dir, const char *name, const struct r
 	return r;
 }
 
-int setup_record_before(struct setup_dir *dir)
+static int recover_members(struct setup_dir *dir)
 {
 	int r = OK;
 	for (int i = 0;
@@ -78,6 +83,16 @@ static int by_name(const struct dirent **a, const struct dirent **b)
 	return strcmp((*a)->d_name, (*b)->d_name);
 }
 
+static int hash_and_wipe(
+	const struct setup_dir *dir, struct rt_buf *bytes, uint8_t ret[SHA256_DIGEST_LENGTH])
+{
+	bool ok = EVP_Digest(rt_buf_view(bytes).p, bytes->len, ret, NULL, EVP_sha256(), NULL) == 1;
+	if (bytes->len > 0)
+		explicit_bzero(bytes->p, bytes->len);
+	return ok ? OK
+		  : app_fail(dir->app, FAILED, "OpenSSL has no SHA-256; check its configuration");
+}
+
 /* The number is part of the digest, so that going back to earlier files makes a new revision. */
 static int digest_files(
 	const struct setup_dir *dir, const struct setup_host *host, uint64_t number, uint64_t *ret)
@@ -97,10 +112,8 @@ static int digest_files(
 		free(names[i]);
 	}
 	free((void *)names);
-	uint8_t hash[EVP_MAX_MD_SIZE] = { 0 };
-	if (r == OK && EVP_Digest(all.p, all.len, hash, NULL, EVP_sha256(), NULL) != 1)
-		r = app_fail(dir->app, FAILED, "OpenSSL has no SHA-256; check its configuration");
-	explicit_bzero(all.p, all.len);
+	uint8_t hash[SHA256_DIGEST_LENGTH] = { 0 };
+	r = hash_and_wipe(dir, &all, hash) ?: r;
 	rt_buf_done(&all);
 	uint64_t digest = 0;
 	for (int i = 0; i < REVISION_DIGEST_BYTES; i++)
@@ -183,6 +196,102 @@ static int inherit_revisions(
 	return r;
 }
 
+/* ---- The versions of single files ---- */
+
+struct versions {
+	struct rt_buf text;
+	size_t saved;
+	char revision[sizeof "18446744073709551615"];
+};
+
+/* `revision` is the digest for new lines, or NULL if it is unknown. Call versions_done even after a failure. */
+static int versions_init(struct versions *v, const struct setup_dir *dir,
+	const struct setup_host *host, const uint64_t *revision)
+{
+	*v = (struct versions){ .revision = "-" };
+	if (revision != NULL)
+		(void)snprintf(v->revision, sizeof v->revision, "%" PRIu64, *revision);
+	rt_buf_init(&v->text, SIZE_MAX);
+	int r = append_file(dir, setup_path_of(dir, host, VERSIONS_FILE).text, &v->text);
+	v->saved = v->text.len;
+	return r;
+}
+
+/* Saves them if r is OK, and returns the status. The file is not installed, so the host does not count as changed. */
+static int versions_done(
+	struct versions *v, struct setup_dir *dir, const struct setup_host *host, int r)
+{
+	char name[sizeof "hosts//" VERSIONS_FILE + sizeof host->name];
+	(void)snprintf(name, sizeof name, "hosts/%s/" VERSIONS_FILE, host->name);
+	if (r == OK && v->text.len > v->saved)
+		r = setup_dir_put(dir, NULL, name, rt_buf_view(&v->text), 0600);
+	rt_buf_done(&v->text);
+	return r;
+}
+
+/* With `only_new`, a line with any other revision will do. */
+static int add_version(struct versions *v, const struct setup_dir *dir, const char *path,
+	const char *name, bool only_new)
+{
+	uint8_t hash[SHA256_DIGEST_LENGTH] = { 0 };
+	struct rt_buf file, line;
+	rt_buf_init(&file, SIZE_MAX);
+	rt_buf_init(&line, SIZE_MAX);
+	int r = append_file(dir, path, &file) ?: hash_and_wipe(dir, &file, hash);
+	rt_hex_append(&line, hash, sizeof hash);
+	rt_buf_fmt(&line, " %s/", name);
+	size_t version_len = line.len;
+	rt_buf_fmt(&line, "%s\n", v->revision);
+	if (r == OK && !has_line(&v->text, line.p, only_new ? version_len : line.len))
+		conf_text_append(&v->text, rt_buf_view(&line));
+	rt_buf_done(&line);
+	rt_buf_done(&file);
+	return r;
+}
+
+/* Files that were edited after the last revision belong to none. */
+static int record_versions(struct setup_dir *dir, const struct setup_host *host)
+{
+	struct setup_path path = setup_path_of(dir, host, "");
+	struct revision last = revisions_last(path.text);
+	struct versions v;
+	struct dirent **names;
+	uint64_t digest = 0;
+	if (digest_files(dir, host, last.number, &digest) != OK)
+		return FAILED;
+	int count = scandir(path.text, &names, is_installed, by_name);
+	if (count < 0)
+		return app_fail(dir->app, FAILED, "cannot list %s: %s", path.text, strerror(errno));
+	int r = versions_init(&v, dir, host, digest == last.digest ? &digest : NULL);
+	for (int i = 0; i < count; i++) {
+		const char *name = names[i]->d_name;
+		if (r == OK && strcmp(name, "pando.conf") != 0)
+			r = add_version(&v, dir, setup_path_of(dir, host, name).text, name, true);
+		free(names[i]);
+	}
+	free((void *)names);
+	return versions_done(&v, dir, host, r);
+}
+
+int setup_record_fetched(struct setup_dir *dir, const struct setup_host *host, uint64_t revision,
+	const char *path, const char *name)
+{
+	struct versions v;
+	int r = versions_init(&v, dir, host, &revision) ?: add_version(&v, dir, path, name, false);
+	return versions_done(&v, dir, host, r);
+}
+
+/* ---- Before and after a change ---- */
+
+int setup_record_before(struct setup_dir *dir)
+{
+	int r = recover_members(dir);
+	for (int i = 0; r == OK && i < dir->conf.count; i++)
+		if (setup_dir_has(dir, &dir->conf.hosts[i], "pando.conf"))
+			r = record_versions(dir, &dir->conf.hosts[i]);
+	return r;
+}
+
 int setup_record_after(struct setup_dir *dir)
 {
 	int r = write_members(dir, SETUP_MEMBERS, &dir->conf.text);
@@ -196,7 +305,8 @@ int setup_record_after(struct setup_dir *dir)
 			highest = last.number;
 	}
 	for (int i = 0; r == OK && i < dir->conf.count; i++)
-		r = add_revision(dir, &dir->conf.hosts[i], highest + 1);
+		r = add_revision(dir, &dir->conf.hosts[i], highest + 1)
+			    ?: record_versions(dir, &dir->conf.hosts[i]);
 	struct rt_buf former;
 	rt_buf_init(&former, SIZE_MAX);
 	if (r == OK)

@@ -1,5 +1,5 @@
-/* What pando setup records for the install scripts: the revisions of each host's files, and which server lines have
- * been edited. The functions return an exit status, after a message unless it is OK. */
+/* What pando setup records for the install scripts: the revisions and versions of each host's files, and which server
+ * lines have been edited. The functions return an exit status, after a message unless it is OK. */
 #ifndef PANDO_SETUP_RECORD_H
 #define PANDO_SETUP_RECORD_H
 
@@ -9,10 +9,14 @@
 #define SETUP_MEMBERS ".members"
 #define SETUP_MEMBERS_APPLIED ".members.applied"
 
-/* Before the hosts' files are rewritten: in a directory of 0.6.0 or earlier, only they have the unedited lines. */
+/* Before the hosts' files are rewritten: in a directory of an earlier release, they are the only record. */
 int setup_record_before(struct setup_dir *dir);
 /* After they have been written, and after any later change to them. */
 int setup_record_after(struct setup_dir *dir);
+
+/* Records that the host, at the revision with that digest or at none (0), had this file under that name. */
+int setup_record_fetched(struct setup_dir *dir, const struct setup_host *host, uint64_t revision,
+	const char *path, const char *name);
 
 /* Whether DIR/install has edited server lines to apply. */
 bool setup_record_has_edits(const struct setup_dir *dir);

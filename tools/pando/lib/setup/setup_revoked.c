@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "common/pki/tls_revoked_key.h"
-#include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_certs.h"
+#include "tools/pando/lib/setup/setup_trust.h"
 
 struct sweep {
 	struct setup_dir *dir;
@@ -16,9 +16,12 @@ struct sweep {
 int setup_revoked_load(const struct setup_dir *dir, struct crl_file *ret)
 {
 	int r = crl_file_init(dir->app, ret, setup_path_of(dir, NULL, "crl.pem").text);
-	for (int i = 0; r == OK && i < dir->conf.count; i++)
-		r = crl_file_merge(
-			ret, setup_path_of(dir, &dir->conf.hosts[i], "ca.crt").text, true);
+	for (int i = 0; r == OK && i < dir->conf.count; i++) {
+		const struct setup_host *host = &dir->conf.hosts[i];
+		/* Release 0.7.0 kept them in ca.crt. */
+		r = crl_file_merge(ret, setup_path_of(dir, host, SETUP_TRUST).text, true)
+			    ?: crl_file_merge(ret, setup_path_of(dir, host, "ca.crt").text, true);
+	}
 	return r;
 }
 
@@ -71,7 +74,9 @@ static int each_retired(
 			continue;
 		(void)snprintf(name, sizeof name, SETUP_RETIRED "/%s", entry->d_name);
 		struct setup_path path = setup_path_of(dir, NULL, name);
-		r = visit(arg, &(struct setup_cert){ SETUP_CERT_CLIENT, NULL, name, path.text });
+		r = visit(
+			arg, &(struct setup_cert){
+				     .kind = SETUP_CERT_CLIENT, .name = name, .path = path.text });
 	}
 	if (list != NULL)
 		closedir(list);
@@ -137,29 +142,6 @@ int setup_revoked_apply(struct setup_dir *dir, struct crl_file *list)
 }
 
 /* ---- The command ---- */
-
-/* A port would go on accepting the certificate if it read neither of the files that carry the list. */
-static int check_members_see_it(const struct setup_dir *dir)
-{
-	static const char *const keys[][3] = {
-		{ "ssl.caFile", "ssl.trustStore.location", "ssl.crlFile" },
-		{ "ssl.quorum.caFile", "ssl.quorum.trustStore.location", "ssl.quorum.crlFile" },
-	};
-	for (int i = 0; i < 2 * dir->conf.count; i++) {
-		const char *const *key = keys[i % 2];
-		const struct setup_host *host = &dir->conf.hosts[i / 2];
-		struct conf_value store = host_conf_get(dir, host, key[0]);
-		if (!store.is_set)
-			store = host_conf_get(dir, host, key[1]);
-		if (store.is_set && strcmp(store.text, "/etc/pando/ca.crt") != 0 &&
-			strcmp(host_conf_get(dir, host, key[2]).text, "/etc/pando/crl.pem") != 0)
-			return app_fail(dir->app, FAILED,
-				"%s would not read the revocation list, so nothing was revoked; add "
-				"%s=/etc/pando/crl.pem to ensemble.conf, and run this again",
-				host->name, key[2]);
-	}
-	return OK;
-}
 
 static int stop_if_revoked(void *arg, const struct setup_cert *file)
 {
@@ -243,7 +225,9 @@ int cert_revoke(struct app *a, const struct call *c)
 	struct setup_dir dir;
 	int r = setup_dir_init(a, &dir, path_trim(c->args[0]), CERT_LIFETIME_S);
 	if (r == OK)
-		r = check_members_see_it(&dir);
+		r = setup_trust_check_revocable(&dir);
+	if (r == OK)
+		r = setup_dir_prepare(&dir);
 	if (r == OK)
 		r = revoke_named(&dir, c->args[1]);
 	setup_dir_done(&dir);

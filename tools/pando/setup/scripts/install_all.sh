@@ -18,9 +18,7 @@ for word; do
 	*) set -- "$@" "$word" ;;
 	esac
 done
-for file in admin.env .members .members.applied; do
-	[ -e "$dir/$file" ] || die "$dir/$file is missing; run \`pando setup $dir\`"
-done
+run_setup "$dir"
 refuse_during_restore "$dir"
 read_admin_env "$dir"
 hosts=$(hosts_of "$dir") || exit

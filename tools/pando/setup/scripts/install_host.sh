@@ -1,5 +1,5 @@
 #!/bin/sh
-# usage: install [--restart] [--force] [--here] [PACKAGE.deb... | ARCHIVE.tar.gz...]
+# usage: install [--restart] [--force] [--dry-run] [--here] [PACKAGE.deb... | ARCHIVE.tar.gz...]
 #
 # Installs this directory on the host that it is named after, with ssh and sudo; see pando-setup(1). It can be run any
 # number of times, and never bootstraps an ensemble. pando setup rewrites it.
@@ -10,7 +10,8 @@ host=${dir##*/}
 etc=/etc/pando
 # What this script last installed as pando.conf, to tell edits on the host from changes to this directory.
 installed=$etc/.installed.conf
-# Has the files restart and reload while the running server is owed one. A boot empties it.
+# Has the files restart and reload while the running server is owed one, and trusts-ca while it reads ca.crt although
+# its settings may no longer say so. A boot empties it.
 pending=/run/pando-install
 POSTPONED=75
 PATIENCE_S=600
@@ -21,18 +22,32 @@ PATIENCE_S=600
 
 . tools/pando/setup/scripts/change_files.sh
 . tools/pando/setup/scripts/install_software.sh
+. tools/pando/setup/scripts/merge_files.sh
 
 is_empty() { [ ! -e $etc/pando.conf ] || [ ! -e "$(data_directory $etc/pando.conf)/state.db" ]; }
 
-# settings FILE: the lines that take a restart. With reconfig, a member that has data keeps the list with them, and
+# effective FILE: KEY=VALUE for the last line with each key, sorted.
+effective() {
+	[ -e "$1" ] || return 0
+	awk '{ sub(/^#installed /, ""); sub(/^[ \t]+/, ""); sub(/\r$/, "") }
+		line == "" && /^([#!]|$)/ { next }
+		{ line = line $0 }
+		line ~ /(^|[^\\])(\\\\)*\\$/ { sub(/\\$/, "", line); next }
+		{ take() }
+		function take() {
+			sub(/^zookeeper\./, "", line); key = line; sub(/[ \t=:].*/, "", key)
+			sub(/^[^ \t=:]*[ \t]*[=:]?[ \t]*/, "", line); value[key] = line; line = ""
+		}
+		END { if (line != "") take(); for (key in value) print key "=" value[key] }' "$1" | sort
+}
+
+# settings FILE: those that take a restart. With reconfig, a member that has data keeps the list with them, and
 # needs only its own addresses.
 settings() {
-	[ -e "$1" ] || return 0
 	members=
 	! has_reconfig "$dir/pando.conf" || is_empty ||
 		members="/^server\.$(setting "$dir/pando.conf" serverId)[=: ]/!d; s/:\(observer\|participant\)//I"
-	sed -e 's/^#installed //; /^[[:space:]]*[#!]/d; /^[[:space:]]*$/d' -e "/^server\.[0-9]/{$members}" "$1" |
-		sort -s -t = -k 1,1
+	effective "$1" | sed "/^server\.[0-9]/{$members}"
 }
 
 trusts() { pando cert check --ca "$1" "$2" >/dev/null 2>&1; }
@@ -50,7 +65,7 @@ check_keys() {
 	for file in "$dir"/*.key; do
 		name=${file##*/}
 		[ "$name" = server.key ] || [ ! -e "$etc/$name" ] || cmp -s "$file" "$etc/$name" ||
-			is_retired "$name" ||
+			is_retired "$name" || is_kept "$name" ||
 			die "$etc/$name is another key, and is never overwritten; nothing was changed." \
 				"If you have made the setup directory again, see \"The setup directory is lost\"" \
 				"in docs/operate/incidents.md"
@@ -63,10 +78,13 @@ check_trust() {
 	[ -e $etc/server.crt ] && [ -e "$dir/server.crt" ] && [ -e "$dir/ca.crt" ] || return 0
 	command -v pando >/dev/null ||
 		die "the pando command is needed to check the certificates; install it, or use --force"
-	trusts $etc/ca.crt $etc/server.crt || return 0
-	trusts "$dir/ca.crt" "$dir/server.crt" ||
+	old_cas=$etc/ca.crt new_cas=$(merged ca.crt) certificate=$(merged server.crt)
+	[ ! -e $etc/$TRUST ] || trusts_ca_file $etc/pando.conf || old_cas=$etc/$TRUST
+	[ ! -e "$dir/$TRUST" ] || trusts_ca_file "$dir/pando.conf" || new_cas=$(merged $TRUST)
+	trusts $old_cas $etc/server.crt || return 0
+	trusts "$new_cas" "$certificate" ||
 		die "server.crt has expired or is not from a CA in ca.crt; run pando setup with --renew"
-	if ! trusts $etc/ca.crt "$dir/server.crt" || ! trusts "$dir/ca.crt" $etc/server.crt; then
+	if ! trusts $old_cas "$certificate" || ! trusts "$new_cas" $etc/server.crt; then
 		die "this change of CA would cut the member off; nothing was changed." \
 			"See \"Replace the CA\" in docs/operate/security.md"
 	fi
@@ -79,19 +97,7 @@ check_edits() {
 		awk -F '[=: ]' '$0 == "#" { own = 1; next } !own { known[$0] }
 			own && !($0 in known) { printf " %s", $1 }')
 	[ -z "$edits" ] || die "$etc/pando.conf has settings that would be lost:$edits." \
-		"Copy them to ensemble.conf and run pando setup, or drop them with --force"
-}
-
-serials() {
-	listing=$(openssl storeutl -noout -text -crls "$1" 2>/dev/null) || return
-	echo "$listing" | grep 'Serial Number:' || true
-}
-
-# revokes_all OLD NEW: whether the second file of CRLs has those of the first, or at least their entries.
-revokes_all() {
-	[ -e "$1" ] && grep -qvxFf "$2" "$1" || return 0
-	command -v openssl >/dev/null || die "the openssl command is needed to compare $1 with the new list; install it"
-	old=$(serials "$1") && new=$(serials "$2") && ! printf %s "$old" | grep -qvxF -e "$new"
+		"Copy them to ensemble.conf, or drop them with --force"
 }
 
 # Not even --force gets past this, since it is also the way to accept an outage.
@@ -103,10 +109,9 @@ check_revision() {
 			die_outdated DIR "this host has files from another copy of it"
 	elif [ -e $etc/pando.conf ]; then
 		for key in ssl.crlFile ssl.quorum.crlFile; do
-			in_use=$(setting $etc/pando.conf $key) next=$(setting "$dir/pando.conf" $key)
-			[ ! -f "$dir/${next#"$etc/"}" ] || next=$dir/${next#"$etc/"}
-			[ -z "$in_use" ] || { [ -f "$next" ] && revokes_all "$in_use" "$next"; } ||
-				die_outdated DIR "it lacks this host's $key, or revocations in $in_use"
+			in_use=$(setting $etc/pando.conf $key)
+			[ -z "$in_use" ] || [ "$in_use" = "$(setting "$dir/pando.conf" $key)" ] ||
+				die_outdated DIR "it lacks this host's $key"
 		done
 	fi
 }
@@ -133,23 +138,37 @@ put() {
 	fi
 }
 
-put_files() {
-	for file in "$dir"/*; do
-		case ${file##*/} in
-		install | pando.conf | *.deb | *.tar.gz) ;;
-		ca.crt | servers) put "$file" "${file##*/}" 644 ;;
-		*) put "$file" "${file##*/}" 640 ;;
+put_file() {
+	if is_kept "$1"; then
+		say "kept $etc/$1, which has changed only on this host"
+	elif [ "$1" = ca.crt ] && is_moving_trust; then
+		: >$pending/trusts-ca
+		put "$dir/$TRUST" "$1" 644
+	else
+		case $1 in
+		ca.crt | "$TRUST" | servers) put "$dir/$1" "$1" 644 ;;
+		*) put "$dir/$1" "$1" 640 ;;
 		esac
-	done
+	fi
+}
+
+# put_record NAME COMMAND...: installs what the command prints.
+put_record() {
+	(umask 077 && shift && "$@" >$pending/record)
+	put $pending/record "$1" 600
+	rm $pending/record
+}
+
+put_files() {
+	each_file put_file
+	put_record $FILES each_file file_version
 	[ ! -e "$dir/$REVISIONS" ] || put "$dir/$REVISIONS" $REVISIONS 644
 }
 
 # The script of 0.6.0, in an old copy of the directory, drops only settings that it finds in this record.
 put_settings() {
 	put "$dir/pando.conf" pando.conf 640
-	(umask 077 && sed '/^[^#!=]*crlFile/s/^/#installed /' "$dir/pando.conf" >$pending/settings)
-	put $pending/settings ${installed##*/} 600
-	rm $pending/settings
+	put_record ${installed##*/} sed "/^[^#!=]*\(crlFile\|=.*$TRUST\)/s/^/#installed /" "$dir/pando.conf"
 }
 
 # Sets report. Only the unit's own file is checked inside the unit's sandbox. pandod would ignore a mistyped key.
@@ -160,15 +179,21 @@ check_settings() {
 	printf '%s\n' "$report" | grep warn >&2 || true
 }
 
+# An edit on the host may never have been applied, so the record counts too.
+needs_restart() {
+	next=$(settings "$dir/pando.conf")
+	[ -e $pending/restart ] || [ "$next" != "$(settings $etc/pando.conf)" ] ||
+		{ [ -e $installed ] && [ "$next" != "$(settings $installed)" ]; }
+}
+
 # What is left in /etc/pando is what the next crash would start with. So settings that cannot take effect now are not
 # installed, and files that pandod rejects are taken back.
 install_configuration() {
 	# systemd may start a failed server again at any moment, which must not change the decision halfway.
 	is_running || safe=true
-	[ "$(settings "$dir/pando.conf")" = "$(settings $etc/pando.conf)" ] || changed=true
-	# An edit on the host may never have been applied.
-	[ ! -e $installed ] || [ "$(settings "$dir/pando.conf")" = "$(settings $installed)" ] || changed=true
-	[ ! -e $pending/restart ] || changed=true
+	! needs_restart || changed=true
+	merge_files # again, since packages take a while
+	refuse_conflicts
 	trap '' HUP INT PIPE
 	put_files
 	if ! $changed || may_restart; then
@@ -177,13 +202,16 @@ install_configuration() {
 	try_change
 	if ! check_settings; then
 		end_change
-		die "the previous settings are back. Correct ensemble.conf or its files, and run pando setup: $report"
+		[ "$kept" = / ] || say "to get the directory's version of a kept file, remove it on the host" >&2
+		die "the previous settings are back. Correct ensemble.conf or its files: $report"
 	fi
 	[ ! -d "$change" ] || : >$pending/reload
 	! $changed || ! may_restart || : >$pending/restart
 	accept_change
 	for file in "$change"/new/*; do
-		[ ! -e "$file" ] || say "installed $etc/${file##*/}"
+		[ -e "$file" ] || continue
+		say "installed $etc/${file##*/}"
+		outcome=updated
 	done
 	end_change
 	if { $changed || $restart; } && ! may_restart; then
@@ -209,7 +237,7 @@ has_failed() { [ "$(systemctl show --value -p ActiveState pandod)" != inactive ]
 run_server() {
 	if is_running && ! $changed && ! $restart; then
 		reload_server
-		say "up to date"
+		say "$outcome"
 	elif is_running || $restart || is_empty || { $changed && has_failed; }; then
 		systemctl -q enable pandod
 		sync -f /etc
@@ -219,10 +247,43 @@ run_server() {
 		say "pandod has failed; see \`journalctl -u pandod\` there. --restart starts it" >&2
 		exit $POSTPONED
 	else
-		say "up to date, but pandod is stopped; --restart starts it"
+		say "$outcome, but pandod is stopped; --restart starts it"
 	fi
 	rm -f $pending/restart $pending/reload
 }
+
+# Once pandod has its own trust store, clients get a ca.crt without revocations, which some of them cannot parse.
+finish_moving_trust() {
+	[ -e $pending/trusts-ca ] && ! trusts_ca_file $etc/pando.conf || return 0
+	cmp -s "$dir/ca.crt" $etc/ca.crt || replace_file "$dir/ca.crt" $etc/ca.crt -m 644 -g pando
+	rm $pending/trusts-ca
+}
+
+show_file() {
+	if is_kept "$1"; then
+		say "would keep $etc/$1, which has changed only on this host"
+	elif ! cmp -s "$dir/$1" "$etc/$1"; then
+		say "would install $etc/$1"
+		outcome=''
+	fi
+}
+
+# For --dry-run, whose output ends up in tickets and logs, and so has no secrets.
+show_differences() {
+	each_file show_file
+	show_file pando.conf
+	{ effective $etc/pando.conf | sed 's/^/- /' && effective "$dir/pando.conf" | sed 's/^/+ /'; } |
+		sort -s -k 2 | uniq -u -s 2 | sort -t = -k 1.3,1 -k 1.1,1.1r |
+		sed -E 's/^([^=]*(password|superDigest|backupCommand)=).*/\1(hidden)/I' |
+		while IFS= read -r line; do say "  $line"; done
+	if is_running && needs_restart; then
+		say "these settings need a restart"
+	elif [ -n "$outcome" ]; then
+		say "the files are $outcome"
+	fi
+}
+
+software() { dpkg-query -W 'pando*' 'libpando*' 2>/dev/null || true; }
 
 install_here() {
 	host=$(uname -n) PATH=$PATH:$ROOT_PATH
@@ -230,7 +291,9 @@ install_here() {
 	mkdir -p $pending
 	exec 9<$pending
 	flock -n 9 || die "another install is running on this host; try again when it has finished"
-	end_change
+	outcome='up to date'
+	$dry_run || end_change
+	merge_files
 	check_keys
 	check_revision
 	check_id
@@ -238,15 +301,23 @@ install_here() {
 		check_trust
 		check_edits
 	fi
+	refuse_conflicts
+	if $dry_run; then
+		show_differences
+		return
+	fi
+	had=$(software)
 	install_software "$@"
+	[ "$had" = "$(software)" ] || outcome=updated
 	command -v pandod >/dev/null ||
 		die "pandod is not installed; name its packages as arguments, or its static archive"
 	[ -d $etc ] || { install -d $etc && sync ${etc%/*}; }
 	install_configuration
 	run_server
+	finish_moving_trust
 }
 
-here=false restart=false force=false safe=false nested=false changed=false options='' kind=''
+here=false dry_run=false restart=false force=false safe=false nested=false changed=false options='' kind=''
 for word; do
 	shift
 	case $word in
@@ -254,6 +325,7 @@ for word; do
 	--here) here=true ;;
 	--restart) restart=true options="$options $word" ;;
 	--force) force=true options="$options $word" ;;
+	--dry-run) dry_run=true options="$options $word" ;;
 	--safe) safe=true ;;
 	--nested) nested=true ;;
 	*.deb | *.tar.gz)
@@ -265,11 +337,12 @@ for word; do
 		esac
 		set -- "$@" "$(realpath -- "$word")"
 		;;
-	*) die "$word: expected --restart, --force, --here, a .deb file or a .tar.gz file; see pando-setup(1)" ;;
+	*) die "$word: expected --restart, --force, --dry-run, --here, or a .deb or .tar.gz file; see pando-setup(1)" ;;
 	esac
 done
 if $here; then
 	install_here "$@"
 else
+	$nested || [ ! -e "$dir/../../admin.env" ] || run_setup "${dir%/hosts/*}"
 	install_remotely "$@"
 fi

@@ -1,4 +1,4 @@
-# Tells whether a setup directory is outdated, such as a copy from before a revocation.
+# Brings a setup directory up to its edits, and tells whether it is outdated, such as a copy from before a revocation.
 #
 # Whenever a host's files change, pando setup appends a line "NUMBER DIGEST" to hosts/HOST/.installed.revisions. Both
 # are decimal. NUMBER is higher than any in the directory, so the host with the highest has the newest settings. install
@@ -13,10 +13,28 @@ die_outdated() {
 		"Use the newer copy, or update this one with \`pando setup $1 --pull\`"
 }
 
-# check_directory DIR: asks all hosts that are up, since the one that is being installed may have missed a change.
-check_directory() (
+refuse_unfinished() {
 	[ ! -e "$1/.unfinished" ] ||
 		die "$1 is half-written: pando setup or pando cert revoke has failed or was interrupted. Run it again"
+}
+
+script_arguments=$(quote "$@")
+
+# run_setup DIR: takes up the administrator's edits. That may rewrite this script, so it starts over. It cannot finish
+# an interrupted command, whose options it does not know.
+run_setup() {
+	[ -z "${pando_setup_has_run-}" ] || return 0
+	refuse_during_restore "$1"
+	refuse_unfinished "$1"
+	pando setup -- "$1" >/dev/null || die "Nothing was installed, since \`pando setup $1\` fails."
+	[ -e "$0" ] || die "ensemble.conf has no line for this host any more; run $1/install"
+	export pando_setup_has_run=true
+	eval "exec sh -- \"\$0\" $script_arguments"
+}
+
+# check_directory DIR: asks all hosts that are up, since the one that is being installed may have missed a change.
+check_directory() (
+	refuse_unfinished "$1"
 	unrecorded=false
 	for name in $(hosts_of "$1"); do
 		last=$(ssh -n -o ConnectTimeout=10 "$name" "tail -n 1 /etc/pando/$REVISIONS" 2>/dev/null) ||
