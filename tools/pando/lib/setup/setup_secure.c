@@ -5,6 +5,9 @@
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_shell.h"
 
+#define SECRET "members.secret"
+#define HTTPS_PORT ":8443"
+
 static struct conf_value shared(const struct setup_dir *dir, const char *key)
 {
 	return conf_text_get(rt_buf_view(&dir->conf.text), key);
@@ -15,17 +18,9 @@ static bool is_on(const struct setup_dir *dir, const char *key)
 	return conf_value_is_on(shared(dir, key));
 }
 
-static bool any_host_sets(const struct setup_dir *dir, const char *key)
-{
-	for (int i = 0; i < dir->conf.count; i++)
-		if (host_conf_get(dir, &dir->conf.hosts[i], key).is_set)
-			return true;
-	return false;
-}
-
 static void set_default(struct setup_dir *dir, const char *key, const char *value)
 {
-	if (!any_host_sets(dir, key))
+	if (!host_conf_any_sets(dir, key))
 		conf_text_set(&dir->conf.text, key, value);
 }
 
@@ -46,23 +41,108 @@ static int check_shared(const struct setup_dir *dir)
 	return OK;
 }
 
-/* Leaves a port alone that has its certificates or its secret. Returns whether it has changed the settings. */
-static bool give_certificates(struct setup_dir *dir, const char *prefix)
+static bool has_credentials(const struct setup_dir *dir, const char *prefix)
 {
 	static const char *const signs[] = { "certFile", "keyStore.location", "secretFile" };
-	static const char *const files[][2] = { { "caFile", "/etc/pando/ca.crt" },
-		{ "certFile", "/etc/pando/server.crt" }, { "keyFile", "/etc/pando/server.key" } };
 	char key[CONF_FIELD_BYTES];
 	for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
 		(void)snprintf(key, sizeof key, "%s%s", prefix, signs[i]);
-		if (any_host_sets(dir, key))
-			return false;
+		if (host_conf_any_sets(dir, key))
+			return true;
 	}
+	return false;
+}
+
+static bool suits(const struct setup_dir *dir, const struct setup_host *host)
+{
+	return setup_dir_has(dir, host, "server.key") &&
+	       cert_suits_member(setup_path_of(dir, NULL, "ca.crt").text,
+		       setup_path_of(dir, host, "server.crt").text, host->name);
+}
+
+/* A certificate that the others reject would show only once that member depends on it. */
+static int check_present_files(const struct setup_dir *dir, const struct setup_host *host)
+{
+	bool has_certificate = setup_dir_has(dir, host, "server.crt");
+	if (!setup_dir_has(dir, NULL, "ca.crt") &&
+		(has_certificate || setup_dir_has(dir, host, "ca.crt")))
+		return app_fail(dir->app, FAILED,
+			"%s has files of a CA already; copy that CA's certificate to %s/ca.crt, and run this "
+			"again",
+			host->name, dir->path);
+	if (has_certificate && !suits(dir, host))
+		return app_fail(dir->app, FAILED,
+			"%s lacks its server.key, or does not suit a member; check it with `pando cert check "
+			"--ca %s/ca.crt --member %s`, and replace it",
+			setup_path_of(dir, host, "server.crt").text, dir->path, host->name);
+	return OK;
+}
+
+static int give_certificates(struct setup_dir *dir, const char *prefix)
+{
+	static const char *const files[][2] = { { "caFile", SETUP_ETC "ca.crt" },
+		{ "certFile", SETUP_ETC "server.crt" }, { "keyFile", SETUP_ETC "server.key" } };
+	char key[CONF_FIELD_BYTES];
+	for (int i = 0; i < dir->conf.count; i++)
+		if (check_present_files(dir, &dir->conf.hosts[i]) != OK)
+			return FAILED;
 	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
 		(void)snprintf(key, sizeof key, "%s%s", prefix, files[i][0]);
 		conf_text_set(&dir->conf.text, key, files[i][1]);
 	}
-	return true;
+	return setup_dir_has(dir, NULL, "ca.crt") ? OK : cert_create_ca(dir->app, dir->path);
+}
+
+static bool all_can_be_certified(const struct setup_dir *dir)
+{
+	bool all = true;
+	for (int i = 0; i < dir->conf.count; i++)
+		all &= setup_dir_has(dir, &dir->conf.hosts[i], "server.crt")
+			       ? suits(dir, &dir->conf.hosts[i])
+			       : setup_dir_has(dir, NULL, "ca.key");
+	return all;
+}
+
+/* Where clients use another CA, a new one would take its place in ca.crt and admin.env. A secret needs none. */
+static int give_secret(struct setup_dir *dir)
+{
+	conf_text_set(&dir->conf.text, "ssl.quorum.secretFile", SETUP_ETC SECRET);
+	return setup_dir_has(dir, NULL, SECRET) ? OK : setup_dir_create_key(dir, SECRET);
+}
+
+static int open_https_on(struct setup_dir *dir, const struct setup_host *host)
+{
+	struct conf_value address = host_conf_plain_address(dir, host);
+	char value[sizeof address.text + sizeof "[]" HTTPS_PORT];
+	struct rt_buf own;
+	(void)snprintf(value, sizeof value,
+		strchr(address.text, ':') != NULL && *address.text != '[' ? "[%s]" HTTPS_PORT
+									  : "%s" HTTPS_PORT,
+		*address.text != 0 ? address.text : "*");
+	rt_buf_init(&own, SIZE_MAX);
+	int r = host_conf_own(dir, host, &own);
+	conf_text_set(&own, "httpsAddress", value);
+	if (r == OK)
+		r = host_conf_put(dir, host, rt_buf_view(&own));
+	rt_buf_done(&own);
+	return r;
+}
+
+/* On no more addresses than the client port. A host's own line cannot change at one instant with ensemble.conf, so this
+ * waits until that has the certificates. */
+static int open_https(struct setup_dir *dir)
+{
+	bool anywhere = true;
+	int r = OK;
+	for (int i = 0; i < dir->conf.count; i++)
+		anywhere &= setup_address_is_anywhere(
+			host_conf_plain_address(dir, &dir->conf.hosts[i]).text);
+	if (anywhere)
+		set_default(dir, "httpsAddress", "*" HTTPS_PORT);
+	for (int i = 0; r == OK && !anywhere && i < dir->conf.count; i++)
+		if (!host_conf_get(dir, &dir->conf.hosts[i], "httpsAddress").is_set)
+			r = open_https_on(dir, &dir->conf.hosts[i]);
+	return r;
 }
 
 static bool clients_can_use_tls(const struct setup_dir *dir)
@@ -75,36 +155,46 @@ static bool clients_can_use_tls(const struct setup_dir *dir)
 
 static int accept_tls(struct setup_dir *dir)
 {
-	bool needs_ca = false;
+	bool had_certificates = has_credentials(dir, "ssl."), opens = !clients_can_use_tls(dir);
 	int r = OK;
-	if (!clients_can_use_tls(dir)) {
-		r = setup_dir_put(dir, NULL, SETUP_SECURING, rt_slice_str("\n"), 0600);
+	if (opens) {
 		conf_text_set(&dir->conf.text, "client.portUnification", "true");
-		needs_ca = give_certificates(dir, "ssl.");
+		r = had_certificates ? OK : give_certificates(dir, "ssl.");
 		set_default(dir, "ssl.clientAuth", "want");
-		set_default(dir, "httpsAddress", "*:8443");
-		set_default(dir, "X509AuthenticationProvider.superUser", "CN=admin");
+		/* Another CA may have given that name to anybody. */
+		if (!had_certificates || setup_dir_has(dir, NULL, "ca.key"))
+			set_default(dir, "X509AuthenticationProvider.superUser", "CN=admin");
 	}
-	if (!is_on(dir, "sslQuorum")) {
+	if (r == OK && !is_on(dir, "sslQuorum")) {
 		/* A single server has no peers to wait for, and each restart is an outage. */
 		conf_text_set(&dir->conf.text,
 			dir->conf.count > 1 ? "portUnification" : "sslQuorum", "true");
-		needs_ca |= give_certificates(dir, "ssl.quorum.");
+		if (!has_credentials(dir, "ssl.quorum."))
+			r = !had_certificates || all_can_be_certified(dir)
+				    ? give_certificates(dir, "ssl.quorum.")
+				    : give_secret(dir);
 	}
-	if (r == OK && needs_ca && !setup_dir_has(dir, NULL, "ca.crt"))
-		r = cert_create_ca(dir->app, dir->path);
-	return r;
+	if (r == OK && opens)
+		r = setup_dir_put(dir, NULL, SETUP_SECURING, rt_slice_str("\n"), 0600);
+	return r == OK ? setup_dir_write(dir) : r;
 }
 
 static int roll_out(struct setup_dir *dir, const char *step)
 {
 	struct setup_path install = setup_path_of(dir, NULL, "install");
-	int r = setup_dir_write(dir) ?: setup_dir_commit(dir);
+	int r = setup_dir_has(dir, NULL, SETUP_SECURING) && clients_can_use_tls(dir)
+			? open_https(dir)
+			: OK;
+	if (r == OK)
+		r = setup_dir_write(dir) ?: setup_dir_commit(dir);
 	if (r != OK)
 		return r;
 	if (!dir->app->out.json)
 		out_fmt(&dir->app->out, "%s\n", step);
-	r = setup_shell(dir->app, (const char *[]){ "--", install.text, NULL });
+	/* The script's own pando setup would find the directory locked. */
+	r = setup_shell(
+		dir->app, (const char *[]){ "-c", "pando_setup_has_run=true exec sh -- \"$0\"",
+				  install.text, NULL });
 	if (r != FAILED)
 		return r;
 	return app_fail(dir->app, FAILED,
@@ -123,7 +213,7 @@ static int use_tls_from_now_on(struct setup_dir *dir)
 
 int setup_secure(struct setup_dir *dir)
 {
-	int r = check_shared(dir);
+	int r = check_shared(dir) ?: setup_dir_prepare(dir);
 	if (r == OK) /* S1 */
 		r = roll_out(dir, "Checking that all members have the present settings");
 	if (r == OK && (!clients_can_use_tls(dir) ||
@@ -144,37 +234,6 @@ int setup_secure(struct setup_dir *dir)
 
 /* ---- Closing the plain ports ---- */
 
-struct server_line {
-	char key[sizeof "server.-2147483648"];
-	struct conf_value value;
-	char *plain; /* from its semicolon on, or NULL */
-};
-
-static void read_line(
-	const struct setup_dir *dir, const struct setup_host *host, struct server_line *ret)
-{
-	(void)snprintf(ret->key, sizeof ret->key, "server.%d", host->id);
-	ret->value = shared(dir, ret->key);
-	ret->plain = strchr(ret->value.text, ';');
-}
-
-/* The port for TLS must not listen on more addresses than the plain one did. Empty for all. */
-static struct conf_value plain_address(const struct setup_dir *dir, const struct setup_host *host)
-{
-	struct conf_value address = host_conf_get(dir, host, "clientPortAddress");
-	struct server_line line;
-	read_line(dir, host, &line);
-	if (address.is_set)
-		return address;
-	if (host->plain_port == 0 && !host_conf_get(dir, host, "clientPort").is_set)
-		return (struct conf_value){ "127.0.0.1", true };
-	const char *colon = host->plain_port != 0 ? strrchr(line.plain, ':') : NULL;
-	if (colon != NULL)
-		(void)snprintf(address.text, sizeof address.text, "%.*s",
-			(int)(colon - line.plain - 1), line.plain + 1);
-	return address;
-}
-
 static void close_ports_in(struct rt_buf *settings)
 {
 	conf_text_set(settings, "clientPort", NULL);
@@ -185,7 +244,8 @@ static void close_ports_in(struct rt_buf *settings)
 static int close_host(struct setup_dir *dir, const struct setup_host *host, int64_t port)
 {
 	struct client_ports ports = admin_env_ports(dir, host);
-	struct conf_value address = plain_address(dir, host);
+	/* The port for TLS must not listen on more addresses than the plain one did. */
+	struct conf_value address = host_conf_plain_address(dir, host);
 	char number[sizeof "-2147483648"];
 	struct rt_buf own;
 	rt_buf_init(&own, SIZE_MAX);
@@ -204,16 +264,18 @@ static int close_host(struct setup_dir *dir, const struct setup_host *host, int6
 
 static void close_server_line(struct setup_dir *dir, const struct setup_host *host)
 {
-	struct server_line line;
-	read_line(dir, host, &line);
-	if (host->plain_port == 0)
+	char key[sizeof "server.-2147483648"];
+	struct conf_value line = ensemble_conf_line(&dir->conf, host);
+	char *plain = strchr(line.text, ';');
+	if (host->plain_port == 0 || plain == NULL)
 		return;
-	const char *secure = strchr(line.plain + 1, ';');
+	const char *secure = strchr(plain + 1, ';');
 	if (secure != NULL)
-		memmove(line.plain + 1, secure, strlen(secure) + 1);
+		memmove(plain + 1, secure, strlen(secure) + 1);
 	else
-		*line.plain = 0;
-	conf_text_set(&dir->conf.text, line.key, line.value.text);
+		*plain = 0;
+	(void)snprintf(key, sizeof key, "server.%d", host->id);
+	conf_text_set(&dir->conf.text, key, line.text);
 }
 
 /* A port goes into ensemble.conf only if it came from there, so that a run that was interrupted finds it again. */
@@ -251,9 +313,9 @@ int setup_secure_close(struct setup_dir *dir)
 		close_server_line(dir, &dir->conf.hosts[i]);
 	close_ports_in(&dir->conf.text);
 	conf_text_set(&dir->conf.text, "client.portUnification", NULL);
-	if (any_host_sets(dir, "etcdAddress"))
+	if (host_conf_any_sets(dir, "etcdAddress"))
 		conf_text_set(&dir->conf.text, "etcdTls", "true");
-	if (any_host_sets(dir, "consulAddress"))
+	if (host_conf_any_sets(dir, "consulAddress"))
 		conf_text_set(&dir->conf.text, "consulTls", "true");
 	rt_buf_init(&settings, SIZE_MAX);
 	rt_buf_slice(&settings, rt_buf_view(&dir->conf.text));
