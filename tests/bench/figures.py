@@ -95,7 +95,7 @@ def resident_mb(server: pandotest.Server, field: str = "VmRSS") -> float:
     return int(proc_field(f"{server.process.pid}/status", field)) * 1024 / 1e6
 
 
-def settle(servers: Iterable[pandotest.Server], patience_s: float = 5) -> None:
+def settle(servers: Iterable[pandotest.Server], patience_s: float = 5, quiet_s: float = 0.1) -> None:
     """Waits until they have finished what earlier loads left: state files, snapshots, garbage."""
     paths = [pathlib.Path(f"/proc/{server.process.pid}/stat") for server in servers if server.process]
 
@@ -104,8 +104,8 @@ def settle(servers: Iterable[pandotest.Server], patience_s: float = 5) -> None:
 
     def idle() -> bool:
         before = ticks()
-        time.sleep(0.1)
-        return ticks() - before <= 1
+        time.sleep(quiet_s)
+        return ticks() - before <= 1 + quiet_s
     with contextlib.suppress(TimeoutError, FileNotFoundError):  # the next load reports a server that has died
         pandotest.wait_until(idle, "idle servers", patience_s)
 
@@ -198,12 +198,13 @@ class Run:
             self.failed.append(name)
 
     def alternate(self, name: str, measure: Callable[[Any], Round], systems: dict[str, Any],
-                  prepare: Callable[[], None] = lambda: None, rounds: int | None = None) -> list[list[Round]]:
+                  prepare: Callable[[], None] = lambda: None, rounds: int | None = None,
+                  warm_up: bool = True) -> list[list[Round]]:
         """The rounds of measure(system) for each system. The order changes each time, so that drift favours none.
-        Several rounds follow one that does not count, in which heaps grow and a JVM compiles what this load uses."""
+        With `warm_up`, several rounds follow one that does not count, in which heaps grow and a JVM compiles."""
         rounds = rounds or self.options.rounds
         for kind, system in systems.items():
-            if rounds > 1 and len(self.rounds(name, kind)) < rounds:
+            if warm_up and rounds > 1 and len(self.rounds(name, kind)) < rounds:
                 with self.surviving(f"{name}: {kind}"):
                     prepare()
                     measure(system)

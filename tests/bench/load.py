@@ -36,6 +36,11 @@ class Group:
                 process.kill()
 
 
+def in_ms(found: dict) -> dict:
+    """A result, with its percentiles in milliseconds under keys such as "p99"."""
+    return {**found, **{share: us / 1000 for share, us in found["latency_us"].items()}}
+
+
 def period(probe):
     """The result of a running probe since the last one."""
     probe.stdin.write(b"\n")

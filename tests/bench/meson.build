@@ -16,3 +16,6 @@ executable('peers_speed', 'peers_speed.c', dependencies: [transport_dep, threads
 
 # The load generator of etcd_api.py.
 executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directories: root_inc)
+
+# The delay of the links in surroundings.py.
+executable('delay_line', 'delay_line.c')

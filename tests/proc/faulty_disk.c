@@ -71,8 +71,8 @@ static bool fails(const char *what, int fd)
 		return false;
 	}
 	if (*code == '+') {
-		long ms = strtol(code, NULL, 10);
-		struct timespec ts = { .tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000 };
+		long us = (long)(strtod(code, NULL) * 1000);
+		struct timespec ts = { .tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000 };
 		(void)nanosleep(&ts, NULL);
 		errno = before;
 		return false;

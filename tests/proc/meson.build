@@ -10,7 +10,8 @@ tool_env = proc_env + {'PANDO_TOOL': pando_exe.full_path()}
 faults = {'no_random': executable('no_random', 'no_random.c', override_options: ['b_sanitize=none'])}
 foreach name : ['detour', 'faulty_disk', 'power_cut', 'shifted_clock']
   faults += {name: shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'],
-    dependencies: cc.find_library('dl', required: false), build_by_default: name == 'detour')} # for tests/bench/compare
+    dependencies: cc.find_library('dl', required: false),
+    build_by_default: name in ['detour', 'faulty_disk'])} # for tests/bench
 endforeach
 faults_env = tool_env
 faults_depends = [pandod_exe, pando_exe]

@@ -262,7 +262,7 @@ class Pandod(Server):
     path = None
 
     def command(self):
-        out = [self.path, "--data", self.data, "--listen", "127.0.0.1:%d" % self.port]
+        out = [self.path, "--data", self.data, "--listen", self.hosts]
         for key, value in self.settings.items():
             out += ["--set", "%s=%s" % (key, value)]
         return out
