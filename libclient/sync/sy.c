@@ -350,29 +350,6 @@ static int start(struct pando *c, bool threaded)
 int pando_start(struct pando *c) { return start(c, false); }
 int pando_start_thread(struct pando *c) { return start(c, true); }
 
-int pando_connect(const char *servers, int session_timeout_ms, struct pando **ret_client)
-{
-	struct pando *c;
-	int err = pando_new(servers, &c);
-	if (err != 0)
-		return err;
-	err = pando_set_session_timeout(c, session_timeout_ms);
-	if (err == 0)
-		err = pando_start_thread(c);
-	if (err == 0)
-		err = pando_wait(c, session_timeout_ms);
-	if (err == PANDO_TIMED_OUT && pando_tls_rejected(c))
-		err = PANDO_TLS_FAILED;
-	if (err == 0) {
-		*ret_client = c;
-		return 0;
-	}
-	char trouble[LAST_ERROR_BYTES];
-	pando_trouble(c, trouble, sizeof trouble);
-	pando_close(c);
-	return new_failed(err, session_timeout_ms > 0 ? trouble : "the session timeout must be positive");
-}
-
 /* One that was never started. */
 static void discard(struct pando *c)
 {

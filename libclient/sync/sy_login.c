@@ -1,4 +1,4 @@
-/* A client's login settings. */
+/* A client's login settings, and the calls that connect and log in at once. */
 #include <string.h>
 
 #include "libclient/loop/lp_sasl.h"
@@ -107,4 +107,37 @@ bool pando_login_refused(struct pando *c)
 	return cl_login_refused(c->cl) ||
 	       (__atomic_load_n(&c->lp.certificate_is_refused, __ATOMIC_ACQUIRE) &&
 		       pando_session_left(c) == 0);
+}
+
+int pando_connect(const char *servers, int session_timeout_ms, struct pando **ret_client)
+{
+	return pando_connect_as(servers, NULL, session_timeout_ms, ret_client);
+}
+
+int pando_connect_as(const char *servers, const char *auth_file, int session_timeout_ms,
+	struct pando **ret_client)
+{
+	struct pando *c;
+	int err = pando_new(servers, &c);
+	if (err != 0)
+		return err;
+	err = pando_set_session_timeout(c, session_timeout_ms);
+	if (err == 0 && auth_file != NULL && *auth_file != '\0')
+		err = pando_set_auth_file(c, auth_file);
+	if (err == 0)
+		err = pando_start_thread(c);
+	if (err == 0)
+		err = pando_wait(c, session_timeout_ms);
+	if (err == PANDO_TIMED_OUT && pando_tls_rejected(c))
+		err = PANDO_TLS_FAILED;
+	if (err == 0) {
+		*ret_client = c;
+		return 0;
+	}
+	char trouble[LAST_ERROR_BYTES];
+	pando_trouble(c, trouble, sizeof trouble);
+	pando_close(c);
+	pando_set_last_error(
+		err, session_timeout_ms > 0 ? trouble : "the session timeout must be positive");
+	return err;
 }

@@ -5,7 +5,9 @@
  * It prints greeter.text whenever the value changes, whether in the application's layer, in the
  * profile's, or through a key that it refers to. It exits when greeter.stop is true. To change it:
  *
- *	pando config set greeter greeter.text='Hello, ${who}' who=world
+ *	pando config set --root /app/config greeter greeter.text='Hello, ${who}' who=world
+ *
+ * For a secure ensemble, set PANDO_CA and PANDO_AUTH_FILE, as for the pando command.
  *
  * Compile with: cc greeter.c $(pkg-config --cflags --libs libpando-recipes) */
 #include <pando/service.h>
@@ -53,23 +55,23 @@ int main(int argc, char **argv)
 		fprintf(stderr, "usage: greeter HOST:PORT[,...] [PROFILE]\n");
 		return 2;
 	}
-	int result = pando_connect(argv[1], SESSION_MS, &c);
+	int result = pando_connect_as(argv[1], getenv("PANDO_AUTH_FILE"), SESSION_MS, &c);
 	if (result != PANDO_OK) {
-		fprintf(stderr, "%s: %s\n", argv[1], pando_text(result));
+		fprintf(stderr, "%s: %s\n", argv[1], pando_last_error_text());
 		return 1;
 	}
 	const char *const profiles[] = { argc > 2 ? argv[2] : NULL, NULL };
 	const struct pando_settings_scope scope = { .application = "greeter",
 		.profiles = profiles };
 	struct pando_settings *settings =
-		pando_settings_new(c, "/config", &scope, settings_changed, NULL);
-	struct pando_member *here = pando_service_register(c, "/services",
+		pando_settings_new(c, "/app/config", &scope, settings_changed, NULL);
+	struct pando_member *here = pando_service_register(c, "/app/services",
 		&(struct pando_service){ .name = "greeter", .port = 7 }, NULL, NULL);
 	result = settings == NULL ? PANDO_NO_MEMORY : pando_settings_wait(settings, SESSION_MS);
 	if (result == PANDO_OK)
 		greet(settings);
 	else
-		fprintf(stderr, "/config: %s\n", pando_text(result));
+		fprintf(stderr, "/app/config: %s\n", pando_text(result));
 	pando_member_free(here);
 	pando_settings_free(settings);
 	pando_close(c);

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define LAST_RUN "/scheduler/last-run"
+#define LAST_RUN "/app/scheduler/last-run"
 
 static struct pando_grant *leadership;
 static volatile sig_atomic_t stopping;
@@ -66,15 +66,17 @@ int main(int argc, char **argv)
 	pando_set_session_grace(c, 1000); /* if this process dies, a standby waits only so long */
 	struct pando_grant_options options = { .id = argv[2] };
 	if (pando_start_thread(c) != PANDO_OK || pando_wait(c, 6000) != PANDO_OK ||
-		(leadership = pando_leader_new(c, "/scheduler/leader", &options)) == NULL)
+		(leadership = pando_leader_new(c, "/app/scheduler/leader", &options)) == NULL)
 		give_up(c, "connect");
 	setlinebuf(stdout);
 	signal(SIGTERM, stop);
 	signal(SIGINT, stop);
 	int result;
 	while ((result = pando_grant_take(leadership, PANDO_FOREVER)) != PANDO_INTERRUPTED) {
-		if (result == PANDO_OK)
+		if (result == PANDO_OK) {
 			result = lead(c, argv[2]);
+			printf("%s steps down\n", argv[2]);
+		}
 		pando_grant_drop(leadership);
 		if (pando_login_refused(c))
 			give_up(c, "log in");

@@ -23,6 +23,8 @@ test('docs-securing', docs_python,
 if get_option('b_sanitize') == 'none'
   test('docs-sessions', docs_python, args: [files('test_sessions.py')], env: docs_env,
     depends: [pandod_exe, pando_exe, client_lib, recipes_lib], suite: ['fast', 'docs'], timeout: 900)
+  test('docs-team-programs', docs_python, args: [files('test_team_programs.py')], env: docs_env,
+    depends: [pandod_exe, pando_exe, client_lib, recipes_lib], suite: ['fast', 'docs'], timeout: 900)
   test('docs-sessions-etcdctl', docs_python, args: [files('test_sessions.py'), '--etcdctl'], env: docs_env,
     depends: [pandod_exe, pando_exe, client_lib, recipes_lib], suite: ['fast', 'docs', 'interop'], timeout: 900)
 endif

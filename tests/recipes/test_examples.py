@@ -13,6 +13,8 @@ import pandotest  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from programs import PATIENCE, Program, runs  # noqa: E402
 
+ELECTION = "/app/scheduler/leader"
+
 
 def leads(program):
     return any(" leads " in line for line in program.output.lines)
@@ -21,14 +23,14 @@ def leads(program):
 def standby_keeps_its_place(t, program):
     """Another scheduler's runs, in a tree of its own, measure the time."""
     with t.server() as server, server.client() as c:
-        for path in "/other", "/scheduler", "/scheduler/leader", "/scheduler/leader/latch-0000000000":
+        for path in "/other", "/app", "/app/scheduler", ELECTION, ELECTION + "/latch-0000000000":
             c.must("create", path)
         with Program(program, server.hosts, "ann") as ann:
-            wait_until(lambda: len(c.must("children", "/scheduler/leader")) == 2, "a standby", PATIENCE)
-            places = sorted(c.must("children", "/scheduler/leader"))
+            wait_until(lambda: len(c.must("children", ELECTION)) == 2, "a standby", PATIENCE)
+            places = sorted(c.must("children", ELECTION))
             with Program(program, server.hosts + "/other", "bob") as bob:
                 t.ok(bob.line("run 13"), "the other runs")
-            t.eq(sorted(c.must("children", "/scheduler/leader")), places, "the queue")
+            t.eq(sorted(c.must("children", ELECTION)), places, "the queue")
             ann.process.terminate()
             t.eq(ann.end(), 0, "a signal ends the wait")
 
@@ -76,15 +78,16 @@ def workers(t, program):
 def greeter(t, program):
     with t.server() as server, Program(program, server.hosts, "prod") as greeting, server.client() as c:
         t.ok(greeting.line("(nothing to say)"), "no configuration yet")
-        c.call("create", "/config")
-        c.call("create", "/config/layers")
-        c.call("create", "/config/layers/application", b"who = world\n")
-        c.call("create", "/config/layers/greeter", b"# for people\ngreeter.text=Hello, ${who}\n")
+        c.call("create", "/app")
+        c.call("create", "/app/config")
+        c.call("create", "/app/config/layers")
+        c.call("create", "/app/config/layers/application", b"who = world\n")
+        c.call("create", "/app/config/layers/greeter", b"# for people\ngreeter.text=Hello, ${who}\n")
         t.ok(greeting.line("Hello, world"), "its text, with what it uses")
-        c.call("create", "/config/layers/greeter,prod", b"who=people\n")
+        c.call("create", "/app/config/layers/greeter,prod", b"who=people\n")
         t.ok(greeting.line("Hello, people"), "the nearest layer")
-        t.eq(len(c.call("children", "/services/greeter").value), 1, "it is registered")
-        c.call("set", "/config/layers/greeter", b"greeter.stop=yes\n")
+        t.eq(len(c.call("children", "/app/services/greeter").value), 1, "it is registered")
+        c.call("set", "/app/config/layers/greeter", b"greeter.stop=yes\n")
         t.eq(greeting.end(), 0, "told to stop")
 
 

@@ -24,7 +24,7 @@ from programs import PATIENCE, Program, runs  # noqa: E402
 HOUR = {"minSessionTimeout": 3600000, "maxSessionTimeout": 3600000}
 PING, PING_XID = 11, -2
 LOGIN_REQUIRED = -124
-LINE = "/scheduler/leader"
+LINE = "/app/scheduler/leader"
 
 
 def wait_for_runs(program: Program) -> None:

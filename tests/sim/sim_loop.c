@@ -190,4 +190,3 @@ void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)
 
 /* The simulated network has no TLS, and a run must not depend on the environment. */
 int tls_prepare(struct pando *c) { return 0; }
-bool pando_tls_rejected(struct pando *c) { return false; }

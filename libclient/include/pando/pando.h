@@ -89,6 +89,11 @@ typedef void pando_done_fn(struct pando *c, const struct pando_reply *reply, voi
  * with PANDO_TIMED_OUT if no server accepted the client in time, which becomes PANDO_TLS_FAILED if pando_tls_rejected
  * is true then. pando_last_error_text gives the reason. End the client with pando_close. */
 int pando_connect(const char *servers, int session_timeout_ms, struct pando **ret_client);
+/* The same, but logs in as pando_set_auth_file does, unless `auth_file` is NULL or empty. Pass
+ * `getenv("PANDO_AUTH_FILE")` to use the same login as pando(1). It can also fail with PANDO_INVALID if the file is
+ * unusable, or with PANDO_AUTH_FAILED. */
+int pando_connect_as(
+	const char *servers, const char *auth_file, int session_timeout_ms, struct pando **ret_client);
 
 /* Creates a client without starting it. Configure it, then call pando_start_thread or pando_start. `servers` is
  * `HOST:PORT[,...][/CHROOT]`; see "Connection strings" in libpando(3). It can fail with PANDO_INVALID if that is

@@ -295,7 +295,8 @@ class Scheduler(Election):
     """scheduler.c, which prints its token once, and then a line for each write."""
 
     def __init__(self, installation, writer):
-        super().__init__("scheduler.c", writer.target, map(installation.scheduler, "ab"), writer, "scheduler/leader")
+        super().__init__("scheduler.c", writer.target, map(installation.scheduler, "ab"), writer,
+                         "app/scheduler/leader")
         self.steady = False
 
     def tokens(self, host):

@@ -104,7 +104,7 @@ class Installation:
         return self._pando(line, path, ["echo", "report"]), self._environment(CRONTAB)
 
     def scheduler(self, name):
-        """Its election is scheduler/leader, below the target's root."""
+        """Its election is app/scheduler/leader, below the target's root."""
         words = [os.environ["PANDO_SCHEDULER"], self.target.servers + self.target.root, name]
         return words, self._environment(UNIT)
 
