@@ -34,7 +34,7 @@
 int pando_barrier_set_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg)
 {
-	return rc_put_async(c, path, NULL, 0, NULL, timeout_ms, done, arg);
+	return rc_keep_async(c, path, timeout_ms, done, arg);
 }
 
 int pando_barrier_set(struct pando *c, const char *path, int timeout_ms)

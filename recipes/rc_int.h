@@ -127,10 +127,14 @@ int rc_wait_path(struct pando *c, rc_path_fn *start, const char *path, int timeo
 
 /* --- writing one node ------------------------------------------------------------------------- */
 
-/* Makes a node, and those above it if they are missing. One that is there already gets the data, if there are any.
+/* Makes a node, and those above it if they are missing. One that is there already gets the data.
  * `obstacle` is NULL, or a node whose existence makes the call fail with PANDO_NODE_EXISTS before it writes. */
 int rc_put_async(struct pando *c, const char *path, const void *data, size_t data_len,
 	const char *obstacle, int timeout_ms, pando_result_fn *done, void *arg);
+/* Makes sure that a node exists until somebody deletes it, and keeps its data. A container is made persistent.
+ * PANDO_NODE_EXISTS: there is a node that may vanish by itself, and that cannot be changed. */
+int rc_keep_async(
+	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);
 /* PANDO_OK also when it was gone already. */
 int rc_delete_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);

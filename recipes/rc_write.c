@@ -9,7 +9,7 @@ struct writing {
 	char *path;
 	const char *obstacle; /* follows the data; NULL once it is known not to exist */
 	bool above;           /* the nodes above it have been asked for, or it has none */
-	size_t len;
+	size_t len;           /* 0 if the node is only to be kept */
 	char data[];
 };
 
@@ -85,9 +85,65 @@ static int make_above(struct writing *w)
 	return rc;
 }
 
+/* ZooKeeper does not show which nodes are containers. But those that recipes create as parents have no data, and have
+ * had a child. There, a node that is to be kept gets this data, so that it is recognised once it has children. */
+#define KEPT_TEXT "barrier"
+
+static bool hides_containers(struct pando *c) { return !(pando_features(c) & PANDO_EXACTLY_ONCE); }
+
+static void start_over(struct writing *w)
+{
+	w->above = strrchr(w->path, '/') == w->path;
+	w->op.look(&w->op);
+}
+
+static void on_persisted(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct writing *w = (struct writing *)rc_op_answered(arg, reply);
+	if (w == NULL)
+		return;
+	int rc = reply->result;
+	if (rc == PANDO_NO_NODE || rc == PANDO_BAD_VERSION)
+		start_over(w);
+	else
+		rc_op_finish(&w->op,
+			rc == PANDO_NO_AUTH || rc == PANDO_UNIMPLEMENTED ? PANDO_NODE_EXISTS : rc);
+}
+
+/* In place, since deleting and creating it would release those who wait for its deletion. */
+static void persist(struct writing *w, const struct pando_reply *node)
+{
+	struct pando_multi *m = pando_multi_new(w->op.client);
+	pando_multi_set(m, w->path, node->data, node->data_len, node->stat->version);
+	pando_multi_amend(m, w->path, 0, 0, true);
+	int rc = pando_multi_run_async(w->op.client, m, rc_op_left(&w->op), on_persisted, w);
+	pando_multi_free(m);
+	rc_op_sent(&w->op, rc);
+}
+
+static bool may_vanish(struct pando *c, const struct pando_stat *stat)
+{
+	return stat->container || stat->ephemeral_owner != 0 || stat->ttl_ms > 0 ||
+	       (hides_containers(c) && stat->data_length == 0 && stat->cversion != 0);
+}
+
+static void on_existing(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct writing *w = (struct writing *)rc_op_answered(arg, reply);
+	if (w == NULL)
+		return;
+	if (reply->result == PANDO_NO_NODE)
+		start_over(w);
+	else if (reply->result != PANDO_OK)
+		rc_op_finish(&w->op, reply->result);
+	else if (reply->stat->container && (pando_features(c) & PANDO_AMEND))
+		persist(w, reply);
+	else
+		rc_op_finish(&w->op, may_vanish(c, reply->stat) ? PANDO_NODE_EXISTS : PANDO_OK);
+}
+
 static void put_answered(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
 	struct writing *w = (struct writing *)rc_op_answered(arg, reply);
 	if (w == NULL)
 		return;
@@ -101,8 +157,11 @@ static void put_answered(struct pando *c, const struct pando_reply *reply, void 
 	}
 	if (rc == PANDO_NODE_EXISTS && w->len > 0)
 		set_look(&w->op);
+	else if (rc == PANDO_NODE_EXISTS)
+		rc_op_sent(&w->op,
+			pando_get_async(c, w->path, NULL, rc_op_left(&w->op), on_existing, w));
 	else
-		rc_op_finish(&w->op, rc == PANDO_NODE_EXISTS ? PANDO_OK : rc);
+		rc_op_finish(&w->op, rc);
 }
 
 static void obstacle_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -127,7 +186,9 @@ static void put_look(struct rc_op *op)
 				       obstacle_seen, op));
 		return;
 	}
-	const struct pando_node node = { .data = w->len > 0 ? w->data : NULL, .data_len = w->len };
+	struct pando_node node = { .data = w->len > 0 ? w->data : NULL, .data_len = w->len };
+	if (w->len == 0 && hides_containers(op->client))
+		node = (struct pando_node){ .data = KEPT_TEXT, .data_len = strlen(KEPT_TEXT) };
 	rc_op_sent(op,
 		pando_create_async(op->client, w->path, &node, rc_op_left(op), put_answered, op));
 }
@@ -136,4 +197,9 @@ int rc_put_async(struct pando *c, const char *path, const void *data, size_t dat
 	const char *obstacle, int timeout_ms, pando_result_fn *done, void *arg)
 {
 	return writing_start(c, path, data, data_len, obstacle, put_look, timeout_ms, done, arg);
+}
+
+int rc_keep_async(struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg)
+{
+	return writing_start(c, path, NULL, 0, NULL, put_look, timeout_ms, done, arg);
 }

@@ -12,7 +12,8 @@ extern "C" {
 #endif
 
 /* Create and delete the node that is the barrier. Both succeed if there is nothing to do, and otherwise have the
- * results of the client's requests. */
+ * results of the client's requests. Setting fails with PANDO_NODE_EXISTS if the barrier could lift itself; see
+ * "barrier set" in pando-together(1). */
 int pando_barrier_set(struct pando *c, const char *path, int timeout_ms);
 int pando_barrier_set_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);

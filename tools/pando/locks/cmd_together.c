@@ -77,7 +77,12 @@ static int barrier_said(struct app *a, int rc, const char *path)
 
 static int barrier_end(struct app *a, struct pando *t, int rc, const char *path)
 {
-	int r = barrier_said(a, rc, path);
+	int r = rc != PANDO_NODE_EXISTS
+			? barrier_said(a, rc, path)
+			: app_fail(a, status_of(rc),
+				  "%s exists, and may be a container, an ephemeral or a TTL node, so the barrier "
+				  "could lift itself; use a path of its own",
+				  path);
 	pando_close(t);
 	return r;
 }
