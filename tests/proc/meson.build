@@ -126,6 +126,7 @@ proc_tests = {
   'install-members-adopted': ['command/test_install_members.py', ['long'], ['--adopted']],
   'like-flock': ['command/test_like_flock.py', ['big']],
   'lock-safety': ['command/test_lock_safety.py', ['big']],
+  'together': ['command/test_together.py', []],
   'manual': ['command/test_manual.py', ['quick', 'big']],
   'prompt': ['command/test_prompt.py', ['quick']],
   'release': ['command/test_release.py', ['quick']],

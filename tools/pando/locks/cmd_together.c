@@ -15,6 +15,7 @@
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
+#include "tools/pando/lib/tree/walk.h"
 #include "tools/pando/locks/release.h"
 
 enum { OPT_PRIORITY = OPT_LONG, OPT_DELAY, OPT_ID, OPT_ADDRESS, OPT_PAYLOAD, OPT_TLS_PORT };
@@ -120,29 +121,67 @@ static int barrier_wait(struct app *a, const struct call *c)
 	return r;
 }
 
+/* Nothing tells a killed participant from a live one with the same id until its session expires, so this only warns.
+ * OK, or a status after a message. */
+static int warn_of_namesake(struct app *a, const char *path, const char *id)
+{
+	struct walk *w = walk_new(a, &a->main, path, WALK_DATA, 1);
+	const struct walk_node *n;
+	int r;
+	walk_may_miss(w);
+	while ((r = walk_next(w, &n)) == OK && n != NULL) {
+		if (n->data == NULL || n->stat->ephemeral_owner == 0 || strcmp(n->data, id) != 0)
+			continue;
+		app_warn(a,
+			"%s: session 0x%llx has already joined as \"%s\"; if that is a run that was killed, "
+			"it counts until its session expires, so a round may start one short and then fail",
+			path, (unsigned long long)n->stat->ephemeral_owner, id);
+		break;
+	}
+	walk_free(w);
+	return r;
+}
+
+/* `lost` is -1 beside a participant that does not track. */
+static int report_round(struct app *a, const char *path, int result, int lost)
+{
+	if (result == PANDO_NO_NODE)
+		return app_fail(a, NO_SERVER,
+			"%s: this participant's session expired or its node was deleted, so the others "
+			"count it as lost; repeat the round",
+			path);
+	if (result == PANDO_OK && lost > 0)
+		return app_fail(a, FAILED,
+			"%s: %d participant%s lost before finishing; repeat the round", path, lost,
+			lost == 1 ? " was" : "s were");
+	return barrier_said(a, result, path);
+}
+
 /* Begins together with the others, and ends when all have. */
 static int barrier_join(struct app *a, const struct call *c)
 {
-	const char *path = c->args[0];
+	const char *path = c->args[0], *id = call_value(c, OPT_ID);
 	int wait_ms = PANDO_FOREVER, own = OK;
 	int64_t count;
 	if (!text_number(c->args[1], 1, UINT32_MAX, &count))
 		return app_fail(a, USAGE, "%s: expected the number of participants", c->args[1]);
 	if (!time_of(a, c, 'w', &wait_ms))
 		return USAGE;
-	struct pando_double_barrier *b = pando_double_barrier_new(
-		a->main.client, path, (unsigned)count, call_value(c, OPT_ID));
+	struct pando_double_barrier *b =
+		pando_double_barrier_new(a->main.client, path, (unsigned)count, id);
 	if (b == NULL)
 		return app_refused(a, PANDO_INVALID, path);
 	struct outcome in = { 0 }, out = { 0 };
-	int r = outcome_wait(a, &in, pando_double_barrier_enter_async(b, wait_ms, on_result, &in));
+	pando_double_barrier_track(b);
+	int r = id != NULL ? warn_of_namesake(a, path, id) : OK;
+	r = r ?: outcome_wait(a, &in, pando_double_barrier_enter_async(b, wait_ms, on_result, &in));
 	r = r == OK ? barrier_said(a, in.result, path) : r;
 	if (r == OK && c->rest_n > 0)
 		own = run_program(a, c->rest, NULL, 0, NULL);
 	if (r == OK && !app_told_to_end()) {
 		r = outcome_wait(
 			a, &out, pando_double_barrier_leave_async(b, wait_ms, on_result, &out));
-		r = r == OK ? barrier_said(a, out.result, path) : r;
+		r = r ?: report_round(a, path, out.result, pando_double_barrier_unfinished(b));
 	}
 	pando_double_barrier_free(b);
 	release_confirm(a, path, RELEASE_WAITER_MS);

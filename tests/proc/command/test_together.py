@@ -1,0 +1,124 @@
+#!/usr/bin/env python3
+"""Barriers and slots whose users crash, restart or disagree."""
+
+import contextlib
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import pandotest  # noqa: E402
+from command import NO_SERVER, PATIENCE, TOOL, environment, expect, pando  # noqa: E402
+from jobs import SESSION, SETTINGS, children, until  # noqa: E402
+from programs import Service  # noqa: E402
+from zkwire import EPHEMERAL  # noqa: E402
+
+EXISTS = 4
+
+
+class Worker(Service):
+    """Its job prints "in" with any slot, and runs until finish()."""
+
+    def __init__(self, server, line):
+        super().__init__([TOOL, "--session", SESSION, *line.split(), "--", "sh", "-c", "echo in $PANDO_SLOT; exec cat"],
+                         stdin=subprocess.PIPE, env=environment(server))
+
+    def starts(self):
+        return self.output.wait_line(lambda line: line.startswith("in"), PATIENCE)
+
+    def finish(self):
+        self.process.stdin.close()
+
+    def result(self):
+        self.output.thread.join(PATIENCE)
+        return self.process.wait(PATIENCE), self.output.text()
+
+
+def finish_all(*workers):
+    for worker in workers:
+        worker.starts()
+        worker.finish()
+    return [worker.result() for worker in workers]
+
+
+def nested_barriers(t, server, _):
+    with server.client() as c:
+        expect(t, pando(server, "barrier", "set", "/deploy/db"), 0)
+        created = c.must("exists", "/deploy").czxid
+        expect(t, pando(server, "barrier", "set", "/deploy"), EXISTS if t.real else 0)
+        for verb, path in ("lift", "/deploy/db"), ("set", "/later/a/b"), ("lift", "/later/a/b"):
+            expect(t, pando(server, "barrier", verb, path), 0)
+        until("containers have been deleted", lambda: "later" not in children(server, "/"))
+        if not t.real:
+            t.eq(c.must("exists", "/deploy").czxid, created, "the barrier stays")
+        for path in "/outer", "/outer", "/outer/inner", "/outer":
+            expect(t, pando(server, "barrier", "set", path), 0)
+        c.must("create", "/owned", flags=EPHEMERAL)
+        expect(t, pando(server, "barrier", "set", "/owned"), EXISTS, "could lift itself")
+
+
+def expire(server, path, names):
+    """Does to these participants what the end of their sessions would."""
+    with server.client() as c:
+        for name in names:
+            c.must("delete", path + "/" + name)
+
+
+def lost_participants(t, server, start):
+    killed, expired = start("barrier join /round 4"), start("barrier join /round 4")
+    until("two wait", lambda: len(children(server, "/round")) == 2)
+    lost = children(server, "/round")
+    others = start("barrier join /round 4"), start("barrier join /round 4")
+    t.ok(all(one.starts() for one in (killed, expired, *others)), "all start")
+    killed.kill()
+    expire(server, "/round", lost)
+    for result in finish_all(*others):
+        expect(t, result, 1, "2 participants were lost")
+    expect(t, *finish_all(expired), NO_SERVER, "count it as lost")
+    t.eq(pando(server, "barrier", "join", "/round", 1), (0, ""), "the next round")
+
+
+def a_restarted_waiter(t, server, start):
+    first = start("barrier join --id ann /restart 3")
+    ghost = until("it waits", lambda: children(server, "/restart"))
+    first.kill()
+    ann, bob = start("barrier join --id ann /restart 3"), start("barrier join --id bob /restart 3")
+    t.ok(ann.starts() and bob.starts(), "the round starts")
+    expire(server, "/restart", ghost)
+    texts = [expect(t, result, 1, "1 participant was lost") for result in finish_all(ann, bob)]
+    t.eq(['already joined as "ann"' in text for text in texts], [True, False], "who warns")
+    for result in finish_all(*(start("barrier join --id ann /restart 3") for _ in range(3))):
+        expect(t, result, 0)
+
+
+def beside_one_that_does_not_track(t, server, start):
+    with server.client() as c:
+        c.must("create", "/older")
+        c.must("create", "/older/stands-0", flags=EPHEMERAL)
+        ours = start("barrier join /older 2")
+        ours.starts()
+        c.close_session()
+    expect(t, *finish_all(ours), 0)
+
+
+def run(t, test, server):
+    with contextlib.ExitStack() as stack:
+        def start(line):
+            worker = stack.enter_context(Worker(server, line))
+            stack.callback(worker.finish)
+            return worker
+        test(t, server, start)
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with runner.server(SETTINGS | {"znode.container.checkIntervalMs": 100}) as server:
+        for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track):
+            runner.run(test.__name__.replace("_", " "), run, test, server)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
