@@ -18,10 +18,13 @@
 
 #define COUNT_BYTES 4u
 #define PROBE_MS 50
+#define LIMIT_BYTES sizeof(RC_LIMIT_PREFIX "2147483647-")
 
 struct semaphore {
 	struct pando_grant grant;
 	int fixed; /* leases; 0: those of the node */
+	char limit_text[LIMIT_BYTES]; /* for rc_limit_of; empty unless the limit is fixed */
+	char gate_infix[LIMIT_BYTES + sizeof "lock-"];
 	char *count_path;
 	struct pando_watch *count_watch;
 	struct rc_calls calls; /* for the count and the probes */
@@ -36,7 +39,7 @@ struct semaphore {
 	struct {
 		struct pando_watch *watch; /* on the leases; NULL if it wants no slot */
 		int number;
-		char infix[sizeof RC_SLOT_PREFIX "2147483647-lease-"];
+		char infix[LIMIT_BYTES + sizeof RC_SLOT_PREFIX "2147483647-lease-"];
 	} slot;
 	char *kazoo_gate; /* NULL once it is known not to exist */
 };
@@ -124,7 +127,8 @@ static void pick_slot(struct semaphore *s, const struct pando_reply *leases)
 	int number = lock_free_slot(leases->names, leases->names_count, s->lease.room);
 	if (number >= 0) {
 		s->slot.number = number;
-		snprintf(s->slot.infix, sizeof s->slot.infix, RC_SLOT_PREFIX "%d-lease-", number);
+		snprintf(s->slot.infix, sizeof s->slot.infix, "%s" RC_SLOT_PREFIX "%d-lease-",
+			s->limit_text, number);
 		s->lease.infix = s->slot.infix;
 		rc_claim_ask(&s->lease);
 	} else if (number == LOCK_NO_MEMORY) {
@@ -358,6 +362,9 @@ struct pando_grant *pando_semaphore_new(
 		return NULL;
 	s->calls.owner = &s->grant.refs;
 	s->fixed = leases;
+	if (leases > 0)
+		snprintf(s->limit_text, sizeof s->limit_text, RC_LIMIT_PREFIX "%d-", leases);
+	snprintf(s->gate_infix, sizeof s->gate_infix, "%slock-", s->limit_text);
 	s->kazoo_gate = kazoo_gate_of(path);
 	s->count_path = rc_join(path, RC_COUNT);
 	s->count_watch = pando_watch_new(c, count_event, s);
@@ -365,7 +372,7 @@ struct pando_grant *pando_semaphore_new(
 	char *gate = rc_join(path, "locks"), *room = rc_join(path, RC_LEASES);
 	bool good = s->count_path != NULL && s->count_watch != NULL && gate != NULL &&
 		    room != NULL && s->probe.timer != NULL && s->kazoo_gate != NULL &&
-		    grant_claim_init(&s->grant, &s->gate, gate, "lock-", gate_news) &&
+		    grant_claim_init(&s->grant, &s->gate, gate, s->gate_infix, gate_news) &&
 		    grant_claim_init(&s->grant, &s->lease, room, "lease-", lease_news);
 	free(gate);
 	free(room);

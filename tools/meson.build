@@ -155,6 +155,7 @@ pando_sources = files(
   'pando/locks/cmd_together.c',
   'pando/locks/hold.c',
   'pando/locks/last_run.c',
+  'pando/locks/limit_check.c',
   'pando/locks/lock_metrics.c',
   'pando/locks/release.c',
   'pando/main.c',

@@ -102,6 +102,16 @@ int lock_free_slot(const char *const *leases, size_t count, size_t limit)
 	return holders < limit ? lowest : LOCK_NO_SLOT;
 }
 
+int lock_other_limit(const char *const *names, size_t count, int limit)
+{
+	for (size_t i = 0; i < count; i++) {
+		int other = rc_limit_of(names[i]);
+		if (other != 0 && other != limit)
+			return other;
+	}
+	return 0;
+}
+
 bool lock_may_leave_blocker(const char *name, enum rc_mark waiter)
 {
 	return waiter == RC_EXCLUSIVE && rc_place_of(name).may_downgrade;

@@ -42,6 +42,9 @@ enum lock_step lock_next_step(struct lock_blockers blockers);
 enum { LOCK_NO_SLOT = -1, LOCK_NO_MEMORY = -2 };
 int lock_free_slot(const char *const *leases, size_t count, size_t limit);
 
+/* A limit other than this one that a semaphore's leases or waiters have in their names, or 0. */
+int lock_other_limit(const char *const *names, size_t count, int limit);
+
 /* Whether the contender with this name may, as it leaves, have put another blocker in its place, so that the waiter's
  * queue is unread again. Curator downgrades by creating a read node with its write node's number, and then deleting
  * the write node. In no other way does anybody enter a queue except at its end. */

@@ -86,6 +86,16 @@ bool rc_has_uuid(const char *name, char version)
 	return strlen(name) > RC_PREFIX_BYTES && name[at - 1] == '-' && name[at] == version;
 }
 
+int rc_limit_of(const char *name)
+{
+	size_t len = strlen(RC_LIMIT_PREFIX);
+	if (!rc_has_uuid(name, RC_UUID_OURS) ||
+		strncmp(name + RC_PREFIX_BYTES, RC_LIMIT_PREFIX, len) != 0)
+		return 0;
+	long long limit = strtoll(name + RC_PREFIX_BYTES + len, NULL, 10);
+	return limit > 0 && limit <= INT_MAX ? (int)limit : 0;
+}
+
 int rc_slot_of(const char *name)
 {
 	const char *at = strstr(name, "-" RC_SLOT_PREFIX);

@@ -21,7 +21,12 @@ enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_NO_FAMILY };
 /* kazoo's Semaphore has its lock beside its path, with this suffix, and never deletes it. */
 #define RC_KAZOO_GATE "-__lock__"
 
-/* A lease with a slot is named _c_UUID-slot-N-lease-SEQUENCE. Returns N, or -1 for any other name. */
+/* A waiter of a semaphore with a fixed limit is named _c_UUID-of-LIMIT-lock-SEQUENCE, and a slot's lease begins
+ * likewise. Curator reads only what follows the infix. Returns LIMIT, or 0 for any other name. */
+#define RC_LIMIT_PREFIX "of-"
+int rc_limit_of(const char *name);
+
+/* A lease with a slot has a name that ends in -slot-N-lease-SEQUENCE. Returns N, or -1 for any other name. */
 #define RC_SLOT_PREFIX "slot-"
 int rc_slot_of(const char *name);
 

@@ -520,7 +520,17 @@ def slots_beside_curator(t, server):
                 lines = map(json.loads, expect(t, pando(server, "-o", "json", "holders", path), 0).splitlines())
                 t.eq([(one["held"], one.get("slot")) for one in lines], [(True, 0), (True, None), (False, None)], path)
             expect(t, pando(server, "holders", "/shards"), 0, "  slot 0  ")
+            with Contender(server, *words[:-1], "3") as greedy:
+                t.ok(greedy.prints("allows 3 at once, but another contender allows 2"), "another number")
         t.eq(java.stdout.readline(), b"/shards\n", "Curator takes over")
+        until("the queue is empty", lambda: not client.call("children", "/shards/locks").value)
+        with Contender(server, *words):
+            ours, = until("ours waits", lambda: client.call("children", "/shards/locks").value)
+            java.stdin.write(b"lease /shards\n")
+            until("Curator waits behind it", lambda: watchers(server, "/shards/locks/" + ours) == 2)
+        until("Curator is next", lambda: len(client.must("children", "/shards/leases")) == 3)
+        with Contender(server, *words[:-1], "3") as greedy:
+            t.ok(greedy.prints("allows 3 at once, but the next in line keeps waiting behind 2"), "Curator's number")
 
 
 def locks_of_unknown_kinds(t, server):

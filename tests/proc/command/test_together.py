@@ -103,6 +103,62 @@ def beside_one_that_does_not_track(t, server, start):
     expect(t, *finish_all(ours), 0)
 
 
+class Shards:
+    """Starts each worker once the previous one has its place."""
+
+    def __init__(self, server, start, path):
+        self.server, self.start, self.path = server, start, path
+
+    def _start(self, number):
+        return self.start(f"semaphore --slot {self.path} {number}")
+
+    def _waiters(self):
+        return set(children(self.server, self.path + "/locks"))
+
+    def holder(self, t, number, slot):
+        worker = self._start(number)
+        t.eq(worker.starts(), f"in {slot}", "its slot")
+        return worker
+
+    def standby(self, number):
+        before = self._waiters()
+        worker = self._start(number)
+        until("it waits", lambda: self._waiters() - before)
+        return worker
+
+
+def stop(worker):
+    worker.process.terminate()
+    return worker.result()[1]
+
+
+def raising_the_number(t, server, start):
+    shards = Shards(server, start, "/more")
+    old = [shards.holder(t, 2, 0), shards.holder(t, 2, 1)]
+    t.ok("allows" not in stop(shards.standby(2)), "no warning while all agree")
+    standby, new = shards.standby(2), [shards.standby(4), shards.standby(4)]
+    t.eq(sorted(children(server, "/more")), ["leases", "locks"], "Curator's layout")
+    stop(standby)
+    t.eq([one.starts() for one in new], ["in 2", "in 3"], "the new slots")
+    for one in new:
+        t.eq(one.output.text().count("allows 4 at once, but another contender allows 2"), 1, "warnings")
+    for slot in 1, 0:
+        stop(old[slot])
+        shards.holder(t, 4, slot)
+
+
+def lowering_the_number(t, server, start):
+    shards = Shards(server, start, "/fewer")
+    old, new = [shards.holder(t, 4, slot) for slot in range(4)], []
+    for holder in reversed(old):
+        new.append(shards.standby(2))
+        stop(holder)
+        if holder is old[1]:
+            t.eq(new[0].starts(), "in 1", "the first slot that passes on")
+    t.eq(new[1].starts(), "in 0", "the other")
+    t.ok("allows 2 at once, but another contender allows 4" in new[0].output.text(), "the warning")
+
+
 def run(t, test, server):
     with contextlib.ExitStack() as stack:
         def start(line):
@@ -115,7 +171,8 @@ def run(t, test, server):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server(SETTINGS | {"znode.container.checkIntervalMs": 100}) as server:
-        for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track):
+        for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track,
+                     raising_the_number, lowering_the_number):
             runner.run(test.__name__.replace("_", " "), run, test, server)
     runner.finish()
 

@@ -14,6 +14,7 @@
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/hold.h"
+#include "tools/pando/locks/limit_check.h"
 #include "tools/pando/locks/lock_metrics.h"
 
 static struct pando_grant *make_lock(
@@ -49,7 +50,10 @@ static int semaphore(struct app *a, const struct call *c)
 	if (!text_number(c->args[1], 1, INT32_MAX, &leases))
 		return app_fail(
 			a, USAGE, "%s: expected the number of leases, at least 1", c->args[1]);
-	return hold_run(a, c, make_semaphore, false);
+	struct limit_check *check = limit_check_start(a, c->args[0], (int)leases);
+	int r = hold_run(a, c, make_semaphore, false);
+	limit_check_stop(check);
+	return r;
 }
 
 /* --- elections -------------------------------------------------------------------------------- */
