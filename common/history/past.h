@@ -100,6 +100,7 @@ struct past_tenure {
 	const struct pando_change *acquired;
 	const struct pando_change *revoked; /* asked it to release; or NULL */
 	const struct pando_change *ended;   /* NULL: it is still there */
+	const char *guess; /* why it is not certain that it held, or held alone; or NULL. Static */
 };
 
 /* "waiting", "holding", "ended", or "gave-up" if it left without having held. Static. */
@@ -114,6 +115,9 @@ size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t
 
 /* Whether the path's last part is a contender's name, as Curator, kazoo and libpando-recipes make them. */
 bool past_is_contender(const char *path);
+
+/* Whether the node is ephemeral and sequential, with a name of no known recipe. */
+bool past_is_foreign_contender(const struct pando_past_node *node);
 
 /* Whether the node is a contender of etcd's locks and elections: a leased key that is named by its lease's id. */
 bool past_is_key_contender(const char *path, const struct pando_stat *stat);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/history/past.h"
+#include "common/locks/lock_guess.h"
 #include "common/locks/lock_queue.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
@@ -21,6 +22,7 @@ struct replay {
 	size_t count;
 	struct rt_list queue;
 	struct rt_list leases; /* of a semaphore at the same path; they only block */
+	struct lock_kinds kinds;
 };
 
 static struct contender *contender_of(struct rt_list *link)
@@ -111,7 +113,7 @@ size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t
 	return hidden;
 }
 
-static bool is_foreign(const struct pando_past_node *node)
+bool past_is_foreign_contender(const struct pando_past_node *node)
 {
 	/* The parent's counter is not known here, but it is seldom ahead of the zxid. */
 	int bound = node->stat->czxid < INT32_MAX ? (int)node->stat->czxid : INT32_MAX;
@@ -144,7 +146,7 @@ static bool contends(const struct replay *r, const struct pando_past_node *node)
 		       is_leases_of(r->path, path_parent(rt_slice_str(path)));
 	size_t len = strcmp(r->path, "/") == 0 ? 0 : strlen(r->path);
 	return strrchr(path, '/') == path + len && memcmp(path, r->path, len) == 0 &&
-	       (past_is_contender(path) || is_foreign(node) ||
+	       (past_is_contender(path) || past_is_foreign_contender(node) ||
 		       past_is_key_contender(path, node->stat));
 }
 
@@ -177,6 +179,7 @@ static void enqueue(struct replay *r, struct contender *c)
 	while (next->prev != queue && contender_of(next->prev)->place.number > c->place.number)
 		next = next->prev;
 	rt_list_append(next, &c->link);
+	lock_kinds_add(&r->kinds, c->place, 1);
 }
 
 static void dequeue(struct replay *r, const struct pando_change *deletion)
@@ -188,6 +191,7 @@ static void dequeue(struct replay *r, const struct pando_change *deletion)
 			strcmp(c->tenure.path, deletion->path) == 0) {
 			c->tenure.ended = deletion;
 			rt_list_remove(at);
+			lock_kinds_add(&r->kinds, c->place, -1);
 			return;
 		}
 	}
@@ -217,6 +221,8 @@ static void grant(struct replay *r, const struct pando_change *cause)
 		struct contender *c = contender_of(at);
 		if (c->czxid > leased_zxid || !lock_holders_add(&holders, c->place))
 			break;
+		if (c->tenure.guess == NULL)
+			c->tenure.guess = lock_guess_text(lock_guess_of_queue(&r->kinds));
 		if (!c->tenure.held) {
 			c->tenure.held = true;
 			c->tenure.acquired = cause;

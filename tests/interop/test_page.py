@@ -352,6 +352,7 @@ def locks_of_all_protocols(t, page):
             card.querySelector('h2').textContent, card.querySelectorAll('.badge.good').length,
             parseInt(card.querySelector('header .dim').textContent), card.querySelector('td .name').textContent])"""),
              want, "the page")
+        t.eq([text.startswith("/foreign") for text in page.texts(".card") if "is a guess" in text], [True], "guesses")
         if t.options.screenshots:
             page.screenshot(os.path.join(t.options.screenshots, "all-locks.png"))
         page.node("/etcd/s/4=")

@@ -545,6 +545,38 @@ def locks_of_unknown_kinds(t, server):
         t.eq(pando(server, "holders", "/idle"), (0, ""), "a free semaphore")
 
 
+def all_views_agree(t, server):
+    def rows(*words):
+        return [json.loads(line) for line in command.Tool(t, server).fails(0, "", "-o", "json", *words).splitlines()]
+
+    queues = {"/view-known": ["a-lock-", "b-lock-"], "/view-mixed": ["a-lock-", "b__lock__"],
+              "/view-ignite": ["b1:c2:80|", "a1:d2:80|"], "/view-bare": ["", ""], "/view-digit": ["host2", "host1"]}
+    with server.client() as client:
+        wanted = {"/view-free": [], "/view-nested": [], "/view-owned": ["/view-owned"]}
+        for path in "/view-free", "/view-nested", "/view-nested/queue", *queues:
+            client.must("create", path)
+        client.must("create", "/view-owned", flags=EPHEMERAL)
+        client.must("create", "/view-nested/queue/n_", flags=EPHEMERAL_SEQUENTIAL)
+        for path, names in queues.items():
+            wanted[path] = [client.must("create", path + "/" + name, flags=EPHEMERAL_SEQUENTIAL) for name in names][:1]
+        for path, nodes in wanted.items():
+            line = server.api.get("/locks" + path).json()
+            guess = line.get("guess")
+            t.eq(([one["node"] for one in line["holders"]], guess is None),
+                 (nodes, path in ("/view-known", "/view-free")), path + " over HTTP")
+            expect(t, pando(server, "holders", path), 0, guess or "")
+            expect(t, pando(server, "holders", "-m", path), 0, f'holders{{path="{path}"}} {len(nodes)}',
+                   f'guessed{{path="{path}"}} {int(guess is not None)}')
+            views = {"holders": [one for one in rows("holders", path) if one["held"]]}
+            if path in queues:
+                t.eq([(one["holders"], one.get("guess")) for one in rows("locks", path)], [(1, guess)], "locks")
+                expect(t, pando(server, "why", path), 0, "holds it", guess or "")
+                for name, view in ("why", *rows("why", path)), ("history", server.api.get("/history/locks" + path)):
+                    views[name] = [one for one in view["tenures"] if one["state"] == "holding"]
+            for name, held in views.items():
+                t.eq([(one["node"], one.get("guess")) for one in held], [(node, guess) for node in nodes], name)
+
+
 def foreign_contenders_over_http(t, server):
     api, target = server.api, "/locks/http-foreign"
     with server.client() as other:
@@ -572,7 +604,7 @@ def main():
              a_lock_and_a_semaphore_take_turns, revoking_loses_no_id, kazoo_keeps_its_paths, refuses_kazoos_semaphore,
              locks_of_unknown_kinds]
     if not runner.real:
-        tests += [downgrade_over_http, kazoo_names_over_http, foreign_contenders_over_http]
+        tests += [downgrade_over_http, kazoo_names_over_http, foreign_contenders_over_http, all_views_agree]
     if jvm.missing("curator"):
         print("# not with Curator itself, which needs %s" % jvm.missing("curator"))
     else:

@@ -39,6 +39,8 @@ static json_t *tenure_json(const struct past_tenure *tenure)
 	os_json_set(object, "session", api_json_session(tenure->session_id));
 	os_json_set(object, "shared", json_boolean(tenure->shared));
 	os_json_set(object, "state", json_string(past_tenure_state(tenure)));
+	if (tenure->guess != NULL)
+		os_json_set(object, "guess", json_string(tenure->guess));
 	set_change(object, "joined", tenure->joined);
 	set_change(object, "acquired", tenure->acquired);
 	set_change(object, "ended", tenure->ended);

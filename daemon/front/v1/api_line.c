@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include "common/text/key_spelling.h"
-
 void line_done(struct line *line)
 {
 	free(line->places);
@@ -37,6 +35,8 @@ bool line_take_below(struct line *line, struct call *call, struct reply *reply, 
 	line->rest.count = listing.remaining;
 	line->index = listing.stat.pzxid;
 	line->has_others = listing.children.count + listing.remaining < listing.stat.num_children;
+	line->is_ephemeral = api_owner_of(&listing.stat) != 0;
+	line->has_content = listing.stat.data_length > 0;
 	size_t count = (size_t)listing.children.count;
 	const char **names = rt_calloc(count + 1, sizeof *names);
 	char *to = line->names =
@@ -48,7 +48,7 @@ bool line_take_below(struct line *line, struct call *call, struct reply *reply, 
 		line->has_leases |= rt_slice_is(name, RC_LEASES);
 		names[i] = memcpy(to, prefix, strlen(prefix) + 1);
 		to = memcpy(to + strlen(prefix), name.p, name.len);
-		line->has_keys |= names_a_key(to);
+		line->has_content = line->has_content || lock_child_is_unknown(to);
 		to += name.len + 1;
 	}
 	int cversion = *prefix == 0 ? listing.stat.cversion : 0;

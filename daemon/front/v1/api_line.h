@@ -2,6 +2,7 @@
 #ifndef PANDO_API_LINE_H
 #define PANDO_API_LINE_H
 
+#include "common/locks/lock_guess.h"
 #include "common/locks/lock_queue.h"
 #include "daemon/front/v1/api_int.h"
 
@@ -12,8 +13,8 @@ struct line {
 	size_t bytes; /* the memory that the line takes */
 	int64_t index;
 	bool has_others; /* the node has children that are not on this page, nor counted in `rest` */
-	bool has_keys;   /* or children that are named like keys */
-	bool has_leases; /* one of the children is RC_LEASES */
+	bool has_leases;                /* one of the children is RC_LEASES */
+	bool is_ephemeral, has_content; /* of the node itself, for lock_guess_of_node */
 	struct {
 		bool more;     /* there is another page */
 		int32_t count; /* of the places on the other pages; -1 if the server has not said */

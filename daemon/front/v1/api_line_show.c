@@ -18,6 +18,7 @@ struct show_call {
 	int64_t limit; /* of waiters */
 	int64_t fence; /* to be checked; -1 for none */
 	bool fence_found;
+	enum lock_guess guess;
 	struct rt_buf path;
 	json_t *holders, *waiters;
 };
@@ -51,6 +52,8 @@ static void answer_line(struct show_call *show)
 	os_json_set(object, "waiters", json_incref(show->waiters));
 	os_json_set(object, "numWaiters",
 		json_integer((json_int_t)(show->line.count - show->held) + show->line.rest.count));
+	if (show->guess != LOCK_CERTAIN)
+		os_json_set(object, "guess", json_string(lock_guess_text(show->guess)));
 	call_answer(call, 200, object);
 }
 
@@ -131,7 +134,7 @@ static void read_next(struct show_call *show)
 	}
 	const char *name = show->line.places[show->at].name;
 	rt_buf_clear(&show->path);
-	if (show->keyspace != NULL)
+	if (name[0] == '/')
 		rt_buf_str(&show->path, name);
 	else
 		line_path(&show->call, name, &show->path);
@@ -146,6 +149,20 @@ static struct rc_place *add_places(struct line *line, size_t count)
 	line->places = all;
 	line->count += count;
 	return all + line->count - count;
+}
+
+/* For a path outside the keyspaces that has no contenders. No token is confirmed on a guess. */
+static void show_node(struct show_call *show)
+{
+	struct line *line = &show->line;
+	show->keyspace = NULL;
+	show->guess = lock_guess_of_node(show->call.path, line->is_ephemeral, line->has_content);
+	if (show->guess == LOCK_GUESS_OWNER && show->fence < 0) {
+		*add_places(line, 1) =
+			(struct rc_place){ .name = show->call.path, .mark = RC_EXCLUSIVE };
+		show->held = 1;
+	}
+	read_next(show);
 }
 
 /* ---- The locks of etcd and Consul ---- */
@@ -207,7 +224,7 @@ static void on_keyspaces(struct call *call)
 	if (show->keyspace->root.path.len > 0)
 		call_read_use(call, 1, on_keys);
 	else
-		answer_line(show);
+		show_node(show);
 }
 
 /* ---- Those of ZooKeeper's recipes ---- */
@@ -261,10 +278,16 @@ static void break_ties(struct show_call *show)
 	}
 	show->held = lock_arrange(line->places, &line->count);
 	show->at = 0;
-	if (line->count == 0 && (line->has_keys || names_a_key(show->call.path)))
+	struct lock_kinds kinds = { 0 };
+	for (size_t i = 0; i < line->count; i++)
+		lock_kinds_add(&kinds, line->places[i], 1);
+	show->guess = lock_guess_of_queue(&kinds);
+	if (line->count > 0)
+		read_next(show);
+	else if (line->has_content || names_a_key(show->call.path))
 		call_load_keyspaces(&show->call, on_keyspaces);
 	else
-		read_next(show);
+		show_node(show);
 }
 
 /* As for the recipes, a directory that the caller may not list has no contenders. False when it has failed the call. */

@@ -957,6 +957,7 @@ components:
               holders: {type: array, items: {$ref: "#/components/schemas/Contender"}}
               waiters: {type: array, items: {$ref: "#/components/schemas/Contender"}}
               numWaiters: {type: integer}
+              guess: {type: string, description: "Why the holders are only a guess, if they are."}
     Error:
       description: The request has failed.
       headers:
@@ -1326,6 +1327,7 @@ components:
               session: {$ref: "#/components/schemas/SessionId"}
               shared: {type: boolean}
               state: {enum: [waiting, holding, ended, gave-up], description: One that gave up never held the lock.}
+              guess: {type: string, description: "Why it is only a guess that it held the lock, if it is."}
               joined: {$ref: "#/components/schemas/Change", description: Absent if that was earlier.}
               acquired: {$ref: "#/components/schemas/Change", description: What made it the holder.}
               ended: {$ref: "#/components/schemas/Change", description: Absent while it is there.}

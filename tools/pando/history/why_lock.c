@@ -43,7 +43,8 @@ static bool shows_lock(const char *path, const struct pando_past_node *node)
 		return false;
 	bool is_key_contender = past_is_key_contender(node->path, node->stat);
 	if (path_is_below(node->path, path))
-		return past_is_contender(node->path) || is_key_contender;
+		return past_is_contender(node->path) || past_is_foreign_contender(node) ||
+		       is_key_contender;
 	return !is_key_contender && past_looks_leased(path, node->stat->ephemeral_owner);
 }
 
@@ -141,6 +142,8 @@ static void tenure_json(struct out *o, const struct past_tenure *t, const struct
 	js_put_str(o, "node", t->path);
 	js_put_str(o, "state", past_tenure_state(t));
 	js_put_bool(o, "shared", t->shared);
+	if (t->guess != NULL)
+		js_put_str(o, "guess", t->guess);
 	session_json(o, "session", lease == NULL ? t->session_id : 0);
 	if (lease != NULL)
 		lease_json(o, lease);
@@ -203,6 +206,8 @@ static void show_tenure(struct out *o, const struct past_tenure *t, const struct
 		past_put_duration(&o->buf, t->ended->time_ms - t->acquired->time_ms);
 	}
 	out_char(o, '\n');
+	if (t->guess != NULL)
+		out_fmt(o, "  (%s)\n", t->guess);
 	if (t->joined != NULL && t->joined != t->acquired) {
 		show_event(o, t->joined);
 		out_str(o, "began to wait\n");

@@ -10,6 +10,7 @@
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/write_rules.h"
+#include "tools/pando/locks/lock_view.h"
 
 const char *contender_name(const char *data)
 {
@@ -98,37 +99,20 @@ static int find_visible_locks(
 
 /* ---- Reading one lock ---- */
 
-struct reading {
-	struct ask *ask;
-	struct lock_summary *summary; /* valid until the ask is left */
-};
-
-static void on_holders(struct pando *c, int result, struct pando_holders *who, void *arg)
-{
-	struct reading *x = arg;
-	if (result == PANDO_OK && !x->ask->left && who->count > 0) {
-		const struct pando_holder *first = &who->holders[0];
-		*x->summary = (struct lock_summary){ who->held, who->count - who->held, "",
-			first->fence, first->since };
-		(void)snprintf(
-			x->summary->id, sizeof x->summary->id, "%s", contender_name(first->id));
-	}
-	pando_holders_free(who);
-	ask_done(c, &(struct pando_reply){ .result = result }, x->ask);
-	rt_free(x);
-}
-
 int census_read_queue(struct app *a, const char *path, struct lock_summary *ret)
 {
-	struct ask *k = ask_new();
-	struct reading *x = rt_alloc(sizeof *x);
-	*x = (struct reading){ k, ret };
-	int accepted =
-		pando_grant_holders_async(a->main.client, path, PANDO_FOREVER, on_holders, x);
-	if (accepted != PANDO_OK)
-		rt_free(x);
-	int r = ask_wait(a, k, accepted, path);
-	ask_free(k);
+	struct lock_view view;
+	int r = lock_view_read(a, path, &view);
+	*ret = (struct lock_summary){ .holders = view.who.held,
+		.waiters = view.who.count - view.who.held,
+		.guess = view.guess };
+	if (view.who.count > 0) {
+		const struct pando_holder *first = &view.who.holders[0];
+		ret->fence = first->fence;
+		ret->since_ms = first->since;
+		(void)snprintf(ret->id, sizeof ret->id, "%s", contender_name(first->id));
+	}
+	lock_view_done(&view);
 	return r;
 }
 
@@ -159,6 +143,7 @@ static void show(struct out *o, const char *path, size_t width, const char *prot
 		js_put_i64(o, "waiters", (int64_t)s->waiters);
 		js_put_str(o, "id", is_held ? s->id : NULL);
 		js_put_str(o, "since", is_held ? since : NULL);
+		lock_guess_json(o, s->guess);
 		js_close(o, '}');
 		js_end(o);
 		return;
@@ -169,6 +154,8 @@ static void show(struct out *o, const char *path, size_t width, const char *prot
 		out_char(o, ' ');
 	out_str(o, "  ");
 	out_name(o, is_held ? s->id : "");
+	if (s->guess != LOCK_CERTAIN)
+		out_in(o, DIM, "  (a guess; see `holders`)");
 	out_char(o, '\n');
 }
 

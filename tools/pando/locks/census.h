@@ -8,7 +8,7 @@
 /* The name to show for a contender: its data, unless a request to release has overwritten that. */
 const char *contender_name(const char *data);
 
-/* Reads a lock of ZooKeeper's kind, and leaves *ret alone if it has no contenders. OK, or a status after a message. */
+/* Sums up the lock_view of a path. OK, or a status after a message. */
 int census_read_queue(struct app *a, const char *path, struct lock_summary *ret);
 
 /* The command locks. */

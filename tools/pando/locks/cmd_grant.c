@@ -1,21 +1,18 @@
-/* lock, elect, semaphore: a program that runs only while something is had. holders, revoke: who has it. */
-#include <semaphore.h>
+/* lock, elect, semaphore: a program that runs only while something is had. */
 #include <stdlib.h>
 #include <string.h>
 
 #include <pando/grant.h>
 
-#include "common/locks/rc_places.h"
-#include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/keyspace/keyspaces.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/hold.h"
+#include "tools/pando/locks/holders.h"
 #include "tools/pando/locks/limit_check.h"
-#include "tools/pando/locks/lock_metrics.h"
+#include "tools/pando/locks/lock_view.h"
 
 static struct pando_grant *make_lock(
 	struct app *a, const struct call *c, const struct pando_grant_options *options)
@@ -69,10 +66,17 @@ static void show_leader(struct app *a, const pando_holder *leader)
 	struct out *o = &a->out;
 	const char *id = leader != NULL ? leader->id : NULL;
 	int64_t fence = leader != NULL ? leader->fence : 0;
+	struct lock_kinds kinds = { 0 };
+	if (leader != NULL && leader->node != NULL)
+		lock_kinds_add(&kinds, rc_contender_of(leader->node, -1), 1);
+	enum lock_guess guess = lock_guess_of_queue(&kinds);
+	if (guess != LOCK_CERTAIN && !o->json)
+		app_warn(a, "%s", lock_guess_text(guess));
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "leader", id);
 		js_put_i64(o, "fence", fence);
+		lock_guess_json(o, guess);
 		js_close(o, '}');
 	} else if (id != NULL) {
 		out_name(o, contender_name(id));
@@ -176,211 +180,6 @@ static int elect(struct app *a, const struct call *c)
 	return keyspace_of(&a->main, c->args[0]) != NULL ? listen_to_keys(a, c->args[0]) : listen(a, c);
 }
 
-/* --- who -------------------------------------------------------------------------------------- */
-
-static void show_holder(struct out *o, const struct pando_holder *h, bool held)
-{
-	char since[32];
-	int slot = held ? pando_holder_slot(h) : -1;
-	text_time(since, h->since, o->json);
-	if (o->json) {
-		js_open(o, '{');
-		js_put_bool(o, "held", held);
-		js_put_str(o, "id", h->id);
-		js_put_i64(o, "fence", h->fence);
-		js_put_str(o, "since", since);
-		js_put_str(o, "node", h->node);
-		if (slot >= 0)
-			js_put_i64(o, "slot", slot);
-		js_close(o, '}');
-		js_end(o);
-		return;
-	}
-	out_in(o, held ? GREEN : DIM, held ? "holds  " : "waits  ");
-	out_fmt(o, "%s  %lld  ", since, (long long)h->fence);
-	out_name(o, contender_name(h->id));
-	if (slot >= 0)
-		out_fmt(o, "  slot %d", slot);
-	out_fmt(o, "  %s\n", h->node);
-}
-
-static bool has_mixed_names(const struct pando_holders *who)
-{
-	unsigned families = 0;
-	for (size_t i = 0; i < who->count; i++)
-		families |= 1u << rc_place_of(who->holders[i].node).family;
-	return __builtin_popcount(families & ~(1u << RC_NO_FAMILY)) > 1; /* leases have none */
-}
-
-/* Whether a path without contenders of ZooKeeper's kind could be a lock in a keyspace. */
-static bool has_keyspaces(struct app *a, struct pando *t, const char *path)
-{
-	if (!(pando_features(t) & PANDO_KEYSPACES))
-		return false;
-	int rc = pando_exists(t, KEYSPACES_PATH, NULL, (int)a->timeout_ms, NULL);
-	if (rc == PANDO_NO_AUTH && names_a_key(path))
-		app_warn(a, "%s may be a locked key; to see that, you need to read %s", path,
-			KEYSPACES_PATH);
-	return rc == PANDO_OK;
-}
-
-static bool is_missing(struct app *a, struct pando *t, const char *path)
-{
-	return pando_exists(t, path, NULL, (int)a->timeout_ms, NULL) == PANDO_NO_NODE;
-}
-
-/* Whether a lock of another kind could keep its state in this node. */
-static bool has_unknown_content(const struct pando_reply *page)
-{
-	for (size_t i = 0; i < page->names_count; i++) {
-		const char *name = page->names[i];
-		if (strcmp(name, RC_LEASES) != 0 && strcmp(name, RC_GATE) != 0 &&
-			strcmp(name, RC_COUNT) != 0 && rc_place_of(name).mark == RC_OTHER)
-			return true;
-	}
-	return page->stat->data_length > 0;
-}
-
-/* The status stays 0, because a free lock often has no node. */
-static void warn_of_no_contender(struct app *a, struct pando *t, const char *path)
-{
-	enum { ENOUGH_NAMES = 4 }; /* one more than a semaphore has */
-	struct pando_reply *page = NULL;
-	if (keyspace_of(&a->main, path) != NULL || a->out.json)
-		return;
-	int rc = pando_children_page(
-		t, path, &(struct pando_page){ .limit = ENOUGH_NAMES }, NULL, (int)a->timeout_ms, &page);
-	if (rc == PANDO_NO_NODE)
-		app_warn(a, "%s matches no node, so nobody holds it; `locks` lists all locks", path);
-	else if (rc == PANDO_OK && page->stat->ephemeral_owner != 0)
-		app_warn(a,
-			"%s: pando does not know this kind of lock; it is an ephemeral node of session 0x%llx, "
-			"and `why %s` says whose that is",
-			path, (unsigned long long)page->stat->ephemeral_owner, path);
-	else if (rc == PANDO_OK && has_unknown_content(page))
-		app_warn(a,
-			"%s has no queue of contenders, but it is not empty, so it may be a kind of lock that "
-			"pando does not know; see `%s %s`",
-			path, page->names_count > 0 ? "ls -l" : "get", path);
-	else if (rc == PANDO_OK && a->err.terminal)
-		app_warn(a, "%s: nobody holds it; `locks` lists all locks", path);
-	pando_reply_free(page);
-}
-
-/* For a path without contenders of ZooKeeper's kind. for_keys is the command's form for a keyspace. */
-static int look_further(
-	struct app *a, struct pando *t, const char *path, int (*for_keys)(struct app *a, const char *path))
-{
-	int r = has_keyspaces(a, t, path) ? for_keys(a, path) : OK;
-	if (r == OK)
-		warn_of_no_contender(a, t, path);
-	return r;
-}
-
-static int holders(struct app *a, const struct call *c)
-{
-	if (call_has(c, 'm'))
-		return lock_metrics_run(a, c);
-	if (c->n > 1)
-		return app_fail(a, USAGE, "%s: only --metrics takes more than one path", c->args[1]);
-	struct pando *t;
-	struct pando_holders *who = NULL;
-	int r = threaded_open(a, &t);
-	if (r != OK)
-		return r;
-	int rc = pando_grant_holders(t, c->args[0], (int)a->timeout_ms, &who);
-	if (rc != PANDO_OK)
-		r = app_refused(a, rc, c->args[0]);
-	for (size_t i = 0; r == OK && i < who->count; i++)
-		show_holder(&a->out, &who->holders[i], i < who->held);
-	if (r == OK && has_mixed_names(who))
-		app_warn(a,
-			"%s: the contenders have different kinds of name, so one that is "
-			"shown as waiting may hold the lock too; see pando-lock(1)",
-			c->args[0]);
-	if (r == OK && who->count == 0)
-		r = look_further(a, t, c->args[0], key_holders);
-	pando_holders_free(who);
-	pando_close(t);
-	return r;
-}
-
-struct revocation {
-	sem_t *ended;
-	int result;
-};
-
-static void on_revoked(struct pando *c, int result, void *arg)
-{
-	struct revocation *one = arg;
-	one->result = result;
-	sem_post(one->ended);
-}
-
-static bool is_revocable(const char *node) { return rc_place_of(node).mark != RC_OTHER; }
-
-static int report_revocation(struct app *a, struct pando *t, const char *node, int result)
-{
-	if (!is_revocable(node))
-		return app_fail(a, FAILED,
-			"%s belongs to a recipe that cannot be revoked; stop its program instead", node);
-	if (result == PANDO_WRONG_TIME)
-		return app_fail(a, FAILED,
-			"%s was not revoked: the next in line is named like Curator's LeaderLatch, which would "
-			"never take over after the request; stop the leader's program instead",
-			node);
-	if (result != PANDO_OK && result != PANDO_NO_NODE)
-		return app_refused(a, result, node);
-	if (!is_missing(a, t, node))
-		app_warn(a,
-			"%s has not been released: its program is still stopping, or ignores the request, "
-			"as Curator's and kazoo's elections do; stop such a program instead",
-			node);
-	return OK;
-}
-
-/* All at once, since each may take the whole wait. A signal must not end that before the ids are back. */
-static int revoke_all(struct app *a, struct pando *t, const struct pando_holders *who)
-{
-	struct revocation *all = rt_calloc(who->held + 1, sizeof *all);
-	sem_t ended;
-	sem_init(&ended, 0, 0);
-	app_catch();
-	for (size_t i = 0; i < who->held; i++) {
-		const char *node = who->holders[i].node;
-		all[i].ended = &ended;
-		int rc = is_revocable(node)
-				 ? pando_grant_revoke_async(t, node, (int)a->timeout_ms, on_revoked, &all[i])
-				 : PANDO_INVALID;
-		if (rc != PANDO_OK)
-			on_revoked(t, rc, &all[i]);
-	}
-	for (size_t left = who->held; left > 0;)
-		left -= sem_wait(&ended) == 0;
-	int r = app_interrupted() ? INTERRUPTED : OK;
-	for (size_t i = 0; i < who->held; i++)
-		r = report_revocation(a, t, who->holders[i].node, all[i].result) ?: r;
-	sem_destroy(&ended);
-	rt_free(all);
-	return r;
-}
-
-static int revoke(struct app *a, const struct call *c)
-{
-	struct pando *t;
-	struct pando_holders *who = NULL;
-	int r = threaded_open(a, &t);
-	if (r != OK)
-		return r;
-	int rc = pando_grant_holders(t, c->args[0], (int)a->timeout_ms, &who);
-	r = rc == PANDO_OK ? revoke_all(a, t, who) : app_refused(a, rc, c->args[0]);
-	if (r == OK && who->count == 0)
-		r = look_further(a, t, c->args[0], key_revoke);
-	pando_holders_free(who);
-	pando_close(t);
-	return r;
-}
-
 #define HOLD_OPTS                                                                                  \
 	{ 'w', "wait", "TIME", "give up after this time; 0 means do not wait" },                   \
 		{ 'q', "quiet", NULL, "give up without a message if another client holds it" },    \
@@ -441,8 +240,8 @@ static const struct cmd cmds[] = {
 	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", NULL, census_run,
 		CMD_HERE | CMD_SUBTREE | CMD_READS },
 	{ "holders", "PATH...", "list the holders and waiters of a lock, election or semaphore",
-		holders_opts, holders, CMD_OFFLINE | CMD_READS },
-	{ "revoke", "PATH", "ask the holders to release it", NULL, revoke, CMD_OFFLINE },
+		holders_opts, holders_run, CMD_OFFLINE | CMD_READS },
+	{ "revoke", "PATH", "ask a lock's holders, or one of them, to release it", NULL, revoke_run, 0 },
 	{ 0 },
 };
 

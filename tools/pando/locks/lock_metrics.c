@@ -10,13 +10,15 @@
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/last_run.h"
 
-enum { HOLDERS, WAITERS, SUCCEEDED, READ_AT, METRICS };
+enum { HOLDERS, WAITERS, GUESSED, SUCCEEDED, READ_AT, METRICS };
 
 static const struct {
 	const char *name, *help;
 } metrics[METRICS] = {
 	[HOLDERS] = { "pando_lock_holders", "Holders of a lock, election or semaphore." },
 	[WAITERS] = { "pando_lock_waiters", "Contenders that wait for it." },
+	[GUESSED] = { "pando_lock_guessed",
+		"1 if the holders and waiters are a guess; pando holders says why." },
 	[SUCCEEDED] = { "pando_lock_last_success_timestamp_seconds",
 		"When a job with --once-within last succeeded, or 0." },
 	[READ_AT] = { "pando_lock_read_timestamp_seconds", "When these values were read." },
@@ -39,20 +41,6 @@ static int read_key_lock(struct app *a, const char *path, struct lock_summary *l
 	return r;
 }
 
-/* Many elections are a single ephemeral node, which its owner holds. */
-static int read_node_lock(struct app *a, const char *path, struct lock_summary *lock)
-{
-	struct ask *k = ask_new_quiet();
-	int r = ask_wait(
-		a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
-	if (r == OK && k->reply->stat->ephemeral_owner != 0)
-		lock->holders = 1;
-	else if (k->answered) /* this reports a refusal too */
-		r = census_read_queue(a, path, lock);
-	ask_free(k);
-	return r;
-}
-
 static int read_sample(struct app *a, const char *path, struct sample *ret)
 {
 	struct lock_summary lock = { 0 };
@@ -61,9 +49,10 @@ static int read_sample(struct app *a, const char *path, struct sample *ret)
 		return app_fail(a, USAGE, "%s: a metric's label must be UTF-8", path);
 	int r = keyspace_of(&a->main, path) != NULL
 			? read_key_lock(a, path, &lock)
-			: read_node_lock(a, path, &lock) ?: last_run_read(a, path, true, &last);
+			: census_read_queue(a, path, &lock) ?: last_run_read(a, path, true, &last);
 	ret->values[HOLDERS] = (int64_t)lock.holders;
 	ret->values[WAITERS] = (int64_t)lock.waiters;
+	ret->values[GUESSED] = lock.guess != LOCK_CERTAIN;
 	/* The record lies beside the path, and so outside a grant on just that path. */
 	ret->values[SUCCEEDED] = last.is_hidden ? -1 : last.succeeded_ms / 1000;
 	ret->values[READ_AT] = time(NULL);

@@ -5,7 +5,7 @@ import { changesTable, historyLink, omissions, showVersions, when, withSessionLi
 import { badge, button, card, field, h, note, patch, problem, sentence, sessionLink, table, whileBusy } from './dom.js';
 import { dateTime, hex, plural, unmasked } from './format.js';
 import { repeat } from './live.js';
-import { NUMBERED } from './locks.js';
+import { NUMBERED, holdsBadge } from './locks.js';
 import { historyHref, isWithin, parentOf, treeHref } from './paths.js';
 import { askToRestore, askToUndo } from './undo.js';
 
@@ -38,10 +38,11 @@ function tenuresCard({ tenures, hidden }) {
     tenure.shared && badge('shared')],
   isLeased(tenure.node, tenure.session) ? historyLink(tenure.node) : sessionLink(tenure.session),
   tenure.acquired ? when(tenure.acquired) : h('span.dim', 'earlier'),
-  tenure.ended ? when(tenure.ended) : badge('holds', 'good'),
+  tenure.ended ? when(tenure.ended) : holdsBadge(tenure.guess),
   tenure.ended && endingOf(tenure)];
   return held.length > 0
     && card(h('h2', 'Holders'), table(['Holder', 'Session', 'From', 'Until', 'How it ended'], held.map(row)),
+      [...new Set(held.map(({ guess }) => guess))].map(guess => guess && note(sentence(guess))),
       hidden > 0 && note('You may not read every contender, so one that is shown here may only have been waiting.'));
 }
 

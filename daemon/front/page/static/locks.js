@@ -1,6 +1,6 @@
 // Who holds each lock and who waits for it. The server keeps no list of locks: a lock is a directory with contenders.
 import { attempt, get, getNode, isLeased, urlOf } from './api.js';
-import { badge, button, card, h, note, patch, pathLink, problem, sessionLink, table } from './dom.js';
+import { badge, button, card, h, note, patch, pathLink, problem, sentence, sessionLink, table } from './dom.js';
 import { age, count, dateTime, plural, unmasked } from './format.js';
 import { RECORD_SUFFIX, jobsCard } from './jobs.js';
 import { repeat } from './live.js';
@@ -30,8 +30,10 @@ export async function readLine(path, signal) {
 
 const nameText = id => id === REVOKE_TEXT ? '(asked to release)' : unmasked(id.slice(0, 200)) || '(unnamed)';
 
+export const holdsBadge = guess => badge(guess ? 'may hold' : 'holds', 'good');
+
 /** The table for a result of readLine. A key that is locked does not say since when. */
-export function lineTable({ path, holders, waiters, numWaiters }) {
+export function lineTable({ path, holders, waiters, numWaiters, guess }) {
   const row = (contender, state) => [[state, contender.shared && badge('shared')],
     h('a.name', { href: treeHref(contender.node) }, nameText(contender.id)),
     isLeased(contender.node, contender.session) ? h('span.mono', contender.lease) : sessionLink(contender.session),
@@ -39,9 +41,10 @@ export function lineTable({ path, holders, waiters, numWaiters }) {
     contender.node !== path && h('span', { title: dateTime(contender.since) }, age(contender.since)),
     holders.includes(contender) && button('Revoke', () => askToRevoke(path, contender), { kind: 'quiet' })];
   return h('div.line', table(['State', 'Contender', 'Session', 'Fencing token>', 'In line for>', '>'], [
-    holders.map(holder => row(holder, badge('holds', 'good'))),
+    holders.map(holder => row(holder, holdsBadge(guess))),
     waiters.map((waiter, i) => row(waiter, badge(`waits #${i + 1}`)))].flat()),
-  numWaiters > waiters.length && note(`${count(numWaiters - waiters.length)} more are waiting.`));
+  numWaiters > waiters.length && note(`${count(numWaiters - waiters.length)} more are waiting.`),
+  guess && note(sentence(guess)));
 }
 
 async function scanSessions(signal) {

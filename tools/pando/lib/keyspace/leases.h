@@ -2,6 +2,7 @@
 #ifndef PANDO_TOOL_LEASES_H
 #define PANDO_TOOL_LEASES_H
 
+#include "common/locks/lock_guess.h"
 #include "tools/pando/lib/keyspace/keyspaces.h"
 
 struct lease_name {
@@ -41,6 +42,8 @@ struct lock_summary {
 	/* These describe the first holder. */
 	char id[200];
 	int64_t fence, since_ms;
+
+	enum lock_guess guess;
 };
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */

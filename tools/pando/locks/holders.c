@@ -1,0 +1,186 @@
+#include "tools/pando/locks/holders.h"
+
+#include <semaphore.h>
+#include <string.h>
+
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/threaded.h"
+#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/locks/census.h"
+#include "tools/pando/locks/lock_metrics.h"
+#include "tools/pando/locks/lock_view.h"
+
+/* Sets *ret to whether the path, which has no queue of ZooKeeper's kind, is in a keyspace. */
+static int check_keyspace(struct app *a, const char *path, bool *ret)
+{
+	int r = keyspaces_load(a, &a->main);
+	if (r == OK && keyspaces_are_hidden(&a->main) && names_a_key(path))
+		app_warn(a, "%s may be a locked key; to see that, you need to read %s", path,
+			KEYSPACES_PATH);
+	*ret = r == OK && keyspace_of(&a->main, path) != NULL;
+	return r;
+}
+
+static int read_lock(struct app *a, const char *path, struct lock_view *ret, bool *ret_has_keys)
+{
+	int r = lock_view_read(a, path, ret);
+	*ret_has_keys = false;
+	return r == OK && ret->queue->count == 0 ? check_keyspace(a, path, ret_has_keys) : r;
+}
+
+/* Warns of a guess, or that nobody holds it. The status stays 0, because a free lock often has no node. */
+static void explain(struct app *a, const char *path, const struct lock_view *view)
+{
+	const char *guess = lock_guess_text(view->guess);
+	if (view->guess == LOCK_GUESS_OWNER)
+		app_warn(a, "%s: %s; `why %s` says whose session 0x%llx is", path, guess, path,
+			(unsigned long long)view->owner.session);
+	else if (view->guess == LOCK_GUESS_CONTENT && rc_place_of(path).mark != RC_OTHER)
+		app_warn(a, "%s is a contender's node; give the path of its lock", path);
+	else if (view->guess == LOCK_GUESS_CONTENT)
+		app_warn(a, "%s: %s; see `%s %s`", path, guess,
+			view->stat->num_children > 0 ? "ls -l" : "get", path);
+	else if (guess != NULL)
+		app_warn(a, "%s: %s; see pando-lock(1)", path, guess);
+	else if (view->who.count > 0 || a->out.json)
+		return;
+	else if (view->stat == NULL)
+		app_warn(a, "%s matches no node, so nobody holds it; `locks` lists all locks", path);
+	else if (a->err.terminal)
+		app_warn(a, "%s: nobody holds it; `locks` lists all locks", path);
+}
+
+/* ---- Listing ---- */
+
+static void show_holder(struct out *o, const struct pando_holder *h, bool held,
+	enum lock_guess guess)
+{
+	char since[32];
+	int slot = held ? pando_holder_slot(h) : -1;
+	text_time(since, h->since, o->json);
+	if (o->json) {
+		js_open(o, '{');
+		js_put_bool(o, "held", held);
+		js_put_str(o, "id", h->id);
+		js_put_i64(o, "fence", h->fence);
+		js_put_str(o, "since", since);
+		js_put_str(o, "node", h->node);
+		if (slot >= 0)
+			js_put_i64(o, "slot", slot);
+		lock_guess_json(o, guess);
+		js_close(o, '}');
+		js_end(o);
+		return;
+	}
+	out_in(o, held ? GREEN : DIM, held ? "holds  " : "waits  ");
+	out_fmt(o, "%s  %lld  ", since, (long long)h->fence);
+	out_name(o, contender_name(h->id));
+	if (slot >= 0)
+		out_fmt(o, "  slot %d", slot);
+	out_fmt(o, "  %s\n", h->node);
+}
+
+int holders_run(struct app *a, const struct call *c)
+{
+	const char *path = c->args[0];
+	if (call_has(c, 'm'))
+		return lock_metrics_run(a, c);
+	if (c->n > 1)
+		return app_fail(a, USAGE, "%s: only --metrics takes more than one path", c->args[1]);
+	struct lock_view view = { 0 };
+	bool has_keys = false;
+	int r = app_open(a, &a->main, a->servers) ?: read_lock(a, path, &view, &has_keys);
+	if (has_keys) {
+		r = key_holders(a, path);
+	} else if (r == OK) {
+		for (size_t i = 0; i < view.who.count; i++)
+			show_holder(&a->out, &view.who.holders[i], i < view.who.held, view.guess);
+		explain(a, path, &view);
+	}
+	lock_view_done(&view);
+	return r;
+}
+
+/* ---- Revoking ---- */
+
+struct revocation {
+	sem_t *ended;
+	int result;
+};
+
+static void on_revoked(struct pando *c, int result, void *arg)
+{
+	struct revocation *one = arg;
+	one->result = result;
+	sem_post(one->ended);
+}
+
+static bool is_revocable(const char *node) { return rc_place_of(node).mark != RC_OTHER; }
+
+static int report_revocation(struct app *a, struct pando *t, const char *node, int result)
+{
+	if (!is_revocable(node))
+		return app_fail(a, FAILED,
+			"%s belongs to a recipe that cannot be revoked; stop its program instead", node);
+	if (result == PANDO_WRONG_TIME)
+		return app_fail(a, FAILED,
+			"%s was not revoked: the next in line is named like Curator's LeaderLatch, which would "
+			"never take over after the request; stop the leader's program instead",
+			node);
+	if (result != PANDO_OK && result != PANDO_NO_NODE)
+		return app_refused(a, result, node);
+	if (pando_exists(t, node, NULL, (int)a->timeout_ms, NULL) != PANDO_NO_NODE)
+		app_warn(a,
+			"%s has not been released: its program is still stopping, or ignores the request, "
+			"as Curator's and kazoo's elections do; stop such a program instead",
+			node);
+	return OK;
+}
+
+/* All at once, since each may take the whole wait. A signal must not end that before the ids are back. */
+static int revoke_all(struct app *a, const struct pando_holders *who)
+{
+	struct pando *t;
+	int r = threaded_open(a, &t);
+	if (r != OK)
+		return r;
+	struct revocation *all = rt_calloc(who->held + 1, sizeof *all);
+	sem_t ended;
+	sem_init(&ended, 0, 0);
+	app_catch();
+	for (size_t i = 0; i < who->held; i++) {
+		const char *node = who->holders[i].node;
+		all[i].ended = &ended;
+		int rc = is_revocable(node)
+				 ? pando_grant_revoke_async(t, node, (int)a->timeout_ms, on_revoked, &all[i])
+				 : PANDO_INVALID;
+		if (rc != PANDO_OK)
+			on_revoked(t, rc, &all[i]);
+	}
+	for (size_t left = who->held; left > 0;)
+		left -= sem_wait(&ended) == 0;
+	r = app_interrupted() ? INTERRUPTED : OK;
+	for (size_t i = 0; i < who->held; i++)
+		r = report_revocation(a, t, who->holders[i].node, all[i].result) ?: r;
+	sem_destroy(&ended);
+	rt_free(all);
+	pando_close(t);
+	return r;
+}
+
+int revoke_run(struct app *a, const struct call *c)
+{
+	const char *path = c->args[0];
+	struct lock_view view;
+	bool has_keys;
+	int r = read_lock(a, path, &view, &has_keys);
+	if (has_keys)
+		r = key_revoke(a, path);
+	else if (r == OK && view.who.count > 0)
+		r = revoke_all(a, &view.who);
+	else if (r == OK)
+		explain(a, path, &view);
+	lock_view_done(&view);
+	return r;
+}

@@ -1,0 +1,30 @@
+/* A lock of ZooKeeper's kind, as holders, its metrics, locks and revoke all see it. */
+#ifndef PANDO_LOCK_VIEW_H
+#define PANDO_LOCK_VIEW_H
+
+#include <pando/grant.h>
+
+#include "common/locks/lock_guess.h"
+#include "tools/pando/cli/app.h"
+
+/* It may point into itself, so do not copy it. */
+struct lock_view {
+	struct pando_holders who;
+	enum lock_guess guess;
+	/* The path's own node. It is read only if there is no queue, and is NULL if it is missing. */
+	const struct pando_stat *stat;
+
+	/* What those point into. */
+	struct pando_holders *queue;
+	struct ask *node;
+	struct pando_holder owner;
+};
+
+/* Fills *ret in any case, for lock_view_done, until which `path` must last. OK, or a status after a message. */
+int lock_view_read(struct app *a, const char *path, struct lock_view *ret);
+void lock_view_done(struct lock_view *view);
+
+/* Adds the key "guess" to a JSON object, unless there is none. */
+void lock_guess_json(struct out *o, enum lock_guess guess);
+
+#endif
