@@ -6,7 +6,8 @@
  * the other request, which alone knows the id, from putting it back.
  *
  * Neither write is made while a LeaderLatch is next in line (rc_may_be_curators_latch). One can arrive during the wait,
- * so each read of an election's node is preceded by a look at its successor. */
+ * so each read of an election's node is preceded by a look at its successor. A latch's own node is never written: it
+ * would not react, and a program that compares the leader's id with its own would find that it does not lead. */
 #include <pando/grant.h>
 #include <stdlib.h>
 #include <string.h>
@@ -137,8 +138,9 @@ static void on_successor(struct pando *c, const struct pando_reply *page, void *
 	if (r == NULL)
 		return;
 	bool found = page->names_count > 0;
-	r->obstacle = found && rc_may_be_curators_latch(page->names[0]) ? PANDO_WRONG_TIME
-									: page->result;
+	bool has_latch = rc_may_be_curators_latch(strrchr(r->node, '/') + 1) ||
+			 (found && rc_may_be_curators_latch(page->names[0]));
+	r->obstacle = has_latch ? PANDO_WRONG_TIME : page->result;
 	rc_op_sent(&r->op,
 		!found && page->path != NULL ? read_successor(r, page->path) : read_node(r));
 }

@@ -332,7 +332,7 @@ def revoking(t, page, site):
     latch = "/kafka/controller/_c_00000000-0000-4000-8000-000000000000-latch-"
     with site.client() as client:
         client.must("create", "/kafka/controller")
-        leader = client.must("create", latch, b"broker-1", flags=3)
+        leader = client.must("create", latch.replace("-4000-", "-8000-"), b"broker-1", flags=3)
         page.node("/kafka/controller")
         revoke()
         page.find("#notice", "broker-1 still holds")

@@ -336,6 +336,12 @@ def revoking_other_clients(t, server):
                 client.must("delete", nodes[recipe])
             until(recipe + ": the standby takes over",
                   leads.is_set if recipe == "kazoo" else lambda: holds.lines.count(paths[recipe]) == 2)
+        alone = first_node(client, paths["latch"])
+        for path in paths["latch"], alone:
+            expect(t, pando(server, "revoke", path), 1, "LeaderLatch", f"set {alone} __REVOKE__")
+        t.eq(client.must("exists", alone).version, 0, "a latch without a standby is not written")
+        if not t.real:
+            t.eq(server.api.get("/elections" + paths["latch"])["holders"][0]["irrevocable"], "latch", "nor by the page")
         java.stdin.close()
         holds.thread.join(PATIENCE)
         with Contender(server, "elect", "/revoke-ours") as leader:
@@ -344,6 +350,8 @@ def revoking_other_clients(t, server):
                 until("ours waits", lambda: len(client.must("children", "/revoke-ours")) == 2)
                 expect(t, pando(server, "revoke", "/revoke-ours"), 0)
                 t.ok(standby.acquires(), "and takes over")
+                expect(t, pando(server, "set", first_node(client, "/revoke-ours"), "__REVOKE__"), 0)
+                t.ok(standby.prints("revoked"), "the way for older contenders")
 
 
 def a_latch_follows_an_http_leader(t, server):
@@ -560,7 +568,7 @@ def all_views_agree(t, server):
         for path, names in queues.items():
             wanted[path] = [client.must("create", path + "/" + name, flags=EPHEMERAL_SEQUENTIAL) for name in names][:1]
         for path, nodes in wanted.items():
-            line = server.api.get("/locks" + path).json()
+            line = server.api.get("/locks" + path).json
             guess = line.get("guess")
             t.eq(([one["node"] for one in line["holders"]], guess is None),
                  (nodes, path in ("/view-known", "/view-free")), path + " over HTTP")

@@ -76,6 +76,8 @@ static const char *revoke_obstacle(const struct show_call *show)
 		return "recipe";
 	if (own.family != RC_LATCH)
 		return NULL;
+	if (rc_may_be_curators_latch(own.name))
+		return "latch";
 	for (size_t i = show->at + 1; i < line->count; i++)
 		if (line->places[i].family == RC_LATCH)
 			return rc_may_be_curators_latch(line->places[i].name) ? "latch" : NULL;

@@ -1170,7 +1170,7 @@ components:
           enum: [keyspace, recipe, latch]
           description: |
             Of a holder that `pando revoke` would refuse: it is a key, its recipe is unknown, or a Curator LeaderLatch
-            may be next in line.
+            may lead or be next in line.
         warning:
           type: string
           description: "In the reply to PUT: it waited for a contender with another kind of name."

@@ -238,8 +238,8 @@ void pando_observer_free(struct pando_observer *observer);
 /* Asks the holder of `node` to release it, by replacing its id with `__REVOKE__`, as Curator does. The holder gets
  * PANDO_GRANT_ASKED. The call waits until the node is gone, for up to 5 seconds or half of its timeout, and otherwise
  * puts the id back. The result is PANDO_OK in both cases, and PANDO_NO_NODE if it was gone before. It needs the read
- * and write permissions on the node, and read on an election's path. If Curator's LeaderLatch is next in line, it
- * writes nothing and returns PANDO_WRONG_TIME; see "revoke" in pando-lock(1). */
+ * and write permissions on the node, and read on an election's path. If Curator's LeaderLatch leads or is next in line,
+ * it writes nothing and returns PANDO_WRONG_TIME; see "revoke" in pando-lock(1). */
 int pando_grant_revoke(struct pando *c, const char *node, int timeout_ms);
 int pando_grant_revoke_async(
 	struct pando *c, const char *node, int timeout_ms, pando_result_fn *done, void *arg);

@@ -118,6 +118,7 @@ class Shards:
     def holder(self, t, number, slot):
         worker = self._start(number)
         t.eq(worker.starts(), f"in {slot}", "its slot")
+        until("it has left the queue", lambda: not self._waiters())
         return worker
 
     def standby(self, number):
@@ -159,6 +160,17 @@ def lowering_the_number(t, server, start):
     t.ok("allows 2 at once, but another contender allows 4" in new[0].output.text(), "the warning")
 
 
+def revoking_one_slot(t, server, start):
+    shards = Shards(server, start, "/move")
+    stays, moves, standby = shards.holder(t, 2, 0), shards.holder(t, 2, 1), shards.standby(2)
+    nodes = [line.split()[-1] for line in expect(t, pando(server, "holders", "/move"), 0).splitlines()]
+    if not t.eq(pando(server, "revoke", nodes[-1])[0], 1, "a waiter is refused"):
+        return
+    expect(t, pando(server, "revoke", nodes[1]), 0)
+    t.eq(standby.starts(), "in 1", "the shard moves")
+    t.eq(["revoked" in stop(one) for one in (stays, moves, standby)], [False, True, False], "who was asked")
+
+
 def run(t, test, server):
     with contextlib.ExitStack() as stack:
         def start(line):
@@ -172,7 +184,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server(SETTINGS | {"znode.container.checkIntervalMs": 100}) as server:
         for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track,
-                     raising_the_number, lowering_the_number):
+                     raising_the_number, lowering_the_number, revoking_one_slot):
             runner.run(test.__name__.replace("_", " "), run, test, server)
     runner.finish()
 

@@ -7,6 +7,7 @@
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/keyspace/keyspaces.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/lock_metrics.h"
 #include "tools/pando/locks/lock_view.h"
@@ -46,15 +47,16 @@ static void explain(struct app *a, const char *path, const struct lock_view *vie
 	else if (view->who.count > 0 || a->out.json)
 		return;
 	else if (view->stat == NULL)
-		app_warn(a, "%s matches no node, so nobody holds it; `locks` lists all locks", path);
+		app_warn(
+			a, "%s matches no node, so nobody holds it; `locks` lists all locks", path);
 	else if (a->err.terminal)
 		app_warn(a, "%s: nobody holds it; `locks` lists all locks", path);
 }
 
 /* ---- Listing ---- */
 
-static void show_holder(struct out *o, const struct pando_holder *h, bool held,
-	enum lock_guess guess)
+static void show_holder(
+	struct out *o, const struct pando_holder *h, bool held, enum lock_guess guess)
 {
 	char since[32];
 	int slot = held ? pando_holder_slot(h) : -1;
@@ -87,7 +89,8 @@ int holders_run(struct app *a, const struct call *c)
 	if (call_has(c, 'm'))
 		return lock_metrics_run(a, c);
 	if (c->n > 1)
-		return app_fail(a, USAGE, "%s: only --metrics takes more than one path", c->args[1]);
+		return app_fail(
+			a, USAGE, "%s: only --metrics takes more than one path", c->args[1]);
 	struct lock_view view = { 0 };
 	bool has_keys = false;
 	int r = app_open(a, &a->main, a->servers) ?: read_lock(a, path, &view, &has_keys);
@@ -122,7 +125,14 @@ static int report_revocation(struct app *a, struct pando *t, const char *node, i
 {
 	if (!is_revocable(node))
 		return app_fail(a, FAILED,
-			"%s belongs to a recipe that cannot be revoked; stop its program instead", node);
+			"%s belongs to a recipe that cannot be revoked; stop its program instead",
+			node);
+	if (result == PANDO_WRONG_TIME && rc_may_be_curators_latch(strrchr(node, '/') + 1))
+		return app_fail(a, FAILED,
+			"%s was not revoked: it is named like Curator's LeaderLatch, which ignores the request "
+			"while others take it for the leader's id; stop the leader's program instead. If all "
+			"contenders are of pando 0.5 or older, use `set %s " RC_REVOKE_TEXT "`",
+			node, node);
 	if (result == PANDO_WRONG_TIME)
 		return app_fail(a, FAILED,
 			"%s was not revoked: the next in line is named like Curator's LeaderLatch, which would "
@@ -152,9 +162,9 @@ static int revoke_all(struct app *a, const struct pando_holders *who)
 	for (size_t i = 0; i < who->held; i++) {
 		const char *node = who->holders[i].node;
 		all[i].ended = &ended;
-		int rc = is_revocable(node)
-				 ? pando_grant_revoke_async(t, node, (int)a->timeout_ms, on_revoked, &all[i])
-				 : PANDO_INVALID;
+		int rc = is_revocable(node) ? pando_grant_revoke_async(t, node, (int)a->timeout_ms,
+						      on_revoked, &all[i])
+					    : PANDO_INVALID;
 		if (rc != PANDO_OK)
 			on_revoked(t, rc, &all[i]);
 	}
@@ -169,6 +179,45 @@ static int revoke_all(struct app *a, const struct pando_holders *who)
 	return r;
 }
 
+/* Sets *ret if the path is the lock at which a semaphore's waiters queue. Its holder holds no lease. */
+static int check_gate(struct app *a, const char *path, bool *ret)
+{
+	const char *name = strrchr(path, '/') + 1;
+	if (strcmp(name, RC_GATE) != 0)
+		return OK;
+	struct rt_buf leases;
+	int result = PANDO_NO_NODE;
+	rt_buf_init(&leases, SIZE_MAX);
+	rt_buf_fmt(&leases, "%.*s" RC_LEASES "%c", (int)(name - path), path, 0);
+	int r = tree_stat(a, &a->main, (const char *)leases.p, &result, NULL);
+	rt_buf_done(&leases);
+	*ret = result == PANDO_OK;
+	return r;
+}
+
+/* A waiter is refused: it would not react, and would give up the lock as soon as it got it. */
+static int revoke_contender(struct app *a, const char *node)
+{
+	char *lock = rt_strdup(node);
+	path_up(lock);
+	struct lock_view view;
+	int r = lock_view_read(a, lock, &view);
+	bool is_at_gate = false;
+	r = r ?: check_gate(a, lock, &is_at_gate);
+	size_t at = 0;
+	while (at < view.who.held && strcmp(view.who.holders[at].node, node) != 0)
+		at++;
+	if (r == OK && at < view.who.held && !is_at_gate)
+		r = revoke_all(a, &(struct pando_holders){ 1, 1, &view.who.holders[at] });
+	else if (r == OK)
+		r = app_fail(a, FAILED,
+			"%s holds nothing, so it was not revoked; to remove a waiter, stop its program",
+			node);
+	lock_view_done(&view);
+	rt_free(lock);
+	return r;
+}
+
 int revoke_run(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
@@ -179,6 +228,8 @@ int revoke_run(struct app *a, const struct call *c)
 		r = key_revoke(a, path);
 	else if (r == OK && view.who.count > 0)
 		r = revoke_all(a, &view.who);
+	else if (r == OK && view.stat != NULL && is_revocable(path))
+		r = revoke_contender(a, path);
 	else if (r == OK)
 		explain(a, path, &view);
 	lock_view_done(&view);

@@ -10,7 +10,7 @@ const WAIT = '5s';
 const OBSTACLES = {
   keyspace: ['this is an etcd or Consul lock', 'end its lease with etcdctl lease revoke, or destroy its session'],
   recipe: ['it belongs to a recipe that pando does not know', 'stop its program instead'],
-  latch: ['the next in line is named like Curator’s LeaderLatch, which would never take over after the request',
+  latch: ['the leader or the next in line is named like Curator’s LeaderLatch, which the request would break',
     'stop the leader’s program instead'],
 };
 
