@@ -35,7 +35,7 @@ from transcript import matches  # noqa: E402
 
 PATIENCE = 120
 BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", pages.ROOT / "build"))
-PORT = re.compile(r"(?:(?<=127\.0\.0\.1[:/])|(?<=secureClientPort=))\d+")
+PORT = re.compile(r"(?:(?<=127\.0\.0\.1[:/])|(?<=secureClientPort=))[1-9]\d*")
 PROMPT = "\x1eready"
 STEP = re.compile(pages.FENCE.pattern + r"|^ *<!-- (?P<kind>\$|retry|varies:) (?P<text>[^\n]*?) ?-->$", re.M | re.S)
 
