@@ -61,7 +61,7 @@ def changes_that_would_cost_the_quorum(t, s):
     with s.one_down():
         for edit in "server.2", line(2, FOURTH):
             s.configure(edit)
-            expect(t, s.run("pando setup prod; prod/install --yes"), 1, "quorum", "and the member list")
+            expect(t, s.run("pando setup prod; prod/install --yes"), 1, "quorum", "Nothing was done")
         s.configure(line(2, VOTERS[1]))
         s.must("pando setup prod")
     s.twice(APPLY)
@@ -73,7 +73,7 @@ def a_list_that_has_changed_otherwise(t, s):
     s.has_voters(1, 2)
     expect(t, s.run(APPLY), 0, "is left as it is", "server.3=")
     s.has_voters(1, 2)
-    expect(t, s.run(f"pando setup prod {FOURTH}; prod/install"), 1, "nothing was done", "server.3=")
+    expect(t, s.run(f"pando setup prod {FOURTH}; prod/install"), 1, "Nothing was done", "server.3=")
     t.eq(s.spare.show("MainPID"), "0", "the new host is left alone")
     s.configure("server.4\n" + line(3, VOTERS[2], ":observer"))
     s.twice(APPLY)
@@ -87,18 +87,18 @@ def a_list_that_has_changed_otherwise(t, s):
     s.doctor_is_content()
 
 
-def replacing_a_host(t, s, *options):
+def replacing_a_host(t, s, has_outage=False):
     """A dead host by one with another id. Then back, and there and back with one id, while all are up."""
     first = s.members[0]
     s.spare.must(ERASE)
     first.must("systemctl stop pandod ssh")
     s.configure("server.1\n" + line(4, FOURTH))
-    if options:
-        expect(t, s.run("pando setup prod; prod/install --yes"), 1, "accept an outage with --force")
-    install = f"pando setup prod; prod/install --yes {' '.join(options)} *.deb"
+    if has_outage:
+        expect(t, s.run("pando setup prod; prod/install"), 1, "accept these outages", "add --yes")
+    install = "pando setup prod; prod/install --yes *.deb"
     expect(t, s.run(install), 0, "server 1: removed", "cannot be reached")
     s.has_voters(2, 3, 4)
-    s.check("the replacement of a dead host", sessions_end=bool(options))
+    s.check("the replacement of a dead host", sessions_end=has_outage)
     first.must(ERASE + "; systemctl start ssh")
     for edit, gone in (("server.4\n" + line(1, VOTERS[0]), s.spare), (line(1, FOURTH), first),
                        (line(1, VOTERS[0]), s.spare)):
@@ -124,7 +124,7 @@ def without_reconfig(t, s):
     s.configure("server.2\nserver.3")
     expect(t, s.run("pando setup prod; prod/install --yes"), 1, "a majority of the voters must stay")
     s.configure(line(2, VOTERS[1]) + "\n" + line(3, VOTERS[2]))
-    replacing_a_host(t, s, "--force")
+    replacing_a_host(t, s, has_outage=True)
     s.configure("reconfigEnabled=true")
     s.must(APPLY)
 
@@ -178,7 +178,7 @@ def a_promoted_standby(t, s):
                  "systemctl start pandod")
     until("the standby serves", lambda: s.run("pando sync /")[0] == 0)
     s.configure("server.1\nserver.2\nserver.3\n" + line(5, "zoo5"))
-    expect(t, s.run("pando setup prod; prod/install --yes"), 1, "nothing was done", "server.4 has been promoted")
+    expect(t, s.run("pando setup prod; prod/install --yes"), 1, "Nothing was done", "server.4 has been promoted")
     s.configure("server.5\n" + line(4, FOURTH))
     for _ in range(2):
         s.must("pando setup prod; prod/install --yes")

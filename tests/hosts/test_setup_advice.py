@@ -85,8 +85,12 @@ def installing_on_the_host(t, s):
     s.must(f"echo leaderPriority=0 >>{FIRST}/pando.conf; scp -rp {FIRST} {VOTERS[0]}:files")
     expect(t, host.run("files/install", USER), 1, "use --here")
     expect(t, host.run("files/install --here", USER), 1, "needs root")
+    s.members[1].must("systemctl stop pandod")
+    until("it serves", lambda: s.run(f"pando -s {VOTERS[0]} sync /")[0] == 0)
     expect(t, host.run("sudo files/install --here", USER), 75, "--force")
-    expect(t, host.run("sudo files/install --here --force", USER), 0, "has started")
+    s.members[1].must("systemctl start pandod")
+    in_sync(s.admin)
+    expect(t, host.run("sudo files/install --here", USER), 0, "has started")
     expect(t, host.run("sudo files/install --here; rm -r files", USER), 0, "up to date")
     s.check("an installation on the host")
 

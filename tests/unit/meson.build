@@ -2,6 +2,7 @@ sample_conf = declare_dependency(
   compile_args: '-DPANDO_SAMPLE_CONF="@0@"'.format(meson.project_source_root() / 'daemon/conf/pando.conf.sample'))
 command_text = declare_dependency(sources: files('../../tools/pando/cli/text.c'))
 run_module = declare_dependency(link_with: run_lib, dependencies: run_deps)
+plan_search = declare_dependency(sources: files('plan/search.c'), dependencies: plan_dep)
 
 # A file of tests (unit.h): what it links, and its suites (docs/internals/testing.md).
 unit_tests = {
@@ -47,6 +48,8 @@ unit_tests = {
   'node/test_node_timing': [[node_dep]],
   'node/test_promises': [[node_dep, server_dep]],
   'node/test_readiness': [[node_dep, server_dep]],
+  'plan/test_plan_members': [[plan_search], 'big'],
+  'plan/test_plan_restore': [[plan_search], 'big'],
   'raft/test_raft': [[raft_dep], 'quick'],
   'raft/test_raft_duel': [[raft_dep]],
   'raft/test_raft_large': [[raft_dep]],
@@ -120,6 +123,9 @@ foreach path, row : unit_tests
     override_options: short_lived, build_by_default: false)
   regression_tests += exe
   test(name, exe, protocol: 'tap', suite: row.get(1, []), timeout: 600)
+  if name in ['test_plan_members', 'test_plan_restore']
+    test(name + '-long', exe, env: {'CK_RUN_CASE': 'release'}, protocol: 'tap', suite: 'long', timeout: 7200)
+  endif
   # Every single bit of a directory flipped, where the ordinary run takes some.
   if name in ['test_log', 'test_start']
     test(name + '-long', exe, env: {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}, protocol: 'tap', suite: 'long',

@@ -8,6 +8,7 @@ import select
 import shlex
 import signal
 import subprocess
+from collections.abc import Iterator
 
 import command
 import power_cut
@@ -50,7 +51,7 @@ start() {
     until grep -qi 'listening\\|serving' /run/log; do runs || { cat /run/log; exit 1; }; sleep 0.05; done
 }
 case $* in
-*is-active*) runs ;;
+*is-active*) runs || exit 3 ;;
 *is-enabled*) [ -e $enabled ] ;;
 *ActiveState*) echo inactive ;;
 *disable*) rm -f $enabled; stop ;;
@@ -99,6 +100,7 @@ class LightHosts(Deployment):
             (root / name).mkdir(parents=True)
         (root / "etc/alternatives/awk").symlink_to(os.path.realpath("/usr/bin/awk"))
         (root / "etc/passwd").write_text("root:x:0:0::/:/bin/sh\n")
+        (root / "etc/machine-id").write_text(f"{number:032x}\n")
         (root / "etc/group").write_text("pando:x:0:\n")
         (root / "enter").write_text(ENTER.format(prefix=shlex.join(map(str, self.prefix(number))),
                                                  root=shlex.quote(str(root))))
@@ -151,6 +153,20 @@ class LightHosts(Deployment):
                 f"httpAddress=127.0.0.1:8181\nmaxClientCnxns={100 + n}")
             self.on(n, "systemctl enable pandod; systemctl start pandod")
         self.until(f"pando -s {','.join(host.host + ':2191' for host in self)} status --strict")
+
+    @contextlib.contextmanager
+    def behind_a_bastion(self) -> Iterator[None]:
+        """The administrator reaches the hosts only with ssh."""
+        def rules(verb: str) -> None:
+            for host in self:
+                subprocess.run(["ip", "rule", verb, "iif", "lo", "to", host.host, "prohibit"], check=True)
+
+        rules("add")
+        try:
+            assert self.shell("pando status")[0] == command.NO_SERVER
+            yield
+        finally:
+            rules("delete")
 
     def power_off(self, number: int) -> None:
         self.on(number, "systemctl stop pandod")

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """DIR/install applies edited server lines. tests/hosts/test_members.py has more, with systemd and applications."""
 
+import base64
+import hashlib
 import pathlib
 import re
+import shutil
 import sys
 
 sys.dont_write_bytecode = True
@@ -37,11 +40,12 @@ def with_reconfig(t):
         expect(t, d.shell("prod/install"), 1, f"Not finished: {spare}.")
         (d.root(4) / "down").unlink()
         edit(d, re.escape(spare), c)
-        d.run(INSTALL + "; prod/bootstrap")
-        before = d.on(2, "cat /run/pid")
-        edit(d, re.escape(a), spare)
-        expect(t, d.shell(INSTALL), 1, "Nothing was done", "--yes")
-        expect(t, d.shell("prod/install --yes"), 0, f"server 1: {spare} votes")
+        with d.behind_a_bastion():
+            d.run(INSTALL + "; prod/bootstrap")
+            before = d.on(2, "cat /run/pid")
+            edit(d, re.escape(a), spare)
+            expect(t, d.shell(INSTALL), 1, "Nothing was done", "--yes")
+            expect(t, d.shell("prod/install --yes"), 0, f"server 1: {spare} votes", f"{a}: is no longer a member")
         t.eq((voters(d), runs(d, 1)), ([("1", spare), ("2", b), ("3", c)], False), "a move")
         d.on(3, "systemctl stop pandod")
         (d.root(3) / "down").touch()
@@ -49,21 +53,28 @@ def with_reconfig(t):
         expect(t, d.shell(INSTALL), 1, f"server 3: {c} votes", "Not finished")
         (d.root(3) / "down").unlink()
         d.until("pando members --remove 3")
-        expect(t, d.shell(f"pando setup prod {a}; prod/install"), 1, "nothing was done", "server.3 has been removed")
+        expect(t, d.shell(f"echo server.4={a}:2888:3888 >>prod/ensemble.conf; prod/install"), 1,
+               "Nothing was done", "server.3 has been removed")
         t.eq((len(voters(d)), d.on(2, "cat /run/pid")), (2, before), "the voters, and a member that stays")
+
+
+def by_hand(d, settings):
+    """Three members, adopted. The fourth host is spare."""
+    lines = "".join(f"server.{n}={d[n].host}:2899:3899\n" for n in (1, 2, 3))
+    for n in 1, 2, 3:
+        d.on(n, f"mkdir /var/lib/pando/zk; echo {n} >/var/lib/pando/zk/myid")
+        (d.root(n) / "etc/pando/pando.conf").write_text(
+            f"dataDir = /var/lib/pando/zk\nclientPort=2191\n{settings}{lines}")
+        d.on(n, "systemctl restart pandod")
+    d.until(f"pando -s {','.join(d[n].host + ':2191' for n in (1, 2, 3))} status --strict")
+    d.run(f"pando setup prod --pull {d[1].host}; prod/install")
 
 
 def adopted(t):
     """It has no TLS, super user or reconfig, and its own ports, data directory and myid files."""
     with LightHosts(t.server_class, 4) as d:
-        a, b, c, spare = (host.host for host in d)
-        lines = "".join(f"server.{n}={d[n].host}:2899:3899\n" for n in (1, 2, 3))
-        for n in 1, 2, 3:
-            d.on(n, f"mkdir /var/lib/pando/zk; echo {n} >/var/lib/pando/zk/myid")
-            (d.root(n) / "etc/pando/pando.conf").write_text(f"dataDir = /var/lib/pando/zk\nclientPort=2191\n{lines}")
-            d.on(n, "systemctl restart pandod")
-        d.until(f"pando -s {a}:2191,{b}:2191,{c}:2191 status --strict")
-        d.run(f"pando setup prod --pull {a}; prod/install")
+        _, b, c, spare = (host.host for host in d)
+        by_hand(d, "")
         d.run(f"pando create /kept yes; pando setup prod {spare}")
         edit(d, r"server\.1=.*\n", "")
         for _ in range(2):
@@ -72,14 +83,85 @@ def adopted(t):
         t.eq(d.run(f"pando -s {spare}:2191 get /kept").strip(), "yes", "the new member's tree")
 
 
+def a_refused_move(t):
+    with LightHosts(t.server_class, 4) as d:
+        a, b, c, spare = (host.host for host in d)
+        digest = base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()
+        by_hand(d, f"reconfigEnabled=true\nDigestAuthenticationProvider.superDigest=super:{digest}\n")
+        install = "PANDO_AUTH=digest:super:secret prod/install "
+        edit(d, re.escape(a), spare)
+        before = d.pids(), d.files()
+        expect(t, d.shell(INSTALL + " --yes"), 1, "Nothing was done", "super user")
+        expect(t, d.shell(install + "--dry-run"), 0, "would ask", f"{a}: would stop", f"would become {spare}")
+        t.eq((d.pids(), d.files()), before, "the hosts")
+
+        # The password goes missing only for the reconfig itself.
+        wrapper = d.machines / "forgetful/pando"
+        wrapper.parent.mkdir()
+        wrapper.write_text('#!/bin/sh\ncase $* in *--add*) unset PANDO_AUTH ;; esac\n'
+                           'exec "${0%/*}/../bin/pando" "$@"\n')
+        wrapper.chmod(0o755)
+        text = expect(t, d.shell(f"PATH=$PWD/machines/forgetful:$PATH {install} --yes"), 1, "stays as it was")
+        t.eq(("Erase" in text, runs(d, 1), runs(d, 4)), (False, True, False), text)
+        expect(t, d.shell(install + "--yes"), 0, "Erase it")
+        t.eq((voters(d), runs(d, 1)), ([("1", spare), ("2", b), ("3", c)], False), "the move")
+
+
+def a_dead_host(t, number, settings):
+    with LightHosts(t.server_class, 4) as d:
+        a, b, c, spare = (host.host for host in d)
+        by_hand(d, settings)
+        d.run("pando create /kept yes")
+        d.power_off(3)
+        d.until("pando sync /")
+        edit(d, re.escape(f"server.3={c}"), f"server.{number}={spare}")
+        before = d.pids(), d.files()
+        expect(t, d.shell(INSTALL), 1, "accept these outages", "add --yes")
+        t.eq((d.pids(), d.files()), before, "the hosts")
+        expect(t, d.shell("prod/install --yes"), 0, f"{spare} votes")
+        t.eq(voters(d), [("1", a), ("2", b), (str(number), spare)], "the voters")
+        t.eq(d.run(f"pando -s {spare}:2191 get /kept").strip(), "yes", "the new member's tree")
+
+
+def on_the_hosts(t, is_adopted):
+    def install(number):
+        shutil.copytree(d.directory / "hosts" / d[number].host, d.root(number) / "var/files", dirs_exist_ok=True)
+        text = d.on(number, "/var/files/install --here || echo status $?")
+        return int("".join(re.findall(r"status (\d+)$", text)) or 0), text
+
+    with LightHosts(t.server_class, 3) as d:
+        if is_adopted:
+            d.configure_by_hand()
+            d.run(f"pando setup prod --pull {d[1].host}; prod/install")
+        else:
+            d.install(3, "ssl.clientAuth=need\n")
+            d.run("prod/bootstrap")
+        d.run("echo maxSessions=5000 >>prod/ensemble.conf; pando setup prod")
+        d.power_off(3)
+        d.until(f"pando -s {d[1].host}:{2191 if is_adopted else 2181} sync /")
+        before = d.pids()
+        expect(t, install(1), 75, "quorum")
+        t.eq(d.pids(), before, "no restart while a member is down")
+        d.power_on(3)
+        for number in 1, 2, 3:
+            d.until("pando status")
+            expect(t, install(number), 0, "has started")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
-        "--adopted", action="store_true", help="the case that restarts the members instead")))
+        "--adopted", action="store_true", help="the cases that restart the members instead")))
     ensemble.enter()
     if ensemble.uncuttable is not None:
         pandotest.skip(ensemble.uncuttable)
     if t.options.adopted:
         t.run("an adopted ensemble replaces a member by restarts", adopted)
+        t.run("a move whose reconfig is refused leaves the member running", a_refused_move)
+        t.run("without reconfig, a dead host is replaced", a_dead_host, 3, "")
+        t.run("likewise with a new id, and without mntr", a_dead_host, 4, "4lw.commands.whitelist=srvr\n")
+        for is_adopted in False, True:
+            t.run(f"--here restarts a member that can be spared, {'without' if is_adopted else 'with'} TLS",
+                  on_the_hosts, is_adopted)
     else:
         t.run("a name is corrected, a member moves, and another's change is respected", with_reconfig)
     t.finish()

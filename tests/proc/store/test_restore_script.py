@@ -7,6 +7,8 @@ import pathlib
 import pty
 import re
 import shutil
+import signal
+import subprocess
 import sys
 
 sys.dont_write_bytecode = True
@@ -14,6 +16,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
+import releases  # noqa: E402
 from command import expect  # noqa: E402
 from light_hosts import QUICK, LightHosts  # noqa: E402
 
@@ -67,6 +70,51 @@ def refusals(t, s):
     expect(t, s.shell(RESTORE + "--yes"), 1, "server 3 is a member", "Nothing was changed")
     s.run(f"mv unknown prod/hosts/{s[3].host}")
     t.eq((s.pids(), leftovers(s)), (before, []), "no member was stopped, and nothing is left")
+
+
+def no_route_to_the_client_port(t, s):
+    before = s.pids()
+    with s.behind_a_bastion():
+        expect(t, s.shell(RESTORE), 1, "The ensemble is serving", "add --yes", "Nothing was changed")
+        expect(t, s.shell(RESTORE + "--dry-run"), 0, "would ask", f"{s[3].host}: would quarantine")
+    t.eq((s.pids(), leftovers(s), list(s.directory.glob("restore.*"))), (before, [], []), "nothing has happened")
+
+
+def behind_a_bastion(t, s):
+    for words in "--subtree /value", "--again":
+        write(s, "unsaved")
+        with s.behind_a_bastion():
+            expect(t, s.shell(RESTORE + words), 0)
+        t.eq(value(s), "monday", words)
+
+
+def members_that_do_not_answer(t, s):
+    pids = list(map(int, s.pids()))
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    expect(t, s.shell("prod/restore --from-survivors"), 1, "may be serving", "add --yes", "Nothing was changed")
+    for pid in pids:
+        os.kill(pid, signal.SIGCONT)
+    s.until("pando status")
+
+
+def begun_by_an_older_release(t, s):
+    def released(path):
+        shown = subprocess.run(["git", "-C", pandotest.ROOT, "show", f"{releases.COMMITS['0.7.0']}:{path}"],
+                               capture_output=True, text=True, check=False)
+        if shown.returncode != 0:
+            t.skip("the script of 0.7.0 is not in git's history")
+        return re.sub(r"(?m)^\. (tools/\S+)\n", lambda line: released(line[1]), shown.stdout)
+
+    (s.directory / "older").write_text(released("tools/pando/setup/scripts/restore.sh"))
+    for point, phase in (12, "stop"), (18, "replace"), (24, "start"):
+        write(s, phase)
+        t.ok(s.interrupted("sh prod/older monday --again", point), "an interruption")
+        t.ok(f"phase={phase}" in s.run("cat prod/restore.progress"), phase)
+        text = expect(t, s.shell(RESTORE + "--yes"), 0, "The ensemble serves")
+        t.eq(value(s), "monday", "the backup's tree")
+        s.run(way_back(text) + " --subtree /value")
+        t.eq(value(s), phase, "the way back")
 
 
 def a_new_key(t, s):
@@ -265,12 +313,15 @@ def other_scripts_in_between(t, s):
 
 
 def run(t, name, cases, voters, observers=0, settings=""):
+    titles = [f"{name}: {case.__name__.replace('_', ' ')}" for case, *_ in cases]
+    if not any((t.options.only or "") in title for title in titles):
+        return
     with LightHosts(t.server_class, voters + observers) as s:
         s.install(voters, QUICK + settings)
         s.run("prod/bootstrap")
         s.run("pando create /value monday; " + TAKE + "monday")
-        for case, *arguments in cases:
-            t.run(f"{name}: {case.__name__.replace('_', ' ')}", case, s, *arguments)
+        for title, (case, *arguments) in zip(titles, cases):
+            t.run(title, case, s, *arguments)
 
 
 def main():
@@ -280,7 +331,8 @@ def main():
     if ensemble.uncuttable:
         pandotest.skip(ensemble.uncuttable)
     if not t.options.all:
-        run(t, "three hosts", [[a_new_key], [refusals], [subtree], [interruptions, [18]]], 3)
+        run(t, "three hosts", [[a_new_key], [refusals], [no_route_to_the_client_port], [subtree],
+                               [interruptions, [18]]], 3)
     else:
         # Empty members of this one would bootstrap a tree if they were started too early.
         run(t, "by hand", [[restore_and_go_back], [a_backup_on_a_member], [interruptions, range(1, 100)],
@@ -288,6 +340,7 @@ def main():
             3, 0, "dataLogDir=logs\ndb.autocreate=true\n")
         run(t, "mistakes", [[unknown_members], [an_outdated_directory], [changes_that_a_lost_host_has_missed],
                             [other_scripts_in_between]], 3)
+        run(t, "obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_an_older_release]], 3)
         run(t, "a standby", [[restore_and_go_back], [a_lost_site]], 3, 1)
         run(t, "one host", [[restore_and_go_back]], 1)
     t.finish()

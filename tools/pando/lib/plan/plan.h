@@ -15,25 +15,25 @@ enum step_kind {
 	STEP_SAY, /* TEXT */
 	STEP_ASK, /* OPTION QUESTION: end the run unless the answer is yes, which counts as --yes */
 	STEP_LOOK, /* gather new facts, add `begun`, and plan again; the later steps are a forecast */
-	STEP_WAIT, /* SECONDS TEXT: the same after a pause; fail once this step has recurred for so long */
+	STEP_WAIT, /* SECONDS TEXT: pause, and plan with new facts; fail once it has recurred for so long */
 	STEP_FAIL, /* TEXT */
 
 	STEP_CHECK, /* HOST: fail if its later steps can be seen to fail; changes nothing */
 	STEP_TRY,   /* HOST: verify the backup there; changes nothing */
-	/* [HOST] PHASE ZXID LOST...: durably, with the source and the ways back, of which `stop` leaves none. HOST is the
-	 * fact `first`. */
+	/* [HOST] PHASE ZXID LOST...: durably, with the source and the ways back, of which `stop` leaves none.
+	 * HOST is the fact `first`. */
 	STEP_RECORD,
-	STEP_STOP,    /* HOST: also across a boot; yields tree, term, index and aside, for the next plan only */
-	STEP_BACK,    /* HOST PATH: a way back, for the next record */
-	STEP_DISCARD, /* POD: delete its volume */
+	STEP_STOP, /* HOST: also across a boot; yields tree, term, index and aside, for the next plan only */
+	STEP_BACK,       /* HOST PATH: a way back, for the next record */
+	STEP_DISCARD,    /* POD: delete its volume */
 	STEP_QUARANTINE, /* HOST: stop it, and pandod --set-aside */
 	STEP_RESTORE,    /* HOST ZXID: pandod --restore, with --after-zxid unless that is 0 */
 	STEP_PROMOTE,    /* HOST: pandod --new-ensemble */
 	STEP_START,      /* HOST [alone]: alone, a restored tree does not wait for a majority */
 	STEP_INITIALIZE, /* HOST: allow it to bootstrap */
 
-	/* HOST [OPTION]: run its script, which yields the fact `install`. --safe and --unsafe say whether it may restart a
-	 * running server; without them it plans that itself. --restart starts a stopped one. */
+	/* HOST [OPTION]: run its script, which yields the fact `install`. --safe and --unsafe say whether it may
+	 * restart a running server; without them it plans that itself. --restart starts a stopped one. */
 	STEP_INSTALL,
 	STEP_RETIRE, /* HOST: stop it for good; yields `retired` */
 	STEP_RECONFIG, /* HOST ID VERSION [VALUE]: through HOST; yields `sent`, or `refused` and `error` */

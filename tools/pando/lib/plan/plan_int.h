@@ -47,6 +47,8 @@ const struct plan_host *survey_contact(
 
 /* The id that the host runs with, or else that of its line; -1 without either. */
 int host_id(const struct plan_host *host);
+/* Whether that is the id of neither of its lines. */
+bool host_has_other_id(const struct plan_host *host);
 /* Whether its server has answered at all. */
 bool host_answers(const struct plan_host *host);
 /* Whether the two are known to have different trees. */

@@ -300,6 +300,8 @@ static void ask(const struct change *c, bool has_outage)
 			plan_addf(c->p, STEP_ASK, NULL, "--yes Remove");
 		plan_append(c->p, "%s %sserver %d at %s", has_asked ? " and" : "",
 			m->listed.votes ? "the vote of " : "", m->id, m->from->name);
+		if (departs(m) && m->from->unreachable)
+			plan_append(c->p, " (which cannot be reached, and must stay down)");
 		has_asked = true;
 	}
 	if (has_asked)
@@ -554,9 +556,13 @@ static void begin(struct change *c)
 	if (c->is_edited && !c->has_list && c->now.witness != NULL)
 		hold(c, "the member list cannot be read: %s. Repair that, or log in as the super user",
 			c->f->error ?: "no member that serves can be reached");
-	check_other_changes(c);
 	if (can_edit)
 		check_hosts(c);
+	FOR_HOSTS (h, c->f)
+		if (h->wanted.value != NULL && h->state == HOST_SERVING && host_has_other_id(h))
+			hold(c, "%s runs as server %d, and cannot become server %d. Correct its server line",
+				h->name, host_id(h), h->wanted.id);
+	check_other_changes(c);
 	bool has_outage = can_edit && !c->by_reconfig && check_restarts(c);
 	if (c->has_list || (!c->by_reconfig && !is_first_day(c)))
 		ask(c, has_outage);

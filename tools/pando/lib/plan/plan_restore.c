@@ -285,14 +285,34 @@ static void await_new_tree(
 			h->name, model->name);
 }
 
+/* Whether the first member has lost the new tree before passing it on. Empty members may then have bootstrapped one,
+ * whose zxids give it away. */
+static bool new_tree_is_gone(const struct restore *r)
+{
+	const struct plan_host *serving = member_in(r, HOST_SERVING);
+	if (serving == NULL)
+		return r->first->state == HOST_EMPTY;
+	return !r->f->pods && !from_survivors(r) && serving->zxid < r->zxid;
+}
+
 static void confirm(struct restore *r)
 {
 	r->keeps_lost = true;
-	FOR_HOSTS (h, r->f)
+	if (new_tree_is_gone(r))
+		plan_addf(r->p, STEP_WAIT, NULL,
+			"%d %s no longer has the new tree. To begin anew, add --again", ELECTION_S,
+			r->first->name);
+	FOR_HOSTS (h, r->f) {
+		/* A pod does not say whether it is empty. */
+		if (takes_part(r, h) && r->f->pods && h->state != HOST_SERVING)
+			plan_addf(r->p, STEP_WAIT, NULL,
+				"%d %s does not serve yet. If its log shows that it will not, "
+				"add --again to begin anew",
+				RECOVERY_S, h->name);
 		if (takes_part(r, h))
 			await_new_tree(r, h, r->first);
-	if (r->zxid < r->first->zxid)
-		r->zxid = r->first->zxid;
+	}
+	r->zxid = r->first->zxid ?: r->zxid;
 	record(r, "done");
 	plan_addf(r->p, STEP_SAY, NULL, "The ensemble serves.");
 }
@@ -322,9 +342,8 @@ static bool needs_only_start(struct restore r)
 	/* If only the last record is missing, --again asks for a new restore. */
 	if (f->phase == PHASE_SERVE && f->again && all_serve)
 		return false;
-	/* The newly lost may have got their votes already. */
-	return member_in(&r, HOST_SERVING) != NULL ||
-	       (r.first->state != HOST_EMPTY && (!has_lost_more || has_majority(&r)));
+	/* The newly lost may have got their votes already, and be missed for a quorum. */
+	return !new_tree_is_gone(&r) && (!has_lost_more || member_in(&r, HOST_SERVING) != NULL);
 }
 
 /* P2 */
@@ -429,7 +448,9 @@ void plan_restore(struct plan *p)
 		start_members(&r);
 	} else if (f->phase == PHASE_REPLACE &&
 		   (from_survivors(&r) || member_in(&r, HOST_SERVING) == NULL)) {
-		r.keeps_lost = f->pods; /* their volumes may be gone */
+		/* A lost pod's volume may be going, so it stays out unless no other voter is left. */
+		FOR_HOSTS (h, f)
+			r.keeps_lost |= f->pods && h->wanted.votes && !h->lost && !h->was_lost;
 		check_members(&r);
 		resume_replacing(&r);
 	} else {

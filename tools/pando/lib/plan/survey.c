@@ -16,6 +16,13 @@ int host_id(const struct plan_host *host)
 	return host->wanted.value != NULL ? host->wanted.id : -1;
 }
 
+bool host_has_other_id(const struct plan_host *host)
+{
+	int id = host_id(host);
+	return (host->wanted.value == NULL || host->wanted.id != id) &&
+	       (host->applied.value == NULL || host->applied.id != id);
+}
+
 bool host_answers(const struct plan_host *host) { return host->state >= HOST_REJECTS; }
 
 bool host_trees_differ(const struct plan_host *a, const struct plan_host *b)
@@ -49,7 +56,7 @@ static const struct plan_host *best_supported(const struct plan_facts *f)
 	int most = 0;
 	FOR_HOSTS (h, f) {
 		int support = 0;
-		if (h->state != HOST_SERVING)
+		if (h->state != HOST_SERVING || host_has_other_id(h))
 			continue;
 		FOR_HOSTS (other, f)
 			if (other == h || plan_same_text(other->tree, h->tree))
@@ -102,6 +109,9 @@ struct survey survey_of(const struct plan_facts *f, const struct plan_host *memb
 
 bool survey_serves(const struct survey *s, const struct plan_host *host)
 {
+	/* What is said of a moving member's id may be about its old host. */
+	if (host->state != HOST_SERVING && host->applied.value == NULL)
+		return false;
 	return s->witness != NULL && host_id(host) >= 0 && !is_known_not_to_serve(host) &&
 	       !host_trees_differ(host, s->witness) && id_set_has(&s->serving, host_id(host));
 }

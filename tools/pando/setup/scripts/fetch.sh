@@ -7,19 +7,18 @@
 # shellcheck shell=sh
 set -eu
 . tools/pando/setup/scripts/library.sh
-. tools/pando/setup/scripts/member_list.sh
+. tools/pando/setup/scripts/look.sh
+. tools/pando/setup/scripts/act.sh
 umask 077
 
 if [ "$1" = members ]; then
-	# shellcheck source=/dev/null
-	. "$2/admin.env"
-	applied=''
-	read_members || listed=''
-	# A voter that is catching up is an observer only for the moment, but a promoted observer stays a voter.
-	for id in $(ids_in "$listed"); do
-		if votes_in "$current" "$id"; then list=$current; else list=$listed; fi
-		echo "server.$id=$(value_in "$list" "$id")"
-	done >"$2/.pull/.running"
+	read_setup "$2"
+	share_connections "${hosts%% *}"
+	# shellcheck disable=SC2086 # lists of hosts
+	reach $hosts $former 2>/dev/null
+	seen=$(look_at_all)
+	contact=$(printf '%s\n' "$seen" | tell contact)
+	{ printf '%s\n' "$seen" && [ -n "$contact" ] && read_list "$contact"; } | tell lines >"$2/.pull/.running"
 	exit
 fi
 

@@ -16,6 +16,8 @@ pending=/run/pando-install
 POSTPONED=75
 PATIENCE_S=600
 . tools/pando/setup/scripts/outdated.sh
+. tools/pando/setup/scripts/look.sh
+. tools/pando/setup/scripts/act.sh
 . tools/pando/setup/scripts/restart.sh
 
 # ---- On the host, as root ----
@@ -297,6 +299,7 @@ install_here() {
 	check_keys
 	check_revision
 	check_id
+	check_software "$@"
 	if ! $force; then
 		check_trust
 		check_edits
@@ -304,6 +307,7 @@ install_here() {
 	refuse_conflicts
 	if $dry_run; then
 		show_differences
+		show_restart
 		return
 	fi
 	had=$(software)
@@ -317,7 +321,7 @@ install_here() {
 	finish_moving_trust
 }
 
-here=false dry_run=false restart=false force=false safe=false nested=false changed=false options='' kind=''
+here=false restart=false force=false safe=false nested=false changed=false options='' kind=''
 for word; do
 	shift
 	case $word in
@@ -328,6 +332,8 @@ for word; do
 	--dry-run) dry_run=true options="$options $word" ;;
 	--safe) safe=true ;;
 	--nested) nested=true ;;
+	--unsafe) judged=true ;;
+	--check) check=true ;;
 	*.deb | *.tar.gz)
 		[ -f "$word" ] || die "$word: no such package"
 		case $kind:$word in
@@ -342,6 +348,7 @@ for word; do
 done
 if $here; then
 	install_here "$@"
+	await_return
 else
 	$nested || [ ! -e "$dir/../../admin.env" ] || run_setup "${dir%/hosts/*}"
 	install_remotely "$@"

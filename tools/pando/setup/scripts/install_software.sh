@@ -40,7 +40,6 @@ finish_dpkg() {
 
 # Upgrading pando-server restarts it.
 install_packages() {
-	command -v apt-get >/dev/null || die "this host cannot install Debian packages; name the static archive instead"
 	with_server=false
 	for package; do
 		[ "$(dpkg-deb -f "$package" Package)" != pando-server ] || with_server=true
@@ -57,7 +56,6 @@ install_packages() {
 		apt-get -qq update || true
 		plan=$(apt-get -s install "$@") || die "$plan"
 	fi
-	case $plan in *DOWNGRADED*) refuse_downgrade ;; esac
 	case $plan in *"Inst pando-server "*) require_restart_is_safe "the package" ;; esac
 	apt_get --allow-downgrades install "$@"
 	# dpkg syncs its own files, but not what the packages' scripts write, such as the user.
@@ -66,27 +64,22 @@ install_packages() {
 
 version_of() { "$1" --version | awk '{ sub(/-/, "~", $2); print $2; exit }'; }
 
-# unpack_archive ARCHIVE...: sets top to the directory with the one for this processor.
+cpu() { uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/'; }
+fits_cpu() { case $(tar -tzf "$1" | sed -n 1p) in pando-*-linux-"$(cpu)"/) ;; *) false ;; esac }
+
+# unpack_archive ARCHIVE...: sets top to the directory with the one for this CPU.
 unpack_archive() {
-	cpu=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 	rm -rf "$unpacked"
 	mkdir -m 700 "$unpacked"
 	for archive; do
-		case $(tar -tzf "$archive" | sed -n 1p) in
-		pando-*-linux-"$cpu"/) tar -xzpf "$archive" -C "$unpacked" --no-same-owner ;;
-		esac
+		! fits_cpu "$archive" || tar -xzpf "$archive" -C "$unpacked" --no-same-owner
 	done
 	set -- "$unpacked"/*/sbin/pandod
-	if [ $# != 1 ] || [ ! -x "$1" ]; then
-		rm -rf "$unpacked"
-		die "name exactly one archive for this host, pando-VERSION-linux-$cpu.tar.gz"
-	fi
+	[ -x "$1" ] || die "the archive has no sbin/pandod; name the static archive of a release"
 	top=${1%/sbin/pandod}
 }
 
 install_archive() {
-	! has_package pando-server ||
-		die "the archive would hide the package pando-server; name packages instead, or remove that one first"
 	unpacked=/usr/local/.pando-new pandod=/usr/local/sbin/pandod
 	trap 'rm -rf $unpacked' EXIT
 	unpack_archive "$@"
@@ -105,6 +98,36 @@ install_archive() {
 	systemd-sysusers /usr/local/lib/sysusers.d/pando.conf
 	systemctl daemon-reload
 	sync -f /etc /usr/local
+}
+
+# check_package PACKAGE
+check_package() {
+	command -v apt-get >/dev/null || die "this host cannot install Debian packages; name the static archive instead"
+	name=$(dpkg-deb -f "$1" Package) || die "a package is damaged; download it again"
+	has "all $(dpkg --print-architecture)" "$(dpkg-deb -f "$1" Architecture)" ||
+		die "the package $name is for another CPU; name those for $(dpkg --print-architecture)"
+	next=$(dpkg-deb -f "$1" Version) present=''
+	! has_package "$name" || present=$(dpkg-query -W -f '${Version}' "$name")
+	dpkg --compare-versions "$present" le "$next" || refuse_downgrade
+	! $dry_run || [ "$present" = "$next" ] || is_surplus "$1" || say "would install $name $next"
+}
+
+# check_archives ARCHIVE...
+check_archives() {
+	! has_package pando-server ||
+		die "the archive would hide the package pando-server; name packages instead, or remove that one first"
+	[ "$(for archive; do ! fits_cpu "$archive" || echo; done | wc -l)" = 1 ] ||
+		die "name exactly one archive for this host, pando-VERSION-linux-$(cpu).tar.gz"
+	! $dry_run || say "would unpack the archive in /usr/local"
+}
+
+# check_software PACKAGE...: what can be known without changing anything.
+check_software() {
+	case $* in
+	'') ;;
+	*.deb) for package; do check_package "$package"; done ;;
+	*) check_archives "$@" ;;
+	esac
 }
 
 install_software() {

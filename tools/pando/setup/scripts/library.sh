@@ -20,7 +20,17 @@ show_usage() {
 }
 
 # quote WORD...: prints them so that a shell reads the same words.
-quote() { for quote_word; do printf "'%s' " "$(printf '%s\n' "$quote_word" | sed "s/'/'\\\\''/g")"; done; }
+quote() {
+	for quote_word; do
+		case $quote_word in *\'*) quote_word=$(printf '%s\n' "$quote_word" | sed "s/'/'\\\\''/g") ;; esac
+		printf "'%s' " "$quote_word"
+	done
+}
+
+# has LIST WORD
+has() { case " $1 " in *" $2 "*) ;; *) return 1 ;; esac }
+
+one_line() { printf %s "$1" | tr '\r\n' '  '; }
 
 # setting FILE KEY: prints the last value of KEY, a basic regular expression, or nothing.
 setting() { sed -n "s/^[[:space:]]*$2[[:space:]]*[=:[:space:]][[:space:]]*//p" "$1" | sed -n '$s/[[:space:]]*$//p'; }
@@ -74,14 +84,18 @@ hosts_of() (
 	done
 )
 
-# The directory with the sockets of shared connections, and the password for sudo. Either may be empty.
-sockets='' password=''
+# The directory with the sockets of shared connections, the password for sudo, and the hosts that ssh has not reached.
+# Each may be empty.
+sockets='' password='' down=''
 
 # Without the keepalive, a script would wait for hours for a host that has lost power.
-ssh() {
-	command ssh -o ServerAliveInterval=15 \
-		${sockets:+-o ControlMaster=auto -o ControlPersist=300 -o "ControlPath=$sockets/%C"} "$@"
+ssh_options() {
+	echo "-o ServerAliveInterval=15" \
+		"${sockets:+-o ControlMaster=auto -o ControlPersist=300 -o ControlPath=$sockets/%C}"
 }
+
+# shellcheck disable=SC2046 # a list of options
+ssh() { command ssh $(ssh_options) "$@"; }
 
 # share_connections HOST: keeps one connection to each host until the script exits, unless the user's settings for this
 # host do that already. A person then logs in only once. It also keeps $stage, since logind removes a user's files from
@@ -121,6 +135,7 @@ read_secret() (
 # for one terminal, and so would ask at every step.
 ask_for_password() {
 	for asking; do
+		! has "$down" "$asking" || continue
 		refusal=$(ssh -n -o ConnectTimeout=10 "$asking" 'env LC_ALL=C sudo -n sh -c :' 2>&1) && continue
 		case $refusal in *"is required"*) ;; *) continue ;; esac
 		if ! (exec </dev/tty) 2>/dev/null; then
@@ -175,35 +190,5 @@ install_host() (
 	script=$1/hosts/$2/install
 	shift 2
 	exec 7<&0
-	printf '%s\n' "$sockets" "$password" | sh "$script" --nested "$@" 8<&0 <&7 7<&-
+	printf '%s\n' "$sockets" "$password" "$down" | sh "$script" --nested "$@" 8<&0 <&7 7<&-
 )
-
-# ---- Asking the members; these need admin.env ----
-
-# address_of HOST: prints its entry in PANDO_SERVERS. A host that has none gets the port of the last.
-address_of() (
-	case $1 in *:*) set -- "[$1]" ;; esac
-	case ,$PANDO_SERVERS in
-	*,"$1":*) port=,$PANDO_SERVERS && port=${port#*,"$1":} && port=${port%%,*} ;;
-	*) port=${PANDO_SERVERS##*:} ;;
-	esac
-	printf '%s\n' "$1:$port"
-)
-
-# read_admin_env DIR: also adds the hosts whose lines are gone, but which may still be members, to PANDO_SERVERS.
-read_admin_env() {
-	# shellcheck source=/dev/null
-	. "$1/admin.env"
-	for former in $(sed 's/^[^=]*=//' "$1/.members.applied" 2>/dev/null | host_of_line); do
-		former=$(address_of "$former")
-		echo ",$PANDO_SERVERS" | grep -qiF ",${former%:*}:" || PANDO_SERVERS=$PANDO_SERVERS,$former
-	done
-}
-
-# status SERVERS: prints a line for each, with the JSON of `pando status`, but without spaces or the opening brace.
-status() { pando -s "$1" -o json status 2>/dev/null | tr -d ' \n' | tr '{' '\n' | grep '^"server"' || true; }
-
-# serves HOST, answers HOST: a member that has no quorum or no data answers, but does not serve. One that rejects this
-# directory's certificate answers too.
-serves() { status "$(address_of "$1")" | grep -q '"serves":true'; }
-answers() { status "$(address_of "$1")" | grep -qE '"(mode|rejects)":'; }

@@ -4,7 +4,7 @@
 # are decimal. NUMBER is higher than any in the directory, so the host with the highest has the newest settings. install
 # copies the file to /etc/pando with the others. The directory is outdated if its file lacks the last line of the
 # host's. Copying the host's file back, with its settings, makes it current. Hosts of 0.6.0 or earlier have none.
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154
 REVISIONS=.installed.revisions
 
 # die_outdated DIR REASON
@@ -37,12 +37,13 @@ check_directory() (
 	refuse_unfinished "$1"
 	unrecorded=false
 	for name in $(hosts_of "$1"); do
-		last=$(ssh -n -o ConnectTimeout=10 "$name" "tail -n 1 /etc/pando/$REVISIONS" 2>/dev/null) ||
+		last=$(! has "$down" "$name" &&
+			ssh -n -o ConnectTimeout=10 "$name" "tail -n 1 /etc/pando/$REVISIONS" 2>/dev/null) ||
 			unrecorded=true
 		[ -z "$last" ] || grep -qsxF -- "$last" "$1/hosts/$name/$REVISIONS" ||
 			die_outdated "$1" "$name has files from another copy of it"
 	done
 	# The members tell doctor their revisions without ssh, and whether they have a CRL if they have no revision.
-	! $unrecorded || ! pando doctor 2>/dev/null | grep -q 'is outdated: the member' ||
+	! $unrecorded || ! pando --timeout 5s doctor 2>/dev/null | grep -q 'is outdated: the member' ||
 		die_outdated "$1" "\`pando doctor\` names members with files from another copy of it"
 )

@@ -3,17 +3,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # it shares variables with restore.sh and the library
 conf=/etc/pando/pando.conf
 
-# has LIST WORD
-has() { case " $1 " in *" $2 "*) ;; *) return 1 ;; esac }
-
-# require_known LINES IDS: a member that the setup directory lacks would go on serving the old tree.
-require_known() {
-	for id in $(printf '%s\n' "$1" | sed -n 's/^[[:space:]]*server\.\([0-9]*\)[=: ].*/\1/p'); do
-		has "$2" "$id" || die "server $id is a member, but the setup directory does not have it." \
-			"Add its line to ensemble.conf and run pando setup, or run install to finish its removal"
-	done
-}
-
 # with_key KEYS COMMAND...: runs the command with each file in the directory KEYS as its --key-file, until one is not
 # the wrong key, or with no key if there are none. Sets `key` to that file, and `output` to what the command printed.
 with_key() {
@@ -87,10 +76,15 @@ find_source() {
 
 is_running() { systemctl -q is-active pandod; }
 
-# member_check IDS
+# member_check ID IDS: a member that the setup directory lacks would go on serving the old tree.
 member_check() {
 	output=$(pandod -c $conf --check 2>&1 </dev/null) || die "pandod would not start again: $output"
-	require_known "$output" "$1"
+	for id in $(echo "$output" | sed -n 's/^server\.\([0-9]*\)=.*/\1/p'); do
+		has "$2" "$id" || die "server $id is a member, but the setup directory does not have it." \
+			"Add its line to ensemble.conf and run pando setup, or run install to finish its removal"
+	done
+	id=$(echo "$output" | sed -n 's/^server\.\([0-9]*\)=.*(this one)$/\1/p')
+	[ "${id:-$1}" = "$1" ] || die "this host is server $id, and not server $1; correct its line in ensemble.conf"
 }
 
 try_restore() {
@@ -131,7 +125,7 @@ stop_server() {
 		die "a pandod that systemd did not start is using $data; stop it"
 }
 
-# Answers "ENSEMBLE TERM INDEX DIRECTORY" if the data are usable. --set-aside will move them to that directory.
+# Answers with facts for the planner if the data are usable.
 member_stop() {
 	stop_server
 	output=$(pandod -c $conf --check-data "$data" 2>&1 </dev/null) || true
@@ -143,7 +137,8 @@ member_stop() {
 	fi
 	number=1
 	while [ -e "$data/aside-$number" ] || [ -e "$logs/aside-$number" ]; do number=$((number + 1)); done
-	echo "${ensemble:--} ${position% *} $((${position#* })) $data/aside-$number" >"$stage/result"
+	printf '%s\n' "tree ${ensemble:--}" "term ${position% *}" "index $((${position#* }))" \
+		"aside $data/aside-$number" >"$stage/result"
 	say "stopped at index ${position#* } of term ${position% *}"
 }
 
