@@ -24,7 +24,7 @@ client_sources = files(
   'loop/lp.c', 'loop/lp_job.c', 'loop/lp_names.c', 'loop/lp_secret.c', 'loop/lp_servers.c',
   'loop/lp_login.c', 'loop/lp_sasl.c', with_sasl ? 'loop/lp_cyrus.c' : 'loop/lp_cyrus_none.c', 'sync/sy_login.c',
   'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c', 'sync/sy_tls.c',
-  'sync/sy_history.c')
+  'sync/sy_guard.c', 'sync/sy_history.c', 'sync/sy_log.c')
 client_system_deps = [pki_deps, threads_dep,
   with_sasl ? [cyrus_dep, kerberos_deps[0], cc.find_library('dl', required: false)] : []]
 client_code_lib = static_library('pando_client', client_sources, link_whole: client_core_lib,

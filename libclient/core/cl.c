@@ -40,7 +40,7 @@ struct cl *cl_new(const struct cl_config *config)
 	cl->state = PANDO_STATE_CONNECTING;
 	cl->timeout_ms = config->session_timeout_ms;
 	cl->session_id = config->session_id;
-	cl->writable_once = config->session_id != 0;
+	cl->writable_once = cl->may_own_nodes = config->session_id != 0;
 	memcpy(cl->passwd, config->passwd, sizeof cl->passwd);
 	cl->order = cl_alloc(config->servers * sizeof *cl->order);
 	cl->in.p = cl_alloc(IN_BYTES);
@@ -96,6 +96,7 @@ void cl_start(struct cl *cl, int64_t now_ms)
 
 struct cl_link cl_link(const struct cl *cl) { return cl->link; }
 bool cl_over(const struct cl *cl) { return cl->over; }
+bool cl_may_own_nodes(const struct cl *cl) { return cl->may_own_nodes; }
 
 enum pando_state cl_state(const struct cl *cl)
 {
@@ -158,8 +159,15 @@ static void tell(struct cl *cl, struct cl_request *r, const struct pando_reply *
 	r->flags |= REQUEST_ANSWERED;
 	due_remove(&cl->due, &r->due);
 	watch_end(cl, r, reply->result);
-	if (done != NULL)
-		done(cl->config.handle, reply, r->arg);
+	if (done == NULL)
+		return;
+	void *arg = r->arg;
+	bool gated = is_gated(cl, &r->post);
+	if (gated)
+		(void)cl->config.enter(cl->config.gate, NULL);
+	done(cl->config.handle, reply, arg);
+	if (gated)
+		cl->config.leave(cl->config.gate, false);
 }
 
 void request_reply(struct cl *cl, struct cl_request *r, const struct pando_reply *reply)
@@ -241,6 +249,23 @@ int cl_submit(struct cl *cl, struct cl_request *r, bool accepted, int64_t now_ms
 	else
 		rt_list_append(&cl->waiters, &r->in);
 	return 0;
+}
+
+/* A write that has a number stays, since numbers have no gaps. */
+unsigned cl_withdraw(struct cl *cl, const void *arg, bool writes, unsigned limit)
+{
+	unsigned count = 0, flags = writes ? REQUEST_WRITE : 0;
+	rt_list_each (&cl->waiting, l, next) {
+		if (count == limit)
+			break;
+		struct cl_request *r = rt_list_entry(l, struct cl_request, in);
+		if (r->arg == arg && r->post.guarded && r->number == 0 &&
+			(r->flags & (REQUEST_WRITE | REQUEST_SENT)) == flags) {
+			request_drop(cl, r);
+			count++;
+		}
+	}
+	return count;
 }
 
 /* Its time is over. What is on its way stays to meet its answer. */
@@ -368,6 +393,7 @@ static void send_one(struct cl *cl, struct cl_request *r)
 	r->end_at = cl->out.put + FRAME_ROOM + r->body_len - cl->out.writing_at;
 	r->sent_ms = cl->spoke_ms = cl->now_ms;
 	r->flags |= REQUEST_FLYING;
+	cl->may_own_nodes |= (r->flags & REQUEST_EPHEMERAL) != 0;
 	if (r->xid > 0)
 		send_window_enter(cl, r);
 	cl->trying = is_doubtful(cl, r);
@@ -693,7 +719,7 @@ void cl_close(struct cl *cl, bool end_session)
 		close_list(cl, lists[i]);
 	complete_run(cl);
 	watch_end_all(cl);
-	if (cl->stopped != PANDO_CLOSED && cl->state != PANDO_STATE_CLOSED)
+	if (cl->state != PANDO_STATE_CLOSED)
 		session_tell(cl, PANDO_STATE_CLOSED);
 	cl->farewell_due = end_session && cl->phase == CL_LIVE;
 	if (!end_session)

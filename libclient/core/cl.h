@@ -34,11 +34,12 @@ enum {
 };
 
 /* For whoever hands requests, watches and timers from thread to thread: a link that needs no memory. The
- * machine itself does not look at it. */
+ * machine itself looks only at `guarded`. */
 struct cl_post {
 	struct cl_post *next;
 	uint8_t kind;
 	bool posted;
+	bool guarded;     /* its callback is the library's own: see cl_config.enter */
 	bool dead;        /* a watch or timer: free it */
 	int64_t after_ms; /* a timer: when; -1 to stop it */
 };
@@ -71,10 +72,10 @@ struct cl_config {
 	 * present SCHEME:ID, which is copied at once, and with any other result for the server's refusal. */
 	const char *(*identity_fn)(void *arg, int result);
 	void *login_arg;
-	/* Asked before the callback of a watch or a timer runs, with its post: false forbids it. leave is
-	 * told when it has returned. NULL where no other thread can cancel. */
+	/* Asked before a callback runs that is not `guarded`, with the post of its watch or timer, or NULL for a
+	 * request: false forbids it. leave is told when it has returned. Both may be NULL. */
 	bool (*enter)(void *gate, struct cl_post *post);
-	void (*leave)(void *gate);
+	void (*leave)(void *gate, bool had_post);
 	void *gate;
 };
 
@@ -145,6 +146,8 @@ bool cl_over(const struct cl *cl);
 /* After cl_close: whether there are still bytes for cl_output. The server closes the connection when it has
  * them all. */
 bool cl_last_words(const struct cl *cl);
+/* Whether it has ever sent the create of an ephemeral node, or has resumed another client's session. */
+bool cl_may_own_nodes(const struct cl *cl);
 
 /* --- what other threads may read: each is one number, never torn */
 
@@ -170,6 +173,9 @@ void cl_session_passwd(const struct cl *cl, uint8_t *ret_passwd);
 /* Takes r over. 0, or a result with which it was refused: then r is freed and done is not called. With
  * `accepted` it was accepted before (by cl_admit, in another thread) and is answered in any case. */
 int cl_submit(struct cl *cl, struct cl_request *r, bool accepted, int64_t now_ms);
+
+/* As pando_guard_withdraw. */
+unsigned cl_withdraw(struct cl *cl, const void *arg, bool writes, unsigned limit);
 
 /* Whether there is room for one more request: counts it if so. Any thread. */
 bool cl_admit(struct cl *cl, struct cl_request *r);

@@ -69,6 +69,7 @@ enum {
 	REQUEST_AFTER_SYNC =
 		64, /* a read that has to see all that was acknowledged before it was made */
 	REQUEST_ACCEPTED = 128, /* an identity that a server has accepted */
+	REQUEST_EPHEMERAL = 256, /* creates an ephemeral node */
 };
 
 enum window_kind { WINDOW_REQUESTS, WINDOW_REPLIES, WINDOWS };
@@ -152,6 +153,7 @@ int acl_get(struct temp *t, const struct pando_acl *acl, struct rt_vec *ret);
 /* What a node that is to be made is in a request. */
 struct create_body {
 	int32_t op;
+	bool is_ephemeral;
 	size_t size;
 	struct wire_create_request plain;
 	struct wire_create_ttl_request with_ttl;
@@ -359,6 +361,7 @@ struct cl {
 	unsigned features;
 	bool extended;
 	bool writable_once; /* a server that can write has this session */
+	bool may_own_nodes;
 	bool ending;        /* a closeSession was accepted: nothing is, behind it */
 	bool over;          /* closed: see cl_last_words */
 	uint64_t submitted; /* serial of the last request */
@@ -415,6 +418,12 @@ struct cl {
 	void *scratch;
 	size_t scratch_cap;
 };
+
+/* Whether the callback of that post goes through config.enter and config.leave. */
+static inline bool is_gated(const struct cl *cl, const struct cl_post *post)
+{
+	return cl->config.enter != NULL && !post->guarded;
+}
 
 /* cl_reply.c: one whole frame behind its length. False when the connection makes no sense any more. */
 bool reply_take(struct cl *cl, uint8_t *frame, size_t len);

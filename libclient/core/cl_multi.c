@@ -16,7 +16,7 @@ struct bytes {
 struct pando_multi {
 	const struct cl_config *config;
 	int err; /* the first that was met */
-	bool reads, writes;
+	bool reads, writes, has_ephemeral;
 	struct bytes bytes;
 	size_t value_bytes; /* of those, the values of keys */
 	int32_t *ops;
@@ -104,6 +104,7 @@ int pando_multi_create(struct pando_multi *m, const char *path, const struct pan
 	err = op_add(m, b.op, b.size, &w);
 	if (err == 0)
 		create_encode(&w, &b);
+	m->has_ephemeral |= b.is_ephemeral;
 	create_done(&b);
 	m->writes = true;
 	return fail(m, err);
@@ -205,6 +206,7 @@ int pando_multi_create_with_parents(struct pando_multi *m, const char *path,
 		err = parents_add(m, &of_node, &of_parents);
 		create_done(&of_parents);
 	}
+	m->has_ephemeral |= of_node.is_ephemeral;
 	create_done(&of_node);
 	m->writes = true;
 	return fail(m, err);
@@ -508,6 +510,8 @@ int cl_make_multi(
 		m->value_bytes, &r, &w);
 	if (err != 0)
 		return err;
+	if (m->has_ephemeral)
+		r->flags |= REQUEST_EPHEMERAL;
 	if (has_op(m, WIRE_OP_PANDO_KEYS_ATTRIBUTES))
 		r->needs = PANDO_KEYSPACES;
 	if (has_op(m, WIRE_OP_PANDO_AMEND))

@@ -214,6 +214,7 @@ int create_get(struct create_body *b, const struct cl_config *config, const char
 		return err;
 	}
 	t->ttl_ms = node->ttl_ms;
+	b->is_ephemeral = (node->flags & PANDO_EPHEMERAL) != 0;
 	b->plain = (struct wire_create_request){ t->path, t->data, t->acl, t->flags };
 	b->size = b->op == WIRE_OP_CREATE_TTL ? wire_create_ttl_request_size(t)
 					      : wire_create_request_size(&b->plain);
@@ -245,7 +246,7 @@ int cl_make_create(const struct cl_config *config, const char *path, const struc
 	err = request_new(config, b.op, b.size, ret, &w);
 	if (err == 0) {
 		create_encode(&w, &b);
-		(*ret)->flags |= REQUEST_WRITE;
+		(*ret)->flags |= REQUEST_WRITE | (b.is_ephemeral ? REQUEST_EPHEMERAL : 0);
 	}
 	create_done(&b);
 	return err;

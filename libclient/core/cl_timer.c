@@ -48,9 +48,10 @@ void timer_fire(struct cl *cl, struct pando_timer *t)
 {
 	const struct cl_config *c = &cl->config;
 	due_remove(&cl->due, &t->due);
-	if (t->fn == NULL || (c->enter != NULL && !c->enter(c->gate, &t->post)))
+	bool gated = is_gated(cl, &t->post);
+	if (t->fn == NULL || (gated && !c->enter(c->gate, &t->post)))
 		return;
 	t->fn(t->handle, t->arg);
-	if (c->leave != NULL)
-		c->leave(c->gate); /* t may be gone */
+	if (gated)
+		c->leave(c->gate, true); /* t may be gone */
 }

@@ -234,13 +234,14 @@ static void fire_all(struct cl *cl, struct rt_list *list, struct pando_event *ev
 		struct pando_watch *w = rt_list_entry(list->next, struct pando_watch, fire);
 		rt_list_remove(&w->fire);
 		const struct cl_config *c = &cl->config;
+		bool gated = is_gated(cl, &w->post);
 		if ((cl->over && event->type != PANDO_EVENT_ENDED) || w->fn == NULL ||
-			(c->enter != NULL && !c->enter(c->gate, &w->post)))
+			(gated && !c->enter(c->gate, &w->post)))
 			continue;
 		event->watch = w;
 		w->fn(w->handle, event, w->arg);
-		if (c->leave != NULL)
-			c->leave(c->gate); /* w may be gone */
+		if (gated)
+			c->leave(c->gate, true); /* w may be gone */
 	}
 }
 

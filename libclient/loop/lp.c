@@ -184,12 +184,15 @@ static void note_failure(struct lp *lp, enum lp_failure failure, const char *why
 	bool minor = rejections > 0 || refusals > 0 || (failure != LP_DECLINED && any_declined(lp)) ||
 		     (failure == LP_UNREACHABLE && count_failures(s, LP_BROKEN) > 0);
 	bool several = s->addresses > 1 && !lp->resolving;
+	char text[LP_TEXT_BYTES];
+	lp_say(lp, text, s->host, ":", s->port, ": ", tls_failure(lp->tls, why),
+		several ? " (at " : NULL, lp->peer, ")", NULL);
 	if (failure == LP_TLS_REJECTED || !minor)
-		lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", tls_failure(lp->tls, why),
-			several ? " (at " : NULL, lp->peer, ")", NULL);
+		lp_say(lp, lp->trouble, text, NULL);
 	__atomic_store_n(&lp->rejections, rejections, __ATOMIC_RELEASE);
 	if (failure == LP_TLS_REJECTED || !rejected)
 		note_certificate(lp, rejections == lp->servers_count && tls_client_refused(lp->tls));
+	lp->on_failure(lp->failure_arg, text);
 }
 
 static void say_failed(struct lp *lp, const char *why)
@@ -464,7 +467,8 @@ void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)
 		}
 		/* read on: closing a socket that has unread bytes would take back what was sent */
 		ssize_t got;
-		while ((got = tls_recv(lp->tls, lp->sock, ignored, sizeof ignored)) > 0)
+		while ((got = tls_recv(lp->tls, lp->sock, ignored, sizeof ignored)) > 0 &&
+			(patience_ms == 0 || lp_now_ms() < until))
 			;
 		int left = (int)(until - lp_now_ms());
 		if (got == 0 || left <= 0 || (got < 0 && errno != EAGAIN && errno != EINTR))

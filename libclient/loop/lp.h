@@ -71,6 +71,10 @@ struct lp {
 	struct lp_exchange *exchange;       /* of this connection's login */
 	bool login_starved;                 /* of memory or a thread */
 
+	/* Is told of each failed connection or login. */
+	void (*on_failure)(void *arg, const char *text);
+	void *failure_arg;
+
 	pthread_mutex_t text_lock;
 	char server_text[LP_TEXT_BYTES];
 	char trouble[LP_TEXT_BYTES];

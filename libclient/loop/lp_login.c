@@ -13,6 +13,7 @@ static void say_declined(
 	lp->failed = true;
 	lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", what, detail,
 		*stale != '\0' ? "; the file could not be read again: " : "", stale, NULL);
+	lp->on_failure(lp->failure_arg, lp->trouble);
 }
 
 static void say_login_failed(struct lp *lp, const char *why)

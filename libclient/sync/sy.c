@@ -29,22 +29,34 @@ int handle_check(const struct pando *c)
 static bool gate_enter(void *gate, struct cl_post *post)
 {
 	struct pando *c = gate;
-	pthread_mutex_lock(&c->lock);
-	/* a timer that was posted is being set anew, or stopped */
-	bool may = !post->dead && !(post->posted && post->kind == POST_TIMER);
+	bool may = true;
+	if (post != NULL && c->threaded) {
+		pthread_mutex_lock(&c->lock);
+		/* a timer that was posted is being set anew, or stopped */
+		may = !post->dead && !(post->posted && post->kind == POST_TIMER);
+		if (may) {
+			c->running_outer = c->running;
+			c->running = post;
+		}
+		pthread_mutex_unlock(&c->lock);
+	}
 	if (may)
-		c->running = post;
-	pthread_mutex_unlock(&c->lock);
+		pando_guard_suspend(c);
 	return may;
 }
 
-static void gate_leave(void *gate)
+static void gate_leave(void *gate, bool had_post)
 {
 	struct pando *c = gate;
-	pthread_mutex_lock(&c->lock);
-	c->running = NULL;
-	pthread_cond_broadcast(&c->idle);
-	pthread_mutex_unlock(&c->lock);
+	if (had_post && c->threaded) {
+		pthread_mutex_lock(&c->lock);
+		c->running = c->running_outer;
+		c->running_outer = NULL;
+		c->running_is_stopped = false;
+		pthread_cond_broadcast(&c->idle);
+		pthread_mutex_unlock(&c->lock);
+	}
+	pando_guard_resume(c);
 }
 
 static void state_changed(struct pando *c, enum pando_state state, void *arg)
@@ -82,6 +94,8 @@ int pando_new(const char *servers, struct pando **ret_client)
 		return new_failed(err, err == PANDO_INVALID ? form : NULL);
 	}
 	c->process = process;
+	c->lp.on_failure = log_failure;
+	c->lp.failure_arg = c;
 	c->config.handle = c;
 	c->config.state_fn = state_changed;
 	c->config.servers = c->lp.servers_count;
@@ -97,6 +111,8 @@ int pando_new(const char *servers, struct pando **ret_client)
 	c->refs = 1;
 	rt_list_init(&c->listeners.live);
 	rt_list_init(&c->listeners.dead);
+	pthread_mutex_init(&c->guard.mutex, NULL);
+	pthread_mutex_init(&c->fd_lock, NULL);
 	pthread_mutex_init(&c->lock, NULL);
 	pthread_cond_init(&c->idle, NULL);
 	pthread_mutexattr_t recursive;
@@ -218,15 +234,18 @@ int pando_set_state_callback(struct pando *c, pando_state_fn *fn, void *arg)
 
 /* --- the end */
 
-/* Completes everything, and says goodbye to the server, with so much time to wait for its answer. */
-static void client_end(struct pando *c, enum closing how, int patience_ms)
+/* Under the guard. Completes everything, and says goodbye to the server. ZooKeeper drops the requests of a connection
+ * that has been closed, so even an event loop or a callback waits for the answer if the session may hold a lock. */
+static void client_end(struct pando *c, enum closing how, bool may_block)
 {
-	pthread_mutex_lock(&c->lock);
-	c->closing = how;
-	pthread_mutex_unlock(&c->lock);
-	posts_take(c);
+	if (cl_over(c->cl))
+		return;
+	posts_take_requests(c);
 	cl_close(c->cl, how == CLOSING_END);
-	lp_last_words(&c->lp, c->cl, patience_ms);
+	bool waits = may_block || (how == CLOSING_END && cl_may_own_nodes(c->cl));
+	guard_unlock(c);
+	lp_last_words(&c->lp, c->cl, waits ? CLOSE_PATIENCE_MS : 0);
+	guard_lock(c);
 }
 
 struct pando *pando_ref(struct pando *c)
@@ -260,6 +279,8 @@ void pando_unref(struct pando *c)
 	pthread_mutex_destroy(&c->alone);
 	pthread_cond_destroy(&c->idle);
 	pthread_mutex_destroy(&c->lock);
+	pthread_mutex_destroy(&c->fd_lock);
+	pthread_mutex_destroy(&c->guard.mutex);
 	cl_release(c);
 }
 
@@ -269,8 +290,23 @@ static void client_ended(struct pando *c)
 	posts_end(c);
 	/* under the lock: who posts in vain must not wake the next user of the descriptor */
 	pthread_mutex_lock(&c->lock);
+	pthread_mutex_lock(&c->fd_lock);
 	lp_close_fds(&c->lp);
+	pthread_mutex_unlock(&c->fd_lock);
 	pthread_mutex_unlock(&c->lock);
+}
+
+/* Under the guard: all that there is to do. */
+static void turn(struct pando *c)
+{
+	c->guard.loop_sleeps = false;
+	log_turn_begins(c);
+	posts_take(c);
+	if (!cl_over(c->cl))
+		lp_turn(&c->lp, c->cl);
+	log_turn_ended(c);
+	c->guard.loop_sleeps = true;
+	c->guard.loop_has_work = false;
 }
 
 /* --- the client's own thread */
@@ -281,25 +317,25 @@ static void *thread_main(void *arg)
 	pthread_mutex_lock(&c->lock); /* until c->thread is there */
 	enum closing closing = c->closing;
 	pthread_mutex_unlock(&c->lock);
+	guard_lock(c);
 	while (closing == CLOSING_NOT) {
-		posts_take(c);
-		lp_turn(&c->lp, c->cl);
+		turn(c);
 		if (cl_over(c->cl))
 			break;
 		bool idle = lp_pause_ms(&c->lp, c->cl) != 0;
 		if (idle)
 			lp_set_timer(&c->lp, c->cl);
+		guard_unlock(c);
 		lp_wait(&c->lp, idle ? -1 : 0);
+		guard_lock(c);
 		pthread_mutex_lock(&c->lock);
 		closing = c->closing;
 		pthread_mutex_unlock(&c->lock);
 	}
 	bool awaited = !c->gone; /* whoever closes it waits for this thread, and lets go of it */
-	if (awaited)
-		client_end(c, closing, CLOSE_PATIENCE_MS);
-	else
-		lp_last_words(&c->lp, c->cl, CLOSE_PATIENCE_MS);
+	client_end(c, closing, true);
 	client_ended(c);
+	guard_unlock(c);
 	if (!awaited) {
 		pthread_detach(pthread_self());
 		pando_unref(c);
@@ -328,8 +364,8 @@ static int start(struct pando *c, bool threaded)
 		err = tls_prepare(c);
 	if (err != 0)
 		return err;
-	c->config.enter = threaded ? gate_enter : NULL;
-	c->config.leave = threaded ? gate_leave : NULL;
+	c->config.enter = gate_enter;
+	c->config.leave = gate_leave;
 	c->config.gate = c;
 	c->cl = cl_new(&c->config);
 	if (c->cl == NULL)
@@ -353,15 +389,31 @@ int pando_start_thread(struct pando *c) { return start(c, true); }
 /* One that was never started. */
 static void discard(struct pando *c)
 {
-	c->closing = CLOSING_LEAVE;
 	for (struct cl_post *post = c->requests.first, *next; post != NULL; post = next) {
 		next = post->next;
 		cl_request_refuse(cl_request_of_post(post), c, PANDO_CLOSED);
 	}
 	c->requests.first = NULL;
+	PANDO_GUARD(c);
 	state_changed(c, PANDO_STATE_CLOSED, NULL);
 	__atomic_store_n(&c->ended, true, __ATOMIC_RELEASE);
 	lp_close_fds(&c->lp);
+}
+
+/* Several threads and callbacks may close a client at once. True for the first, which gives up the owner's reference.
+ * Another thread waits here until the last callback has returned. */
+static bool begin_closing(struct pando *c, enum closing how, bool is_foreign)
+{
+	pthread_mutex_lock(&c->lock);
+	bool is_first = c->closing == CLOSING_NOT;
+	if (is_first)
+		c->closing = how;
+	if (is_foreign)
+		lp_wake(&c->lp);
+	while (is_foreign && !is_first && !c->ended)
+		pthread_cond_wait(&c->idle, &c->lock);
+	pthread_mutex_unlock(&c->lock);
+	return is_first;
 }
 
 static void finish(struct pando *c, enum closing how)
@@ -374,22 +426,25 @@ static void finish(struct pando *c, enum closing how)
 	}
 	if (err != 0)
 		return;
+	bool is_foreign = c->cl != NULL && !owns(c);
+	bool is_first = begin_closing(c, how, is_foreign);
+	if (owns(c) && (c->threaded || c->busy > 0)) {
+		/* in a callback: the rest is done when that has returned */
+		PANDO_GUARD(c);
+		c->gone |= is_first;
+		client_end(c, c->closing, false);
+		return;
+	}
+	if (!is_first)
+		return;
 	if (c->cl == NULL) {
 		discard(c);
-	} else if (!owns(c)) {
-		pthread_mutex_lock(&c->lock);
-		c->closing = how;
-		lp_wake(&c->lp);
-		pthread_mutex_unlock(&c->lock);
+	} else if (is_foreign) {
 		pthread_join(c->thread, NULL);
-	} else if (c->threaded || c->busy > 0) {
-		/* in a callback: the rest is done when that has returned */
-		c->gone = true;
-		client_end(c, how, 0);
-		return;
 	} else {
+		PANDO_GUARD(c);
 		c->busy++;
-		client_end(c, how, 0);
+		client_end(c, how, false);
 		client_ended(c);
 	}
 	pando_unref(c);
@@ -416,7 +471,6 @@ int pando_timeout(const struct pando *c)
 
 int pando_process(struct pando *c)
 {
-	LP_NO_CANCEL();
 	int err = handle_check(c);
 	if (err == 0)
 		err = c->cl == NULL ? PANDO_WRONG_TIME
@@ -425,11 +479,10 @@ int pando_process(struct pando *c)
 				    : 0;
 	if (err != 0)
 		return err;
+	PANDO_GUARD(c);
 	c->busy++;
-	c->woken = false;
 	lp_wait(&c->lp, 0);
-	posts_take(c);
-	lp_turn(&c->lp, c->cl);
+	turn(c);
 	c->busy--;
 	if (c->gone) {
 		client_ended(c);

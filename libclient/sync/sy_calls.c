@@ -467,7 +467,9 @@ struct pando_watch *pando_watch_new(struct pando *c, pando_watch_fn *fn, void *a
 	struct pando_watch *w = handle_check(c) == 0 ? cl_watch_new(c, fn, arg) : NULL;
 	if (w == NULL)
 		return constructor_failed(c);
-	if (owns(c)) {
+	bool guarded = cl_watch_post(w)->guarded = pando_guard_is_held(c);
+	if (c->cl != NULL && (guarded || owns(c))) {
+		PANDO_GUARD(c);
 		cl_watch_join(c->cl, w);
 		return w;
 	}
@@ -494,21 +496,29 @@ int pando_watch_add_async(struct pando_watch *watch, const char *path, bool recu
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
-/* Changes an object's post. True when it is the owner's turn to do it at once, for nothing is in the post. */
-static bool cancel(
-	struct pando *c, struct cl_post *post, enum post_kind kind, bool dead, int64_t after_ms)
+enum change { CHANGE_SET, CHANGE_STOP, CHANGE_FREE };
+
+/* Posts a change of a watch or timer. True if the caller is to make it instead: it may touch the machine, and no
+ * earlier change is in the post. A callback cannot undo the stop or the free that is waiting for it. */
+static bool post_change(struct pando *c, struct cl_post *post, enum post_kind kind,
+	enum change change, int64_t after_ms)
 {
+	ASSERT(!post->guarded || pando_guard_is_held(c));
+	if (post->guarded && c->cl != NULL && !post->posted)
+		return true;
 	LP_NO_CANCEL();
 	bool own = owns(c);
 	pthread_mutex_lock(&c->lock);
 	bool now = own && !post->posted;
 	if (!now) {
-		post->dead = dead;
-		post->after_ms = after_ms;
+		post->dead |= change == CHANGE_FREE;
+		post->after_ms = c->running == post && c->running_is_stopped ? -1 : after_ms;
 		post_object(c, post, kind);
-		while (!own && c->running == post)
-			pthread_cond_wait(&c->idle, &c->lock);
 	}
+	bool waits = !own && change != CHANGE_SET;
+	c->running_is_stopped |= waits && c->running == post;
+	while (waits && (c->running == post || c->running_outer == post))
+		pthread_cond_wait(&c->idle, &c->lock);
 	pthread_mutex_unlock(&c->lock);
 	return now;
 }
@@ -516,8 +526,12 @@ static bool cancel(
 void pando_watch_free(struct pando_watch *watch)
 {
 	struct pando *c = watch != NULL ? cl_watch_handle(watch) : NULL;
-	if (handle_check(c) == 0 && cancel(c, cl_watch_post(watch), POST_WATCH, true, 0))
-		cl_watch_free(c->cl, watch);
+	if (handle_check(c) != 0 ||
+		!post_change(c, cl_watch_post(watch), POST_WATCH, CHANGE_FREE, -1))
+		return;
+	PANDO_GUARD(c);
+	cl_watch_free(c->cl, watch);
+	c->guard.loop_has_work = true;
 }
 
 struct pando_timer *pando_timer_new(struct pando *c, pando_timer_fn *fn, void *arg)
@@ -525,30 +539,32 @@ struct pando_timer *pando_timer_new(struct pando *c, pando_timer_fn *fn, void *a
 	struct pando_timer *t = handle_check(c) == 0 ? cl_timer_new(c, fn, arg) : NULL;
 	if (t == NULL)
 		return constructor_failed(c);
-	if (cancel(c, cl_timer_post(t), POST_TIMER, false, -1))
+	cl_timer_post(t)->guarded = pando_guard_is_held(c);
+	if (post_change(c, cl_timer_post(t), POST_TIMER, CHANGE_SET, -1)) {
+		PANDO_GUARD(c);
 		cl_timer_join(c->cl, t);
+	}
 	return t;
 }
 
-static void timer_set(struct pando_timer *timer, int64_t after_ms)
+static void timer_change(struct pando_timer *timer, enum change change, int64_t after_ms)
 {
 	struct pando *c = timer != NULL ? cl_timer_handle(timer) : NULL;
-	if (handle_check(c) != 0 || !cancel(c, cl_timer_post(timer), POST_TIMER, false, after_ms))
+	if (handle_check(c) != 0 ||
+		!post_change(c, cl_timer_post(timer), POST_TIMER, change, after_ms))
 		return;
-	cl_timer_set(c->cl, timer, after_ms, lp_now_ms());
-	if (!c->threaded && c->busy == 0)
-		lp_wake(&c->lp);
+	PANDO_GUARD(c);
+	if (change == CHANGE_FREE)
+		cl_timer_free(c->cl, timer);
+	else
+		cl_timer_set(c->cl, timer, after_ms, change == CHANGE_SET ? lp_now_ms() : 0);
+	c->guard.loop_has_work |= change == CHANGE_SET;
 }
 
 void pando_timer_start(struct pando_timer *timer, int64_t after_ms)
 {
-	timer_set(timer, after_ms < 0 ? 0 : after_ms);
+	timer_change(timer, CHANGE_SET, after_ms < 0 ? 0 : after_ms);
 }
-void pando_timer_stop(struct pando_timer *timer) { timer_set(timer, -1); }
 
-void pando_timer_free(struct pando_timer *timer)
-{
-	struct pando *c = timer != NULL ? cl_timer_handle(timer) : NULL;
-	if (handle_check(c) == 0 && cancel(c, cl_timer_post(timer), POST_TIMER, true, -1))
-		cl_timer_free(c->cl, timer);
-}
+void pando_timer_stop(struct pando_timer *timer) { timer_change(timer, CHANGE_STOP, -1); }
+void pando_timer_free(struct pando_timer *timer) { timer_change(timer, CHANGE_FREE, -1); }

@@ -1,11 +1,13 @@
 /* What is behind a struct pando: the machine (core), its input and output (loop), and who may touch them
  * when.
  *
- * The machine has one owner: the client's own thread, or with pando_start the caller's. Other threads do not
- * touch it: they post requests, new watches, timers and cancellations, and wake the owner.
+ * Only the holder of the guard (sy_guard.h) touches the machine. Callbacks run on the machine's owner: the client's own
+ * thread, or with pando_start the caller's. The program's other threads post their requests, watches and timers and
+ * wake the owner, so that they need not wait while it sends and receives.
  *
- * The lock guards `requests`, `objects`, `closing`, `running`, `listeners` and all struct cl_post, and
- * `ended` is set under it. It is never held during a callback, nor while the machine works. */
+ * The lock protects `requests`, `errands`, `objects`, `closing`, `running`, `listeners` and all struct cl_post. `ended`
+ * is set under both the guard and the lock, which are taken in that order. Neither is held during a callback of the
+ * program. */
 #ifndef PANDO_LIBCLIENT_SY_INT_H
 #define PANDO_LIBCLIENT_SY_INT_H
 
@@ -13,9 +15,10 @@
 
 #include "libclient/core/cl.h"
 #include "libclient/loop/lp.h"
+#include "libclient/sync/sy_guard.h"
 #include "schema/runtime/rt_list.h"
 
-enum post_kind { POST_REQUEST, POST_ERRAND, POST_WATCH, POST_TIMER };
+enum post_kind { POST_REQUEST, POST_WATCH, POST_TIMER };
 
 struct posts {
 	struct cl_post *first;
@@ -37,7 +40,6 @@ struct pando {
 	bool threaded;
 	bool gone;  /* closed in a callback: freed when that returns */
 	int busy;   /* calls of the machine that may call back */
-	bool woken; /* poll_fd is readable for the sake of a request */
 	pthread_t thread;
 	unsigned
 		refs; /* its owner's, until pando_close has done its work, and those of pando_ref */
@@ -45,11 +47,33 @@ struct pando {
 
 	pthread_mutex_t alone; /* held by whoever runs in pando_run once it has ended */
 
+	struct {
+		pthread_mutex_t mutex;
+		pthread_t holder; /* atomic; 0 for nobody */
+		unsigned suspensions;
+		bool loop_sleeps;   /* and nobody has woken it */
+		bool loop_has_work; /* that came while it slept */
+	} guard;
+	/* Keeps wake_fd open while a thread writes to it. Unlike `lock`, the woken loop does not take it. */
+	pthread_mutex_t fd_lock;
+
+	struct client_log {
+		pando_log_fn *fn;
+		void *arg;
+		int64_t session_id; /* the latest */
+		/* When the running callback and this turn of the loop began, and when the next is due; 0: not known. */
+		int64_t callback_ms, turn_ms, due_ms;
+	} log;
+
 	pthread_mutex_t lock;
 	pthread_cond_t idle;     /* a callback has returned that somebody waits for */
-	struct posts requests;   /* and errands: they are done in the order of the calls */
-	struct posts objects;    /* watches and timers */
-	struct cl_post *running; /* of the watch or timer whose callback runs */
+	struct posts requests;
+	bool has_requests;    /* atomic */
+	struct posts errands; /* of pando_run */
+	struct posts objects; /* watches and timers */
+	/* The watch or timer whose callback runs. If that closes the client, others run inside it. */
+	struct cl_post *running, *running_outer;
+	bool running_is_stopped; /* a timer, by another thread */
 	enum closing closing;
 	uint8_t passwd[CL_PASSWD_BYTES]; /* a copy for other threads */
 	pando_state_fn *state_fn;
@@ -57,7 +81,6 @@ struct pando {
 	struct listeners {
 		struct rt_list live;
 		struct rt_list dead; /* freed during a walk of `live`, and still in it */
-		struct pando_listener *running;
 		uint64_t changes; /* of state, so far */
 		int telling;      /* a callback may close the client, which is another change */
 		bool closed;
@@ -69,8 +92,20 @@ int handle_check(const struct pando *c);
 enum { LAST_ERROR_BYTES = 512 };
 /* Sets the last error to what handle_check says, or else to PANDO_NO_MEMORY. Returns NULL. */
 void *constructor_failed(const struct pando *c);
-/* Whether the caller may touch the machine: it is on the client's thread, or the client has none. */
+/* Whether callbacks run on this thread: the caller is on the client's thread, or the client has none. */
 bool owns(const struct pando *c);
+
+/* The guard alone, without the rest of pando_guard_enter and pando_guard_leave. */
+void guard_lock(struct pando *c);
+void guard_unlock(struct pando *c);
+
+/* What sy_log.c is told. log_failure is an lp's on_failure. */
+void log_failure(void *client, const char *text);
+void log_state(struct pando *c, enum pando_state state);
+void log_callback_begins(struct pando *c);
+void log_callback_ended(struct pando *c);
+void log_turn_begins(struct pando *c);
+void log_turn_ended(struct pando *c);
 
 /* Before the start: follows the environment unless pando_set_tls was called. 0 or PANDO_TLS_FAILED. */
 int tls_prepare(struct pando *c);
@@ -84,6 +119,8 @@ int call_wait(
 
 /* Hands over a watch or a timer whose post was changed, under the lock. */
 void post_object(struct pando *c, struct cl_post *post, enum post_kind kind);
+/* Submits the posted requests, under the guard. It never calls back. */
+void posts_take_requests(struct pando *c);
 /* The owner takes everything that was posted. */
 void posts_take(struct pando *c);
 /* The same, for the last time: nothing is posted any more. */

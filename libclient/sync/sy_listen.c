@@ -14,6 +14,8 @@ struct pando_listener {
 	pando_state_fn *fn;
 	void *arg;
 	uint64_t since; /* changes that it has not to hear of */
+	unsigned running; /* calls of fn */
+	bool guarded;
 	bool dead;
 };
 
@@ -26,7 +28,9 @@ struct pando_listener *pando_listener_new(struct pando *c, pando_state_fn *fn, v
 	struct pando_listener *l = handle_check(c) == 0 ? cl_alloc0(sizeof *l) : NULL;
 	if (l == NULL)
 		return constructor_failed(c);
-	*l = (struct pando_listener){ .client = c, .fn = fn, .arg = arg };
+	*l = (struct pando_listener){
+		.client = c, .fn = fn, .arg = arg, .guarded = pando_guard_is_held(c)
+	};
 	pthread_mutex_lock(&c->lock);
 	l->since = c->listeners.changes;
 	rt_list_append(&c->listeners.live, &l->link);
@@ -55,11 +59,21 @@ void pando_listener_free(struct pando_listener *l)
 		return;
 	pthread_mutex_lock(&c->lock);
 	l->dead = true;
-	while (c->listeners.running == l && !owns(c))
+	while (l->running > 0 && !l->guarded && c->threaded && !owns(c))
 		pthread_cond_wait(&c->idle, &c->lock);
 	rt_list_append(&c->listeners.dead, &l->dead_link);
 	bury(&c->listeners);
 	pthread_mutex_unlock(&c->lock);
+}
+
+static void call(
+	struct pando *c, pando_state_fn *fn, enum pando_state state, void *arg, bool guarded)
+{
+	if (!guarded)
+		pando_guard_suspend(c);
+	fn(c, state, arg);
+	if (!guarded)
+		pando_guard_resume(c);
 }
 
 void listeners_tell(struct pando *c, enum pando_state state)
@@ -71,22 +85,22 @@ void listeners_tell(struct pando *c, enum pando_state state)
 	if (c->cl != NULL && !c->has_request_limit &&
 		cl_frame_bytes(c->cl) > c->config.request_bytes)
 		c->config.request_bytes = cl_frame_bytes(c->cl);
+	log_state(c, state);
 	if (c->state_fn != NULL)
-		c->state_fn(c, state, c->state_arg);
+		call(c, c->state_fn, state, c->state_arg, false);
 	pthread_mutex_lock(&c->lock);
 	if (state != PANDO_STATE_EXPIRED) /* L3 */
 		change = ++all->changes;
 	all->telling++;
-	struct pando_listener *before = all->running;
 	for (struct rt_list *at = all->live.next; at != &all->live && !all->closed; at = at->next) {
 		struct pando_listener *l = rt_list_entry(at, struct pando_listener, link);
 		if (l->dead || l->since >= change)
 			continue;
-		all->running = l;
+		l->running++;
 		pthread_mutex_unlock(&c->lock);
-		l->fn(c, state, l->arg);
+		call(c, l->fn, state, l->arg, l->guarded);
 		pthread_mutex_lock(&c->lock);
-		all->running = before;
+		l->running--;
 		pthread_cond_broadcast(&c->idle);
 	}
 	all->closed = all->closed || state == PANDO_STATE_CLOSED; /* L2 */

@@ -37,8 +37,10 @@ static int post_request(struct pando *c, struct cl_request *r)
 	pthread_mutex_lock(&c->lock);
 	bool closed = c->closing != CLOSING_NOT;
 	bool wake = !closed && c->requests.first == NULL && c->cl != NULL;
-	if (!closed)
+	if (!closed) {
 		add(&c->requests, cl_request_post(r));
+		__atomic_store_n(&c->has_requests, true, __ATOMIC_RELAXED);
+	}
 	if (wake) /* under the lock: behind it the request may be answered, and the client closed */
 		lp_wake(&c->lp);
 	pthread_mutex_unlock(&c->lock);
@@ -55,14 +57,16 @@ int call_start(
 		return PANDO_INVALID;
 	}
 	cl_request_set(r, timeout_ms, done, arg);
-	if (!owns(c))
+	bool guarded = cl_request_post(r)->guarded = pando_guard_is_held(c);
+	if (c->cl == NULL || !(guarded || owns(c)))
 		return post_request(c, r);
-	int err = cl_submit(c->cl, r, false, lp_now_ms());
-	if (err == 0 && !c->threaded && c->busy == 0 && !c->woken) {
-		c->woken = true; /* the loop has to learn that there is something to send */
-		lp_wake(&c->lp);
+	PANDO_GUARD(c);
+	if (cl_over(c->cl)) { /* its last words are sent without the guard */
+		cl_request_free(r);
+		return PANDO_CLOSED;
 	}
-	return err;
+	c->guard.loop_has_work = true;
+	return cl_submit(c->cl, r, false, lp_now_ms());
 }
 
 /* A function that another thread waits for. */
@@ -76,27 +80,28 @@ struct errand {
 static void errand_run(struct pando *c, struct cl_post *post)
 {
 	struct errand *e = rt_list_entry(post, struct errand, post);
+	pando_guard_suspend(c);
 	e->fn(e->arg);
+	pando_guard_resume(c);
 	pthread_mutex_lock(&c->lock);
 	e->done = true; /* the last touch of e */
 	pthread_cond_broadcast(&c->idle);
 	pthread_mutex_unlock(&c->lock);
 }
 
-static void take_requests(struct pando *c)
+void posts_take_requests(struct pando *c)
 {
+	if (c->cl == NULL || !__atomic_load_n(&c->has_requests, __ATOMIC_RELAXED))
+		return;
 	pthread_mutex_lock(&c->lock);
 	struct cl_post *post = c->requests.first;
 	c->requests.first = NULL;
+	__atomic_store_n(&c->has_requests, false, __ATOMIC_RELAXED);
 	pthread_mutex_unlock(&c->lock);
-	int64_t now_ms = post != NULL ? lp_now_ms() : 0;
-	while (post != NULL) {
-		struct cl_post *next = post->next;
-		if (post->kind == POST_ERRAND)
-			errand_run(c, post);
-		else
-			(void)cl_submit(c->cl, cl_request_of_post(post), true, now_ms);
-		post = next;
+	int64_t now_ms = lp_now_ms();
+	for (struct cl_post *next; post != NULL; post = next) {
+		next = post->next;
+		(void)cl_submit(c->cl, cl_request_of_post(post), true, now_ms);
 	}
 }
 
@@ -131,11 +136,21 @@ static bool take_object(struct pando *c)
 	return true;
 }
 
+/* The errands are picked up first, so that each runs after all that its thread has posted. */
 void posts_take(struct pando *c)
 {
-	while (take_object(c))
-		;
-	take_requests(c);
+	pthread_mutex_lock(&c->lock);
+	struct cl_post *errand = c->errands.first;
+	c->errands.first = NULL;
+	bool has_objects = c->objects.first != NULL;
+	pthread_mutex_unlock(&c->lock);
+	while (has_objects)
+		has_objects = take_object(c);
+	posts_take_requests(c);
+	for (struct cl_post *next; errand != NULL; errand = next) {
+		next = errand->next;
+		errand_run(c, errand);
+	}
 }
 
 void posts_end(struct pando *c)
@@ -143,8 +158,9 @@ void posts_end(struct pando *c)
 	while (!c->ended) {
 		posts_take(c);
 		pthread_mutex_lock(&c->lock);
-		if (c->objects.first == NULL && c->requests.first == NULL)
+		if (c->objects.first == NULL && c->errands.first == NULL)
 			__atomic_store_n(&c->ended, true, __ATOMIC_RELEASE);
+		pthread_cond_broadcast(&c->idle);
 		pthread_mutex_unlock(&c->lock);
 	}
 }
@@ -155,7 +171,7 @@ static bool errand_post(struct pando *c, struct errand *e)
 	pthread_mutex_lock(&c->lock);
 	bool posted = !c->ended;
 	if (posted) {
-		add(&c->requests, &e->post);
+		add(&c->errands, &e->post);
 		lp_wake(&c->lp);
 	}
 	while (posted && !e->done)
@@ -174,7 +190,7 @@ int pando_run(struct pando *c, pando_run_fn *fn, void *arg)
 		fn(arg);
 		return 0;
 	}
-	struct errand e = { .post.kind = POST_ERRAND, .fn = fn, .arg = arg };
+	struct errand e = { .fn = fn, .arg = arg };
 	/* fn may give up the last one, or another thread close the client meanwhile */
 	pando_ref(c);
 	if (where == PANDO_CLOSED || !errand_post(c, &e)) {

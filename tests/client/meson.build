@@ -60,7 +60,7 @@ test('client-guest', debian_python, args: [files('test_guest.py'), client_guest_
   depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
 
 test('client-exports', python, suite: ['fast', 'client'],
-  args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib,
+  args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib, files('../../libclient/sync/sy_guard.h'),
     files('../../libclient/include/pando/pando.h', '../../libclient/include/pando/history.h')])
 
 pages_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_LIBRARY': client_lib.full_path()})

@@ -2,7 +2,7 @@
 sim_recipes_lib = static_library('sim_recipes',
   '../../libclient/loop/lp_servers.c', '../../libclient/sync/sy.c', '../../libclient/sync/sy_calls.c',
   '../../libclient/sync/sy_listen.c', '../../libclient/sync/sy_post.c', '../../libclient/sync/sy_text.c',
-  recipes_simulated_sources,
+  '../../libclient/sync/sy_guard.c', '../../libclient/sync/sy_log.c', recipes_simulated_sources,
   include_directories: [root_inc, client_inc, recipes_inc],
   dependencies: [client_core_dep, crypto_dep, settings_dep, locks_dep, threads_dep],
   build_by_default: false)

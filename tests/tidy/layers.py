@@ -125,7 +125,7 @@ LAYERS = {
     "libclient/tls/": (["common/", "pando/pando.h"], ANY_SYSTEM),
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
-    "recipes/": (["common/", "pando/"], ANY_SYSTEM),
+    "recipes/": (["common/", "pando/", "libclient/sync/sy_guard.h"], ANY_SYSTEM),
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/pando/cli/": (FRAME, ANY_SYSTEM),
     "tools/pando/lib/plan/": (RUNTIME, PURE_HEADERS),
@@ -230,10 +230,11 @@ BANNED_CALLS = {
     "printf|fprintf|vprintf|vfprintf|dprintf|vdprintf|puts|putchar|fputs|fputc|perror|snprintf|vsnprintf":
         "rt_buf_fmt, and os_say.h to tell people",
 }
-# The recipes stand on <pando/pando.h> and libc alone: what the project has of its own is not theirs to take.
+# The recipes stand on libpando and libc alone: what the project has of its own is not theirs to take.
 LIBC_ALONE = {names for names in BANNED_CALLS if "strdup" in names or "snprintf" in names}
 # (file, name): why it may. What stands here without need is reported.
 ALLOWED_CALLS = {
+    ("libclient/sync/sy_log.c", "vsnprintf"): "rt_buf aborts without memory, which a library may not",
     ("common/pki/tls_error.c", "vsnprintf"): "rt_buf aborts without memory, which a library may not",
     ("daemon/run/run_main.c", "printf"): "--version, --check and the start's one line are standard output",
     ("daemon/run/run_main.c", "fprintf"): "errors before there is a log",

@@ -229,6 +229,21 @@ struct pando_listener;
 struct pando_listener *pando_listener_new(struct pando *c, pando_state_fn *fn, void *arg);
 void pando_listener_free(struct pando_listener *listener);
 
+/* How serious a message is. The values are the priorities of syslog(3). */
+enum pando_log_level {
+	PANDO_LOG_ERROR = 3,   /* the session or its locks are lost */
+	PANDO_LOG_WARNING = 4, /* a connection or login failed, or the client is in danger */
+	PANDO_LOG_INFO = 6     /* the client has connected */
+};
+
+/* Sends the library's messages to `fn`, or nowhere if it is NULL, which is the default. A message is one line without a
+ * newline, and its wording may change. `fn` runs where the other callbacks do, and may only inspect the client. Set it
+ * at any time; before the start, it hears of the first connection too. If the call replaces an earlier function, it
+ * waits for a running callback. */
+typedef void pando_log_fn(
+	struct pando *c, enum pando_log_level level, const char *message, void *arg);
+int pando_set_log_callback(struct pando *c, pando_log_fn *fn, void *arg);
+
 /* Starts the client with a thread of its own. It can fail with PANDO_SYSTEM if no thread can be created,
  * PANDO_WRONG_TIME if it was started before, or PANDO_TLS_FAILED for unusable TLS settings, also those of the
  * environment. */
@@ -240,9 +255,11 @@ int pando_wait(struct pando *c, int timeout_ms);
 
 /* Shuts the client down immediately and frees it, with its watches and timers. Pending requests complete with
  * PANDO_CLOSED, or with PANDO_UNKNOWN for writes that were sent. Watches that are set get PANDO_EVENT_ENDED, and
- * PANDO_STATE_CLOSED is reported. The server is asked to close the session; a threaded client waits up to one second
- * for the reply. No callback runs after pando_close returns. It may be called from a callback, and while other threads
- * are in blocking calls, which then return. NULL is fine. */
+ * PANDO_STATE_CLOSED is reported. The server is asked to close the session, and the call waits up to one second for the
+ * reply. In an event loop or a callback, it waits only if the client has created ephemeral nodes, such as those of
+ * locks, or has resumed a session. No callback runs after pando_close returns, so do not hold a lock that one takes. It
+ * may be called while other threads are in blocking calls, which then return. It may also be called from a callback;
+ * then only the event or operation that was being reported may still call back. NULL is fine. */
 void pando_close(struct pando *c);
 
 /* Like pando_close, but leaves the session open until it times out, for pando_set_session. */
