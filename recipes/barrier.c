@@ -178,11 +178,15 @@ static void step_clean(struct rc_op *op)
 /* However it ends: who is not in has no node. */
 static void step_ending(struct rc_op *op, int result)
 {
-	struct pando_double_barrier *b = ((struct step *)op)->barrier;
-	pando_watch_free(((struct step *)op)->own);
+	struct step *s = (struct step *)op;
+	struct pando_double_barrier *b = s->barrier;
+	/* Sent later, its node would be counted although nobody waits. */
+	bool unsent = !s->asked && b->phase == MEMBER_ENTERING &&
+		      rc_withdraw(&op->calls, b->client, s, true);
+	pando_watch_free(s->own);
 	b->step = NULL;
 	b->phase = b->phase == MEMBER_ENTERING && result == PANDO_OK ? MEMBER_IN : MEMBER_OUT;
-	if (b->phase == MEMBER_OUT)
+	if (b->phase == MEMBER_OUT && !unsent)
 		rc_sweep(b->client, (struct rc_sweep){ .path = b->node });
 }
 
@@ -624,6 +628,18 @@ static bool watch_own(struct step *s)
 							   s->own, PANDO_FOREVER, own_seen, s));
 }
 
+static void ready_watched(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)rc_answered(&((struct step *)arg)->op.calls);
+}
+
+/* The request is counted only so that it is withdrawn with the step. */
+static int watch_ready(struct step *s)
+{
+	return rc_asked(&s->op.calls, pando_exists_async(s->op.client, s->barrier->ready,
+					      s->op.watch, PANDO_FOREVER, ready_watched, s));
+}
+
 static void enter_look(struct rc_op *op)
 {
 	struct step *s = (struct step *)op;
@@ -638,8 +654,7 @@ static void enter_look(struct rc_op *op)
 		rc = pando_get_async(op->client, b->ready, op->watch, PANDO_FOREVER, ready_seen, s);
 	else if (s->asked)
 		rc = pando_exists_async(op->client, b->node, NULL, PANDO_FOREVER, stood_before, s);
-	else if ((rc = pando_exists_async(op->client, b->ready, op->watch, PANDO_FOREVER, NULL,
-			  NULL)) == PANDO_OK) /* first: who is counted is told of `ready` (B6) */
+	else if ((rc = watch_ready(s)) == PANDO_OK) /* first: who is counted is told of `ready` (B6) */
 		rc = pando_create_async(op->client, b->node, &node, PANDO_FOREVER, stood, s);
 	rc_op_sent(op, rc);
 }
@@ -768,7 +783,7 @@ static void free_at_home(void *arg)
 void pando_double_barrier_free(struct pando_double_barrier *b)
 {
 	if (b != NULL)
-		pando_run(b->client, free_at_home, b);
+		rc_run(b->client, free_at_home, b);
 }
 
 void pando_double_barrier_track(struct pando_double_barrier *b)
@@ -791,9 +806,8 @@ struct stepping {
 	int result;
 };
 
-static void step_at_home(void *arg)
+static void step_at_home(struct stepping *q)
 {
-	struct stepping *q = arg;
 	struct pando_double_barrier *b = q->barrier;
 	q->result = b->freed ? PANDO_CLOSED : PANDO_WRONG_TIME;
 	if (b->freed || b->phase != (q->enter ? MEMBER_OUT : MEMBER_IN))
@@ -838,8 +852,10 @@ static int step_async(struct stepping *q)
 {
 	if (q->barrier == NULL || q->timeout_ms < PANDO_FOREVER)
 		return PANDO_INVALID;
-	int rc = pando_run(q->barrier->client, step_at_home, q);
-	return rc == PANDO_OK ? q->result : rc;
+	PANDO_GUARD(q->barrier->client);
+	if (guard.result == PANDO_OK)
+		step_at_home(q);
+	return guard.result ?: q->result;
 }
 
 int pando_double_barrier_enter_async(

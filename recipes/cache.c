@@ -49,7 +49,7 @@ static void tell(struct pando_cache *k, enum pando_cache_event_type type,
 	if (k->fn == NULL || (!k->object.running && type != PANDO_CACHE_FAILED))
 		return;
 	const struct pando_cache_event event = { .type = type, .node = node, .result = result };
-	k->fn(k, &event, k->arg);
+	RC_CALLBACK(k->object.client, k->fn(k, &event, k->arg));
 }
 
 static void forget_readings(struct pando_cache *k)
@@ -72,7 +72,7 @@ static void take_out(struct pando_cache *k, struct cached *top)
 		while (n->children != NULL)
 			n = n->children;
 		more = n != top;
-		pthread_mutex_lock(&k->object.mutex);
+		pando_guard_lock_mutex(k->object.client, &k->object.mutex);
 		cached_unlink(&k->set, n);
 		pthread_mutex_unlock(&k->object.mutex);
 		k->placeholders -= n->refusal != PANDO_OK;
@@ -101,7 +101,7 @@ static void put(struct pando_cache *k, const char *path, const struct pando_repl
 	bool is_new = n == NULL;
 	bool same = n != NULL && n->stat.mzxid == reply->stat->mzxid &&
 		    n->stat.czxid == reply->stat->czxid;
-	pthread_mutex_lock(&k->object.mutex);
+	pando_guard_lock_mutex(k->object.client, &k->object.mutex);
 	if (is_new)
 		n = cached_add(&k->set, path);
 	bool good = n != NULL && cached_fill(n, reply);
@@ -126,7 +126,7 @@ static void put_placeholder(struct pando_cache *k, const char *path, int refusal
 		take_out(k, n);
 	if (!k->object.running)
 		return;
-	pthread_mutex_lock(&k->object.mutex);
+	pando_guard_lock_mutex(k->object.client, &k->object.mutex);
 	n = cached_add(&k->set, path);
 	if (n != NULL) {
 		n->refusal = refusal;
@@ -409,6 +409,7 @@ struct pando_cache *pando_cache_new(
 	struct pando_cache *k = rc_object_new(&cache_class, sizeof *k, c, path);
 	if (k == NULL)
 		return NULL;
+	PANDO_GUARD(c);
 	k->fn = fn;
 	k->arg = arg;
 	k->watch = pando_watch_new(c, cache_event, k);

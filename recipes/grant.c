@@ -9,7 +9,9 @@
  *     later: from then on another may have it
  * G2  after a call to the user's function the grant may be gone: who goes on holds a reference
  * G3  with `again` a refusal is retried, unless a take or a try has returned it: that caller counts on not holding.
- *     No attempt is made while the node of an earlier one is still there, or they would pile up */
+ *     No attempt is made while the node of an earlier one is still there, or they would pile up
+ * G4  while the work of pando_grant_run goes on, no new tenure begins, or a write that the work has prepared in the old
+ *     one would pass the fence. The exception is work that itself takes a grant that it has not lost */
 #include "recipes/grant_int.h"
 
 #include <errno.h>
@@ -47,7 +49,11 @@ static void tell(struct pando_grant *g, enum pando_grant_event event)
 {
 	if (g->freed || g->options.fn == NULL)
 		return;
-	g->options.fn(g, event, g->options.arg);
+	const struct pando_grant_options options = g->options;
+	if (g->is_part)
+		options.fn(g, event, options.arg);
+	else
+		RC_CALLBACK(g->client, options.fn(g, event, options.arg));
 }
 
 static void publish(struct pando_grant *g, bool held, int result)
@@ -109,6 +115,7 @@ void grant_revoked(struct pando_grant *g) { tell(g, PANDO_GRANT_ASKED); }
 static void ended(struct pando_grant *g, enum pando_grant_event event, int result)
 {
 	g->phase = GRANT_IDLE;
+	g->failure = PANDO_OK;
 	pando_timer_stop(g->timer);
 	if (event == PANDO_GRANT_FAILED && g->options.again && !g->only_now && !has_waiter(g) &&
 		rc_may_pass(result))
@@ -120,17 +127,21 @@ static void ended(struct pando_grant *g, enum pando_grant_event event, int resul
 	publish(g, false, result);
 	RC_HOLD(&g->refs); /* G2 */
 	waiter_wake(g, result);
+	g->rejoins = event == PANDO_GRANT_LOST && g->options.again && result != PANDO_CLOSED &&
+		     g->runs == 0; /* G4 */
 	tell(g, event);
-	bool again = event == PANDO_GRANT_LOST && g->options.again && result != PANDO_CLOSED;
-	if (again && !g->freed && g->phase == GRANT_IDLE) {
-		g->only_now = false; /* though it was only tried before */
-		grant_ask(g);
-	}
+	if (g->rejoins && g->phase == GRANT_IDLE)
+		grant_ask(g, false); /* though it was only tried before */
 }
 
 void grant_lost(struct pando_grant *g, int result) { ended(g, PANDO_GRANT_LOST, result); }
 void grant_failed(struct pando_grant *g, int result)
 {
+	if (g->starting) {
+		g->failure = result;
+		pando_timer_start(g->timer, 0);
+		return;
+	}
 	/* what is had can fail too, when it cannot be looked after any more: its holder has to stop */
 	ended(g, g->phase == GRANT_HELD ? PANDO_GRANT_LOST : PANDO_GRANT_FAILED, result);
 }
@@ -151,6 +162,7 @@ static void retry(struct pando *c, void *arg)
 /* The program takes over. */
 static void stop_retrying(struct pando_grant *g)
 {
+	g->rejoins = false;
 	rc_backoff_reset(&g->retry);
 	if (!g->retrying)
 		return;
@@ -163,6 +175,7 @@ static void stop_retrying(struct pando_grant *g)
 static void give_up(struct pando_grant *g, int result)
 {
 	g->phase = GRANT_IDLE;
+	g->failure = PANDO_OK;
 	publish(g, false, PANDO_OK);
 	pando_timer_stop(g->timer);
 	g->kind->drop(g);
@@ -188,6 +201,10 @@ static void check_try(struct pando_grant *g)
 static void time_over(struct pando *c, void *arg)
 {
 	struct pando_grant *g = arg;
+	if (g->failure != PANDO_OK) {
+		grant_failed(g, g->failure);
+		return;
+	}
 	if (g->phase == GRANT_ASKING && g->only_now) {
 		check_try(g);
 		return;
@@ -218,7 +235,7 @@ static void session_gone(struct pando_grant *g, int result)
 		grant_lost(g, result);
 	else if (phase == GRANT_ASKING && result == PANDO_CLOSED)
 		grant_failed(g, result);
-	else if (phase == GRANT_ASKING)
+	else if (phase == GRANT_ASKING && g->failure == PANDO_OK)
 		g->kind->ask(g); /* in the next session; fails at once when there will be none */
 }
 
@@ -226,7 +243,7 @@ static void state_changed(struct pando *c, enum pando_state state, void *arg)
 {
 	struct pando_grant *g = arg;
 	if (g->phase == GRANT_IDLE)
-		return; /* it has no nodes, and another thread may still be constructing it */
+		return; /* it has no nodes */
 	switch (state) {
 	case PANDO_STATE_CONNECTING:
 	case PANDO_STATE_CONNECTED:
@@ -345,15 +362,24 @@ static void free_at_home(void *arg) { grant_free(arg); }
 void pando_grant_free(struct pando_grant *g)
 {
 	if (g != NULL)
-		pando_run(g->client, free_at_home, g);
+		rc_run_between_callbacks(g->client, free_at_home, g);
 }
 
 /* --- asking and dropping ---------------------------------------------------------------------- */
 
-int grant_ask(struct pando_grant *g)
+/* G4 */
+static bool is_barred(const struct pando_grant *g)
 {
-	if (pando_state(g->client) == PANDO_STATE_CLOSED)
+	return g->runs > 0 && g->phase == GRANT_IDLE &&
+	       (g->runs > 1 || g->result != PANDO_OK || !pthread_equal(g->runner, pthread_self()));
+}
+
+int grant_ask(struct pando_grant *g, bool only_now)
+{
+	if (g->freed || pando_state(g->client) == PANDO_STATE_CLOSED)
 		return PANDO_CLOSED;
+	if (is_barred(g))
+		return PANDO_WRONG_TIME;
 	stop_retrying(g);
 	if (g->phase == GRANT_ASKING)
 		return PANDO_OK;
@@ -363,9 +389,12 @@ int grant_ask(struct pando_grant *g)
 	}
 	g->phase = GRANT_ASKING;
 	publish(g, false, PANDO_OK);
-	if (g->only_now)
+	g->only_now = only_now;
+	if (only_now)
 		pando_timer_start(g->timer, pando_session_timeout(g->client));
+	g->starting = true;
 	g->kind->ask(g);
+	g->starting = false;
 	return PANDO_OK;
 }
 
@@ -379,41 +408,20 @@ void grant_drop(struct pando_grant *g)
 	give_up(g, PANDO_CLOSED);
 }
 
-struct asking {
-	struct pando_grant *grant;
-	int timeout_ms;
-	bool waits;
-	bool only_now;
-	bool drops_first;
-	int result;
-};
-
-static void ask_at_home(void *arg)
-{
-	struct asking *a = arg;
-	a->grant->only_now = a->only_now;
-	a->result = grant_ask(a->grant);
-}
-
 static int ask(struct pando_grant *g, bool only_now)
 {
-	if (g == NULL)
-		return PANDO_INVALID;
-	struct asking a = { .grant = g, .only_now = only_now };
-	int rc = pando_run(g->client, ask_at_home, &a);
-	return rc == PANDO_OK ? a.result : rc;
+	PANDO_GUARD(g != NULL ? g->client : NULL);
+	return guard.result ?: grant_ask(g, only_now);
 }
 
 int pando_grant_ask(struct pando_grant *g) { return ask(g, false); }
 int pando_grant_ask_now(struct pando_grant *g) { return ask(g, true); }
 
-static void drop_at_home(void *arg) { grant_drop(arg); }
-
 void pando_grant_drop(struct pando_grant *g)
 {
-	if (g == NULL)
-		return;
-	pando_run(g->client, drop_at_home, g);
+	PANDO_GUARD(g != NULL ? g->client : NULL);
+	if (guard.result == PANDO_OK && !g->freed)
+		grant_drop(g);
 }
 
 void pando_grant_interrupt(struct pando_grant *g)
@@ -431,88 +439,89 @@ static bool take_interrupt(struct pando_grant *g)
 	return __atomic_exchange_n(&g->waiter.interrupted, false, __ATOMIC_SEQ_CST);
 }
 
-static void take_at_home(void *arg)
+/* Under the guard. With PANDO_OK, *ret_waits says whether await_take has to follow. */
+static int begin_take(struct pando_grant *g, int timeout_ms, bool only_now, bool *ret_waits)
 {
-	struct asking *a = arg;
-	struct pando_grant *g = a->grant;
-	if (a->drops_first)
-		grant_drop(g);
+	*ret_waits = false;
+	if (g->freed)
+		return PANDO_CLOSED;
 	stop_retrying(g);
-	if (g->phase == GRANT_HELD) {
-		a->result = grant_ask(g);
-	} else if (g->phase == GRANT_ASKING ||
-		   __atomic_load_n(&g->waiter.occupied, __ATOMIC_ACQUIRE)) {
-		/* somebody else waits with it, and would share it unknowingly */
-		a->result = PANDO_WRONG_TIME;
-	} else if (take_interrupt(g)) {
-		a->result = PANDO_INTERRUPTED;
-	} else {
-		a->waits = true;
-		__atomic_store_n(&g->waiter.occupied, true, __ATOMIC_RELAXED);
-		__atomic_store_n(&g->waiter.waiting, true, __ATOMIC_RELAXED);
-		if (a->timeout_ms > 0)
-			pando_timer_start(g->waiter.timeout, a->timeout_ms);
-		g->only_now = a->only_now;
-		int rc = grant_ask(g);
-		if (rc != PANDO_OK)
-			waiter_wake(g, rc);
-	}
+	if (g->phase == GRANT_HELD)
+		return grant_ask(g, only_now);
+	/* somebody else waits with it, and would share it unknowingly */
+	if (g->phase == GRANT_ASKING || __atomic_load_n(&g->waiter.occupied, __ATOMIC_ACQUIRE))
+		return PANDO_WRONG_TIME;
+	int rc = take_interrupt(g) ? PANDO_INTERRUPTED : grant_ask(g, only_now);
+	if (rc != PANDO_OK)
+		return rc;
+	*ret_waits = true;
+	__atomic_store_n(&g->waiter.occupied, true, __ATOMIC_RELAXED);
+	__atomic_store_n(&g->waiter.waiting, true, __ATOMIC_RELAXED);
+	if (timeout_ms > 0)
+		pando_timer_start(g->waiter.timeout, timeout_ms);
+	return PANDO_OK;
 }
 
-static void interrupt_at_home(void *arg)
+static int await_take(struct pando_grant *g)
 {
-	if (has_waiter(arg) && take_interrupt(arg))
-		give_up(arg, PANDO_INTERRUPTED);
-}
-
-static int take(struct pando_grant *g, int timeout_ms, struct asking a)
-{
-	if (g == NULL || timeout_ms < PANDO_FOREVER)
-		return PANDO_INVALID;
-	RC_HOLD(&g->refs); /* G2 */
-	a.grant = g;
-	a.timeout_ms = timeout_ms;
-	int rc = pando_may_wait(g->client);
-	if (rc == PANDO_OK)
-		rc = pando_run(g->client, take_at_home, &a);
-	if (rc != PANDO_OK || !a.waits)
-		return rc == PANDO_OK ? a.result : rc;
-	bool over;
-	do {
+	for (;;) {
 		int cancel_state; /* a cancelled thread would leave its place in the line behind */
 		pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
 		sem_wait(&g->waiter.wake);
 		pthread_setcancelstate(cancel_state, NULL);
-		over = !has_waiter(g);
-		/* With a callback the errand also waits for the event's delivery. Without one it would
-		 * only add two thread switches to every hand-off. */
-		if (!over || g->options.fn != NULL)
-			pando_run(g->client, interrupt_at_home, g);
-	} while (!over);
-	rc = g->waiter.result;
+		if (!has_waiter(g))
+			break;
+		PANDO_GUARD(g->client);
+		if (has_waiter(g) && take_interrupt(g))
+			give_up(g, PANDO_INTERRUPTED);
+	}
+	if (g->options.fn != NULL)
+		rc_await_callback(g->client); /* the event comes first */
+	int rc = g->waiter.result;
 	__atomic_store_n(&g->waiter.occupied, false, __ATOMIC_RELEASE);
 	return rc;
 }
 
-int pando_grant_take(struct pando_grant *g, int timeout_ms)
+static int take(struct pando_grant *g, int timeout_ms, bool only_now)
 {
-	return take(g, timeout_ms, (struct asking){ 0 });
+	int rc = g == NULL || timeout_ms < PANDO_FOREVER ? PANDO_INVALID : pando_may_wait(g->client);
+	if (rc != PANDO_OK)
+		return rc;
+	RC_HOLD(&g->refs); /* G2 */
+	bool waits;
+	const struct pando_guard guard = pando_guard_enter(g->client);
+	rc = begin_take(g, timeout_ms, only_now, &waits);
+	pando_guard_leave(&guard);
+	return waits ? await_take(g) : rc;
 }
 
-int pando_grant_try(struct pando_grant *g)
-{
-	return take(g, PANDO_FOREVER, (struct asking){ .only_now = true });
-}
+int pando_grant_take(struct pando_grant *g, int timeout_ms) { return take(g, timeout_ms, false); }
+int pando_grant_try(struct pando_grant *g) { return take(g, PANDO_FOREVER, true); }
 
 int pando_grant_run(struct pando_grant *g, pando_work_fn *work, void *arg)
 {
-	int rc = pando_grant_take(g, PANDO_FOREVER);
-	/* Dropping and asking in one step puts both writes into one commit. Sent apart, the second
+	int rc = g == NULL ? PANDO_INVALID : pando_may_wait(g->client);
+	if (rc != PANDO_OK)
+		return rc;
+	RC_HOLD(&g->refs); /* G2 */
+	/* Dropping and asking under one guard puts both writes into one commit. Sent apart, the second
 	 * would keep the disk busy when the next holder's release arrives. */
-	while (rc == PANDO_OK && work(g, arg))
-		rc = take(g, PANDO_FOREVER, (struct asking){ .drops_first = true });
-	if (rc == PANDO_OK)
-		pando_grant_drop(g);
+	struct pando_guard guard = pando_guard_enter(g->client);
+	bool more = true, waits;
+	while (more && (rc = begin_take(g, PANDO_FOREVER, false, &waits)) == PANDO_OK) {
+		if (g->runs++ == 0) /* G4 */
+			g->runner = pthread_self();
+		pando_guard_leave(&guard);
+		rc = waits ? await_take(g) : PANDO_OK;
+		more = rc == PANDO_OK && work(g, arg);
+		guard = pando_guard_enter(g->client);
+		if (guard.result != PANDO_OK)
+			return guard.result;
+		g->runs--;
+		if (rc == PANDO_OK)
+			pando_grant_drop(g);
+	}
+	pando_guard_leave(&guard);
 	return rc;
 }
 
@@ -574,4 +583,16 @@ int pando_multi_check_grant(struct pando_multi *m, struct pando_grant *g)
 	int rc = pando_multi_check(m, g->node, PANDO_ANY_VERSION);
 	pthread_mutex_unlock(&g->mutex);
 	return rc;
+}
+
+bool grant_has_token(struct pando_grant *g, int64_t fence)
+{
+	return pando_grant_held(g) &&
+	       (g->kind->has_token != NULL ? g->kind->has_token(g, fence) : g->fence == fence);
+}
+
+int pando_multi_check_token(struct pando_multi *m, struct pando_grant *g, int64_t fence)
+{
+	PANDO_GUARD(g != NULL ? g->client : NULL);
+	return pando_multi_check_grant(m, grant_has_token(g, fence) ? g : NULL);
 }

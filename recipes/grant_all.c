@@ -16,9 +16,7 @@ static struct all *all_of(struct pando_grant *g) { return (struct all *)g; }
 
 static void ask_next(struct all *a)
 {
-	struct pando_grant *next = a->parts[a->had];
-	next->only_now = a->grant.only_now;
-	int rc = grant_ask(next);
+	int rc = grant_ask(a->parts[a->had], a->grant.only_now);
 	if (rc == PANDO_OK)
 		return;
 	a->grant.kind->drop(&a->grant);
@@ -89,12 +87,23 @@ static int all_check(struct pando_grant *g, struct pando_multi *m)
 	return rc;
 }
 
+/* Each tenure of the whole acquires all parts again, so the token of any part identifies it. */
+static bool all_has_token(struct pando_grant *g, int64_t fence)
+{
+	struct all *a = all_of(g);
+	for (size_t i = 0; i < a->count; i++)
+		if (grant_has_token(a->parts[i], fence))
+			return true;
+	return false;
+}
+
 static const struct grant_kind all_kind = {
 	.ask = all_ask,
 	.drop = all_drop,
 	.expired = all_expired,
 	.done = all_done,
 	.check = all_check,
+	.has_token = all_has_token,
 };
 
 static int by_path(const void *a, const void *b)
@@ -127,6 +136,7 @@ struct pando_grant *pando_all_new(
 			    : rc_new_error(PANDO_INVALID,
 				      "the grants must have one client and different paths");
 	}
+	PANDO_GUARD(parts[0]->client);
 	if (!grant_init(&a->grant, &all_kind, parts[0]->client, parts[0]->path, options)) {
 		free(parts);
 		return NULL;
@@ -139,6 +149,9 @@ struct pando_grant *pando_all_new(
 		parts[i]->sweeps.parent = &a->grant.sweeps;
 		parts[i]->options.again = false;
 		parts[i]->options.reentrant = false;
+		parts[i]->is_part = true;
+		parts[i]->times = 1;
+		grant_drop(parts[i]); /* it must be acquired in its turn */
 	}
 	return &a->grant;
 }

@@ -19,6 +19,7 @@ struct grant_kind {
 	void (*done)(struct pando_grant *g);    /* frees what it has, after drop */
 	/* Of what is more than one grant; else NULL. From any thread. */
 	int (*check)(struct pando_grant *g, struct pando_multi *m);
+	bool (*has_token)(struct pando_grant *g, int64_t fence);
 };
 
 struct pando_grant {
@@ -33,6 +34,12 @@ struct pando_grant {
 	unsigned times; /* taken, of a reentrant one */
 	bool only_now;
 	bool freed;
+	bool is_part;  /* of a pando_all_new, whose function its callback is */
+	bool starting; /* L5: within grant_ask, */
+	int failure;   /* where it has failed for this reason */
+	bool rejoins;  /* after the callback for a loss, unless that drops it */
+	unsigned runs; /* G4: calls of pando_grant_run, */
+	pthread_t runner; /* and the thread of the first */
 	struct pando_listener *listener;
 	struct pando_timer *timer; /* the end of the session's time; while trying, check_try */
 	struct rc_backoff retry;   /* with `again` */
@@ -78,8 +85,11 @@ void grant_revoked(struct pando_grant *g);
 /* The node that stands for it is another now. */
 void grant_moved(struct pando_grant *g, int64_t fence, const char *node);
 
-/* To be called where callbacks run; as the public functions. */
-int grant_ask(struct pando_grant *g);
+/* Whether it is held, in the tenure that has this token. */
+bool grant_has_token(struct pando_grant *g, int64_t fence);
+
+/* As the public functions, under the guard. */
+int grant_ask(struct pando_grant *g, bool only_now);
 void grant_drop(struct pando_grant *g);
 void grant_free(struct pando_grant *g);
 

@@ -135,6 +135,7 @@ static struct pando_grant *line_new(struct pando *c, const char *path, const cha
 	struct line *l = calloc(1, sizeof *l);
 	if (l == NULL)
 		return rc_new_failed(c);
+	PANDO_GUARD(c);
 	if (!grant_init(&l->grant, &line_kind, c, path, options))
 		return NULL;
 	l->infix = infix;
@@ -175,68 +176,48 @@ struct pando_grant *pando_write_lock_new(
 	return g;
 }
 
-struct turning {
-	struct line *line;
-	int result;
-};
-
-static void turn_at_home(void *arg)
+/* NULL, for which the guard's result is PANDO_INVALID, unless the grant is a line. */
+static struct pando *client_of_line(const struct pando_grant *g)
 {
-	struct turning *t = arg;
-	struct line *l = t->line;
-	t->result = l->write && l->grant.phase == GRANT_HELD ? PANDO_OK : PANDO_INVALID;
-	if (t->result != PANDO_OK || l->turned.phase != RC_IDLE)
-		return;
-	l->turned.shared = true;
-	l->turned.passes = rc_claim_name(&l->claim);
-	l->turned.only_now = true;
-	rc_claim_ask(&l->turned);
+	return g != NULL && g->kind == &line_kind ? g->client : NULL;
 }
 
 int pando_write_lock_to_read(struct pando_grant *g)
 {
-	if (g == NULL || g->kind != &line_kind)
-		return PANDO_INVALID;
-	struct turning t = { .line = line_of(g) };
-	int rc = pando_run(g->client, turn_at_home, &t);
-	return rc == PANDO_OK ? t.result : rc;
-}
-
-struct setting {
-	struct pando_grant *grant;
-	bool kazoo; /* or else the callback is set */
-	pando_mixed_fn *fn;
-	void *arg;
-	int result;
-};
-
-static void set_at_home(void *arg)
-{
-	struct setting *s = arg;
-	if (s->grant->phase != GRANT_IDLE) {
-		s->result = PANDO_WRONG_TIME;
-	} else if (s->kazoo) {
-		s->grant->kazoo = true;
-	} else {
-		s->grant->mixed.fn = s->fn;
-		s->grant->mixed.arg = s->arg;
-	}
-}
-
-static int set(struct setting s)
-{
-	if (s.grant == NULL || s.grant->kind != &line_kind)
-		return PANDO_INVALID;
-	int rc = pando_run(s.grant->client, set_at_home, &s);
-	return rc == PANDO_OK ? s.result : rc;
+	PANDO_GUARD(client_of_line(g));
+	struct line *l = line_of(g);
+	if (guard.result != PANDO_OK || !l->write || g->phase != GRANT_HELD)
+		return guard.result ?: PANDO_INVALID;
+	if (l->turned.phase != RC_IDLE)
+		return PANDO_OK;
+	l->turned.shared = true;
+	l->turned.passes = rc_claim_name(&l->claim);
+	l->turned.only_now = true;
+	rc_claim_ask(&l->turned);
+	return PANDO_OK;
 }
 
 int pando_grant_use_kazoo_names(struct pando_grant *g)
 {
-	return set((struct setting){ .grant = g, .kazoo = true });
+	PANDO_GUARD(client_of_line(g));
+	if (guard.result != PANDO_OK || g->phase != GRANT_IDLE)
+		return guard.result ?: PANDO_WRONG_TIME;
+	g->kazoo = true;
+	return PANDO_OK;
 }
 
 int pando_grant_on_mixed(struct pando_grant *g, pando_mixed_fn *fn, void *arg)
 {
-	return set((struct setting){ .grant = g, .fn = fn, .arg = arg });
+	struct pando *c = client_of_line(g);
+	const struct pando_guard guard = pando_guard_enter(c);
+	int rc = guard.result ?: g->phase != GRANT_IDLE ? PANDO_WRONG_TIME : PANDO_OK;
+	bool replaces = rc == PANDO_OK && g->mixed.fn != NULL;
+	if (rc == PANDO_OK) {
+		g->mixed.fn = fn;
+		g->mixed.arg = arg;
+	}
+	pando_guard_leave(&guard);
+	if (replaces)
+		rc_await_callback(c);
+	return rc;
 }

@@ -1,6 +1,7 @@
 #include "recipes/grant_mixed.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* The pause between two reads. Without it, every holder would read a busy queue after every change. */
 #define PAUSE_MS 1000
@@ -19,7 +20,13 @@ void grant_mixed_check(struct pando_grant *g, const char *name)
 		rc_place_of(name).family == g->mixed.family)
 		return;
 	g->mixed.reported = true;
-	g->mixed.fn(name, g->mixed.arg);
+	/* L4: a drop would free the name. */
+	char *copy = strdup(name);
+	pando_mixed_fn *fn = g->mixed.fn;
+	void *arg = g->mixed.arg;
+	if (copy != NULL)
+		RC_CALLBACK(g->client, fn(copy, arg));
+	free(copy);
 }
 
 static bool on_foreign(const char *name, void *arg)
@@ -113,6 +120,7 @@ void grant_mixed_start(struct pando_grant *g)
 		.told = on_change,
 		.ending = on_ending,
 		.of_session = true,
+		.internal = true,
 		.done = on_done };
 	g->mixed.lookout = &watcher->op;
 	/* If the client is closed, the watcher is freed without a call of on_ending. */

@@ -62,6 +62,7 @@ static struct semaphore *answered(void *arg, const struct pando_reply *reply)
 static void forget_requests(struct semaphore *s)
 {
 	rc_forget(&s->calls);
+	rc_withdraw(&s->calls, s->grant.client, s, false);
 	pando_timer_stop(s->probe.timer);
 	s->probe.running = false;
 }
@@ -358,6 +359,7 @@ struct pando_grant *pando_semaphore_new(
 	struct semaphore *s = calloc(1, sizeof *s);
 	if (s == NULL)
 		return rc_new_failed(c);
+	PANDO_GUARD(c);
 	if (!grant_init(&s->grant, &semaphore_kind, c, path, options))
 		return NULL;
 	s->calls.owner = &s->grant.refs;
@@ -389,6 +391,7 @@ struct pando_grant *pando_semaphore_new(
 struct pando_grant *pando_slot_new(
 	struct pando *c, const char *path, int leases, const struct pando_grant_options *options)
 {
+	PANDO_GUARD(c);
 	struct pando_grant *g = pando_semaphore_new(c, path, leases, options);
 	if (g == NULL || (semaphore_of(g)->slot.watch = pando_watch_new(c, slots_event, g)) != NULL)
 		return g;

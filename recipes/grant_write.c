@@ -43,18 +43,18 @@ static void clean(struct rc_op *op)
 
 struct write_call {
 	struct pando_grant *grant;
+	const int64_t *fence; /* NULL: that of the present tenure */
 	const char *path;
-	struct pando_node node;
+	const void *data;
+	size_t data_len;
 	int timeout_ms;
-	pando_result_fn *done;
-	void *arg;
-	int result;
 };
 
 static int start(struct pando *c, void *what, pando_result_fn *done, void *arg)
 {
 	const struct write_call *call = what;
-	if (!pando_grant_held(call->grant))
+	if (call->fence != NULL ? !grant_has_token(call->grant, *call->fence)
+				: !pando_grant_held(call->grant))
 		return pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : PANDO_NOT_HELD;
 	struct fenced_write *w = calloc(1, sizeof *w);
 	if (w == NULL)
@@ -66,48 +66,56 @@ static int start(struct pando *c, void *what, pando_result_fn *done, void *arg)
 	w->set = pando_multi_new(c);
 	if (w->set != NULL) {
 		pando_multi_check_grant(w->set, call->grant);
-		pando_multi_set(w->set, call->path, call->node.data, call->node.data_len,
-			PANDO_ANY_VERSION);
+		pando_multi_set(w->set, call->path, call->data, call->data_len, PANDO_ANY_VERSION);
 	}
 	w->create = pando_multi_new(c);
 	if (w->create != NULL) {
-		struct pando_node node = call->node;
-		node.acl = call->grant->acl;
+		const struct pando_node node = {
+			.data = call->data, .data_len = call->data_len, .acl = call->grant->acl
+		};
 		pando_multi_check_grant(w->create, call->grant);
 		pando_multi_create(w->create, call->path, &node);
 	}
 	return rc_op_start_writing(&w->op, call->timeout_ms);
 }
 
-static void run_start(void *arg)
+static int write_async(struct write_call call, pando_result_fn *done, void *arg)
 {
-	struct write_call *call = arg;
-	call->result = start(call->grant->client, call, call->done, call->arg);
+	if (call.grant == NULL || call.timeout_ms < PANDO_FOREVER)
+		return PANDO_INVALID;
+	PANDO_GUARD(call.grant->client);
+	return guard.result ?: start(call.grant->client, &call, done, arg);
+}
+
+static int write_and_wait(struct write_call call)
+{
+	if (call.grant == NULL || call.timeout_ms < PANDO_FOREVER)
+		return PANDO_INVALID;
+	return rc_wait(call.grant->client, start, &call);
 }
 
 int pando_fenced_set_async(struct pando_grant *g, const char *path, const void *data,
 	size_t data_len, int timeout_ms, pando_result_fn *done, void *arg)
 {
-	if (g == NULL || timeout_ms < PANDO_FOREVER)
-		return PANDO_INVALID;
-	struct write_call call = { .grant = g,
-		.path = path,
-		.node = { .data = data, .data_len = data_len },
-		.timeout_ms = timeout_ms,
-		.done = done,
-		.arg = arg };
-	int result = pando_run(g->client, run_start, &call);
-	return result == PANDO_OK ? call.result : result;
+	return write_async(
+		(struct write_call){ g, NULL, path, data, data_len, timeout_ms }, done, arg);
 }
 
 int pando_fenced_set(
 	struct pando_grant *g, const char *path, const void *data, size_t data_len, int timeout_ms)
 {
-	if (g == NULL || timeout_ms < PANDO_FOREVER)
-		return PANDO_INVALID;
-	struct write_call call = { .grant = g,
-		.path = path,
-		.node = { .data = data, .data_len = data_len },
-		.timeout_ms = timeout_ms };
-	return rc_wait(g->client, start, &call);
+	return write_and_wait((struct write_call){ g, NULL, path, data, data_len, timeout_ms });
+}
+
+int pando_fenced_set_token_async(struct pando_grant *g, int64_t fence, const char *path,
+	const void *data, size_t data_len, int timeout_ms, pando_result_fn *done, void *arg)
+{
+	return write_async(
+		(struct write_call){ g, &fence, path, data, data_len, timeout_ms }, done, arg);
+}
+
+int pando_fenced_set_token(struct pando_grant *g, int64_t fence, const char *path, const void *data,
+	size_t data_len, int timeout_ms)
+{
+	return write_and_wait((struct write_call){ g, &fence, path, data, data_len, timeout_ms });
 }

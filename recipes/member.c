@@ -27,7 +27,7 @@ struct pando_member {
 static void tell(struct pando_member *m, enum pando_member_event event, int result)
 {
 	if (m->fn != NULL)
-		m->fn(m, event, result, m->arg);
+		RC_CALLBACK(m->object.client, m->fn(m, event, result, m->arg));
 }
 
 static void gone(struct pando_member *m, int result)
@@ -179,6 +179,7 @@ struct pando_member *pando_member_new(struct pando *c, const char *path, const v
 	struct pando_member *m = rc_object_new(&member_class, sizeof *m, c, path);
 	if (m == NULL)
 		return NULL;
+	PANDO_GUARD(c);
 	m->fn = fn;
 	m->arg = arg;
 	m->data_len = data_len;
@@ -189,41 +190,26 @@ struct pando_member *pando_member_new(struct pando *c, const char *path, const v
 	return rc_object_start(&m->object, (data == NULL || m->data != NULL) && m->watch != NULL);
 }
 
-struct setting {
-	struct pando_member *member;
-	const void *data;
-	size_t data_len;
-	int result;
-};
-
-static void set_at_home(void *arg)
-{
-	struct setting *q = arg;
-	struct pando_member *m = q->member;
-	void *data = q->data == NULL ? NULL : malloc(q->data_len + 1);
-	q->result = q->data != NULL && data == NULL ? PANDO_NO_MEMORY : PANDO_OK;
-	if (q->result != PANDO_OK)
-		return;
-	if (data != NULL)
-		memcpy(data, q->data, q->data_len);
-	free(m->data);
-	m->data = data;
-	m->data_len = q->data_len;
-	m->written = false;
-	if (!m->ours || !m->object.running)
-		return; /* they are written when the node is next seen to be ours */
-	q->result = rc_asked(&m->object.calls, set_data(m));
-	if (q->result != PANDO_OK && rc_may_pass(q->result))
-		rc_backoff_start(&m->object.retry, RC_BACKOFF_MAX_MS);
-}
-
 int pando_member_set(struct pando_member *m, const void *data, size_t data_len)
 {
-	if (m == NULL)
-		return PANDO_INVALID;
-	struct setting q = { .member = m, .data = data, .data_len = data_len };
-	int rc = pando_run(m->object.client, set_at_home, &q);
-	return rc == PANDO_OK ? q.result : rc;
+	PANDO_GUARD(m != NULL ? m->object.client : NULL);
+	if (guard.result != PANDO_OK)
+		return guard.result;
+	void *copy = data == NULL ? NULL : malloc(data_len + 1);
+	if (data != NULL && copy == NULL)
+		return PANDO_NO_MEMORY;
+	if (copy != NULL)
+		memcpy(copy, data, data_len);
+	free(m->data);
+	m->data = copy;
+	m->data_len = data_len;
+	m->written = false;
+	if (!m->ours || !m->object.running)
+		return PANDO_OK; /* they are written when the node is next seen to be ours */
+	int rc = rc_asked(&m->object.calls, set_data(m));
+	if (rc != PANDO_OK && rc_may_pass(rc))
+		rc_backoff_start(&m->object.retry, RC_BACKOFF_MAX_MS);
+	return rc;
 }
 
 int pando_member_wait(struct pando_member *m, int timeout_ms)

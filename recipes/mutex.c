@@ -15,9 +15,12 @@ struct owner {
 struct pando_mutex {
 	/* Never acquired. It keeps the client, and the path and options of the threads' grants. */
 	struct pando_grant *model;
-	pthread_mutex_t guard; /* of owners */
+	pthread_mutex_t guard; /* of both lists */
 	/* The holder, and threads that have lost the lock and not yet unlocked it. No waiters. */
 	struct owner *owners;
+	/* Idle entries. Freeing a grant would wait for callbacks, and a new one would not know of a create that the
+	 * last attempt has left unanswered (K5 in rc_claim.c). At most one per concurrent thread. */
+	struct owner *spares;
 };
 
 /* Unlike a pthread_t this is never reused, so no thread inherits the lock of one that has exited. */
@@ -50,10 +53,47 @@ static struct owner *own_entry(struct pando_mutex *mutex)
 	return owner;
 }
 
-static void owner_free(struct owner *owner)
+/* An entry with an idle grant; NULL, with the last error set, on failure. */
+static struct owner *owner_get(struct pando_mutex *mutex)
 {
-	pando_grant_free(owner->grant);
+	pthread_mutex_lock(&mutex->guard);
+	struct owner *owner = mutex->spares;
+	if (owner != NULL)
+		mutex->spares = owner->next;
+	pthread_mutex_unlock(&mutex->guard);
+	if (owner != NULL)
+		return owner;
+	owner = calloc(1, sizeof *owner);
+	if (owner == NULL)
+		return rc_new_error(PANDO_NO_MEMORY, NULL);
+	const struct pando_grant *model = mutex->model;
+	const struct pando_grant_options options = { .fn = model->options.fn,
+		.arg = model->options.arg,
+		.id = model->id,
+		.acl = model->acl };
+	owner->grant = pando_lock_new(model->client, model->path, &options);
+	if (owner->grant != NULL)
+		return owner;
 	free(owner);
+	return NULL;
+}
+
+static void owner_put(struct pando_mutex *mutex, struct owner *owner)
+{
+	pando_grant_drop(owner->grant);
+	pthread_mutex_lock(&mutex->guard);
+	owner->next = mutex->spares;
+	mutex->spares = owner;
+	pthread_mutex_unlock(&mutex->guard);
+}
+
+static void owners_free(struct owner *owner)
+{
+	for (struct owner *next; owner != NULL; owner = next) {
+		next = owner->next;
+		pando_grant_free(owner->grant);
+		free(owner);
+	}
 }
 
 /* PANDO_OK while the grant is held, else why it is not. */
@@ -79,24 +119,18 @@ static int acquire(struct pando_mutex *mutex, int timeout_ms, bool only_now)
 		owner->depth += result == PANDO_OK;
 		return result;
 	}
-	owner = calloc(1, sizeof *owner);
+	owner = owner_get(mutex);
 	if (owner == NULL)
-		return PANDO_NO_MEMORY;
-	const struct pando_grant *model = mutex->model;
-	const struct pando_grant_options options = { .fn = model->options.fn,
-		.arg = model->options.arg,
-		.id = model->id,
-		.acl = model->acl };
-	owner->grant = pando_lock_new(model->client, model->path, &options);
-	if (owner->grant != NULL)
-		owner->grant->kazoo = model->kazoo;
-	int result = owner->grant == NULL ? pando_last_error()
-		     : only_now           ? pando_grant_try(owner->grant)
-					  : pando_grant_take(owner->grant, timeout_ms);
+		return pando_last_error();
+	if (mutex->model->kazoo)
+		pando_grant_use_kazoo_names(owner->grant);
+	int result = only_now ? pando_grant_try(owner->grant)
+			      : pando_grant_take(owner->grant, timeout_ms);
 	if (result != PANDO_OK) {
-		owner_free(owner);
+		owner_put(mutex, owner);
 		return result;
 	}
+	owner->next = NULL;
 	owner->thread = thread_id();
 	owner->depth = 1;
 	pthread_mutex_lock(&mutex->guard);
@@ -125,7 +159,7 @@ int pando_mutex_unlock(struct pando_mutex *mutex)
 	pthread_mutex_lock(&mutex->guard);
 	*own_link(mutex) = owner->next;
 	pthread_mutex_unlock(&mutex->guard);
-	owner_free(owner);
+	owner_put(mutex, owner);
 	return result;
 }
 
@@ -167,11 +201,13 @@ void pando_mutex_free(struct pando_mutex *mutex)
 {
 	if (mutex == NULL)
 		return;
-	while (mutex->owners != NULL) {
-		struct owner *owner = mutex->owners;
-		mutex->owners = owner->next;
-		owner_free(owner);
-	}
+	/* A callback may look at the lists until its grant is freed. */
+	pthread_mutex_lock(&mutex->guard);
+	struct owner *owners = mutex->owners;
+	mutex->owners = NULL;
+	pthread_mutex_unlock(&mutex->guard);
+	owners_free(owners);
+	owners_free(mutex->spares);
 	pando_grant_free(mutex->model);
 	pthread_mutex_destroy(&mutex->guard);
 	free(mutex);

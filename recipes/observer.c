@@ -26,7 +26,7 @@ static void report(struct pando_observer *o, const struct pando_holder *leader)
 		return;
 	o->lacked_id = lacks_id;
 	o->fence = fence;
-	o->fn(o, PANDO_OK, leader, o->arg);
+	RC_CALLBACK(o->object.client, o->fn(o, PANDO_OK, leader, o->arg));
 }
 
 static void read_page(struct pando_observer *o, const char *after);
@@ -117,7 +117,7 @@ static void start(struct rc_object *object) { read_page((struct pando_observer *
 static void failed(struct rc_object *object, int result)
 {
 	struct pando_observer *o = (struct pando_observer *)object;
-	o->fn(o, result, NULL, o->arg);
+	RC_CALLBACK(o->object.client, o->fn(o, result, NULL, o->arg));
 }
 
 static void stop(struct rc_object *object)
@@ -144,6 +144,7 @@ struct pando_observer *pando_observer_new(
 	struct pando_observer *o = rc_object_new(&observer_class, sizeof *o, c, path);
 	if (o == NULL)
 		return NULL;
+	PANDO_GUARD(c);
 	o->fn = fn;
 	o->arg = arg;
 	o->watch = pando_watch_new(c, on_event, o);

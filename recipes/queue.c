@@ -205,7 +205,7 @@ struct item {
 	void *arg;
 };
 
-static void item_free_at_home(void *arg)
+static void item_free(void *arg)
 {
 	struct item *i = arg;
 	rc_unref(&i->queue->refs);
@@ -220,7 +220,7 @@ static void item_free_at_home(void *arg)
 void pando_item_free(struct pando_item *item)
 {
 	if (item != NULL)
-		pando_run(((struct item *)item)->queue->client, item_free_at_home, item);
+		item_free(item);
 }
 
 /* At home. NULL: no memory. */
@@ -239,7 +239,7 @@ static struct item *item_new(struct pando_queue *q, const char *name, const char
 	sscanf(name, "entry-%d-", &i->face.priority);
 	if (i->name != NULL && i->node != NULL && i->taken != NULL && i->taker != NULL)
 		return i;
-	item_free_at_home(i);
+	item_free(i);
 	return NULL;
 }
 
@@ -254,11 +254,12 @@ int pando_item_done_in(struct pando_multi *m, const struct pando_item *item)
 	return rc != PANDO_OK ? rc : pando_multi_delete(m, i->node, PANDO_ANY_VERSION);
 }
 
-/* At home. The node in taken need not be ours any more: the session may have ended, or the queue
+/* The node in taken need not be ours any more: the session may have ended, or the queue
  * have been deleted and restored, and another consumer have the item now. */
 static void give_back(struct item *i)
 {
 	struct pando *c = i->queue->client;
+	PANDO_GUARD(c);
 	if (pando_session_id(c) != i->session)
 		return;
 	rc_sweep(c, (struct rc_sweep){ .path = i->taken, .proof = i->taker, .zxid = i->zxid });
@@ -271,19 +272,19 @@ static void item_ended(struct pando *c, const struct pando_reply *reply, void *a
 		give_back(i); /* else nobody would have it, for as long as this session lives */
 	if (i->done != NULL)
 		i->done(c, reply, i->arg);
-	item_free_at_home(i);
+	item_free(i);
 }
 
-static void back_at_home(void *arg)
+static void item_back(void *arg)
 {
 	give_back(arg);
-	item_free_at_home(arg);
+	item_free(arg);
 }
 
 void pando_item_back(struct pando_item *item)
 {
 	if (item != NULL)
-		pando_run(((struct item *)item)->queue->client, back_at_home, item);
+		item_back(item);
 }
 
 static int item_end(struct item *i, int timeout_ms, pando_done_fn *done, void *arg)
@@ -334,13 +335,10 @@ int pando_item_done(struct pando_item *item, int timeout_ms)
 {
 	if (item == NULL)
 		return PANDO_INVALID;
-	struct item *i = (struct item *)item;
-	struct pando *c = i->queue->client;
-	int rc = pando_may_wait(c);
-	if (rc == PANDO_OK)
-		return rc_wait(
-			c, start_end, &(struct ending){ .item = i, .timeout_ms = timeout_ms });
-	pando_item_back(item);
+	struct ending e = { .item = (struct item *)item, .timeout_ms = timeout_ms };
+	int rc = rc_wait(e.item->queue->client, start_end, &e);
+	if (e.told == NULL) /* it has not been started */
+		pando_item_back(item);
 	return rc;
 }
 
@@ -476,7 +474,7 @@ static void item_read(struct pando *c, const struct pando_reply *reply, void *ar
 	if (t == NULL)
 		return;
 	if (reply->result != PANDO_OK) { /* done by another in the moment before we took it */
-		back_at_home(t->item);
+		item_back(t->item);
 		t->item = NULL;
 		try_next(t);
 		return;
@@ -512,7 +510,7 @@ static void taker_seen(struct pando *c, const struct pando_reply *reply, void *a
 		read_item(t);
 		return;
 	}
-	item_free_at_home(t->item);
+	item_free(t->item);
 	t->item = NULL;
 	t->op.look(&t->op);
 }
@@ -540,7 +538,7 @@ static void item_taken(struct pando *c, const struct pando_reply *reply, void *a
 		   (reply->parts_count == 0 || reply->parts[0].result == PANDO_OK)) {
 		rc_op_finish(&t->op, reply->result); /* somebody has deleted the queue */
 	} else { /* another was quicker */
-		item_free_at_home(t->item);
+		item_free(t->item);
 		t->item = NULL;
 		if (!set_back(t))
 			try_next(t);
@@ -800,7 +798,7 @@ static void taking_ending(struct rc_op *op, int result)
 		return;
 	/* It ended in the middle of claiming the entry, which another consumer may have won. */
 	rc_sweep(op->client, (struct rc_sweep){ .path = t->item->taken, .proof = t->item->taker });
-	item_free_at_home(t->item);
+	item_free(t->item);
 	t->item = NULL;
 }
 
@@ -831,38 +829,39 @@ static void free_at_home(void *arg)
 void pando_queue_free(struct pando_queue *q)
 {
 	if (q != NULL)
-		pando_run(q->client, free_at_home, q);
+		rc_run(q->client, free_at_home, q);
 }
 
 struct take {
 	struct pando_queue *queue;
 	int timeout_ms;
-	pando_item_fn *done;
-	void *arg;
-	int result;
 	struct pando_item *item;
 	pando_result_fn *told;
 	void *told_arg;
 };
 
-static void take_at_home(void *arg)
+int pando_queue_take_async(struct pando_queue *q, int timeout_ms, pando_item_fn *done, void *arg)
 {
-	struct take *q = arg;
-	struct pando *c = q->queue->client;
-	q->result = q->queue->freed ? PANDO_CLOSED : PANDO_WRONG_TIME;
-	if (q->queue->freed || q->queue->taking != NULL)
-		return;
-	if (q->queue->lacks_dirs)
-		create_dirs(q->queue); /* Q7 */
-	q->result = PANDO_NO_MEMORY;
+	if (q == NULL || timeout_ms < PANDO_FOREVER)
+		return PANDO_INVALID;
+	struct pando *c = q->client;
+	PANDO_GUARD(c);
+	if (guard.result != PANDO_OK)
+		return guard.result;
+	if (q->freed || pando_state(c) == PANDO_STATE_CLOSED)
+		return PANDO_CLOSED;
+	if (q->taking != NULL)
+		return PANDO_WRONG_TIME;
+	if (q->lacks_dirs)
+		create_dirs(q); /* Q7 */
 	struct taking *t = calloc(1, sizeof *t);
 	if (t == NULL)
-		return;
-	t->queue = q->queue;
-	t->no_line = q->queue->no_line;
-	t->deadline_ms = q->timeout_ms > 0 ? pando_now(c) + q->timeout_ms : NEVER;
-	t->done = q->done;
-	t->arg = q->arg;
+		return PANDO_NO_MEMORY;
+	t->queue = q;
+	t->no_line = q->no_line;
+	t->deadline_ms = timeout_ms > 0 ? pando_now(c) + timeout_ms : NEVER;
+	t->done = done;
+	t->arg = arg;
 	t->given_back = pando_watch_new(c, changed, t);
 	t->put_later = pando_watch_new(c, changed, t);
 	t->due = pando_timer_new(c, now_due, t);
@@ -874,24 +873,14 @@ static void take_at_home(void *arg)
 		.clean = taking_clean,
 		.done = taking_done,
 		.arg = t };
-	rc_ref(&q->queue->refs);
-	q->queue->taking = t;
-	if (t->given_back != NULL && t->put_later != NULL && t->due != NULL && t->session != NULL) {
-		q->result = rc_op_start(&t->op, q->timeout_ms);
-	} else {
-		taking_ending(&t->op, q->result);
-		taking_clean(&t->op);
-		free(t);
-	}
-}
-
-int pando_queue_take_async(struct pando_queue *q, int timeout_ms, pando_item_fn *done, void *arg)
-{
-	if (q == NULL || timeout_ms < PANDO_FOREVER)
-		return PANDO_INVALID;
-	struct take take = { .queue = q, .timeout_ms = timeout_ms, .done = done, .arg = arg };
-	int rc = pando_run(q->client, take_at_home, &take);
-	return rc == PANDO_OK ? take.result : rc;
+	rc_ref(&q->refs);
+	q->taking = t;
+	if (t->given_back != NULL && t->put_later != NULL && t->due != NULL && t->session != NULL)
+		return rc_op_start(&t->op, timeout_ms);
+	taking_ending(&t->op, PANDO_NO_MEMORY);
+	taking_clean(&t->op);
+	free(t);
+	return PANDO_NO_MEMORY;
 }
 
 static void took(struct pando *c, int result, struct pando_item *item, void *arg)

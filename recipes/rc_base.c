@@ -44,7 +44,7 @@ void *rc_new_error(int result, const char *text)
 
 void *rc_new_failed(struct pando *c)
 {
-	int result = pando_may_wait(c);
+	int result = pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : pando_may_wait(c);
 	bool unusable = result == PANDO_CLOSED || result == PANDO_FORKED;
 	return rc_new_error(unusable ? result : PANDO_NO_MEMORY, NULL);
 }

@@ -15,8 +15,8 @@
  * K4  with room for several (leases) whoever leaves makes room, not only the nearest: the directory
  *     is watched, and the leases before ours are counted again. One at a time does that
  *     (see grant_semaphore.c)
- * K5  after giving up in MAKING, the next create waits for the answer to that one. A program that keeps asking and
- *     giving up during an outage would otherwise queue a create each time, and those nodes would block the line
+ * K5  a create that is given up before it is sent is withdrawn. If it was sent, the next create waits for its answer. A
+ *     program that keeps asking and giving up during an outage would otherwise leave nodes that block the line
  * K6  a node whose number does not show its place (rc_place_is_ordered) is replaced. pandod has only two such numbers
  *     for each directory; a third means that ZooKeeper's counter is at its end, and the claim fails
  * K7  it holds only when no older foreign contender is left (rc_foreign.h). They are sought once, while it waits in
@@ -223,7 +223,7 @@ static void look_ahead(struct rc_claim *k)
 	k->phase = RC_WAITING;
 	if (k->waits != NULL)
 		k->waits(k);
-	if (k->phase != RC_WAITING) /* a warning's callback has closed the client */
+	if (k->phase != RC_WAITING) /* it was dropped during a warning's callback */
 		return;
 	if (k->only_now)
 		fail(k, PANDO_TIMED_OUT);
@@ -449,6 +449,7 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 	struct rc_claim *k = answered(arg, reply);
 	if (k == NULL)
 		return;
+	k->answered = true;
 	switch (reply->result) {
 	case PANDO_OK:
 		made(k, strrchr(reply->path, '/') + 1);
@@ -527,7 +528,7 @@ static void join(struct rc_claim *k)
 	k->uuid[RC_UUID_VERSION_AT] = RC_UUID_OURS;
 	k->fence = 0;
 	k->foreign_state = k->foreign.path != NULL ? RC_FOREIGN_UNKNOWN : RC_FOREIGN_NONE;
-	k->revoked = false;
+	k->revoked = k->answered = false;
 	k->dir_result = k->optional ? PANDO_NO_NODE : PANDO_OK;
 	k->own = pando_watch_new(k->client, own_event, k);
 	bool watches = k->own != NULL;
@@ -555,6 +556,10 @@ void rc_claim_drop(struct rc_claim *k)
 	bool deferred = k->deferred;
 	reset(k);
 	if (phase == RC_IDLE || deferred)
+		return;
+	/* K5. A create that follows that of its directory stays: a container that never had a child is not removed. */
+	if (phase == RC_MAKING && !k->answered && !k->abandoned &&
+		rc_withdraw(&k->calls, k->client, k, true))
 		return;
 	k->abandoned = k->abandoned || (phase == RC_MAKING && k->calls.skip > 0);
 	if (phase == RC_MAKING || phase == RC_FINDING) {

@@ -184,6 +184,7 @@ void rc_foreign_start(struct pando *c, struct rc_foreign *foreign)
 			.look = look,
 			.clean = clean,
 			.of_session = true,
+			.internal = true,
 			.done = on_done,
 			.arg = s } };
 	int result = rc_op_start(&s->op, PANDO_FOREVER);

@@ -1,6 +1,5 @@
-/* Inside of the recipes. Everything here runs where the client's callbacks run ("at home"): public
- * functions go there first (pando_run), so no recipe has locks of its own, nor states that two
- * threads see. Objects have a reference of their client: it may be closed before them.
+/* Inside of the recipes. Everything here runs under the client's guard (sy_guard.h; "at home"), which public functions
+ * take first. Objects have a reference of their client: it may be closed before them.
  *
  * rc_life.h has the rules for references, retries and failures. */
 #ifndef PANDO_RC_INT_H
@@ -74,14 +73,15 @@ struct rc_op {
 	void (*ending)(struct rc_op *op, int result); /* before the caller is told; may be NULL */
 	void (*clean)(struct rc_op *op);              /* frees the recipe's own; may be NULL */
 	bool of_session;  /* means nothing in another session: ends with PANDO_SESSION_EXPIRED */
+	bool internal;    /* done is the library's own: it runs under the guard, and perhaps within the start */
+	enum { RC_OP_RUNNING, RC_OP_STARTING, RC_OP_DECIDED } stage; /* L5 */
 	int64_t until_ms; /* of rc_op_start_writing; 0: there is no limit */
 	pando_result_fn *done;
 	void *arg;
 	int result; /* that the timer ends it with */
 	bool over;
 };
-/* Sets it up and calls look. PANDO_OK: done will be called, perhaps in here. Otherwise op is freed.
- * From any thread. */
+/* Sets it up and calls look. PANDO_OK: done will be called. Otherwise op is freed. From any thread. */
 int rc_op_start(struct rc_op *op, int timeout_ms);
 /* The same for what writes. No timer ends it, but each of its requests is given what is left of the time: so one that
  * was not sent by then never is, and the result of another says that nobody knows (PANDO_UNKNOWN). */
@@ -196,6 +196,7 @@ struct rc_claim {
 	bool only_now; /* fails with PANDO_TIMED_OUT when it would have to wait */
 	bool optional; /* neither creates dir, nor joins again when its node is deleted (RC_LOST) */
 	int dir_result; /* of the last attempt to create dir */
+	bool answered;  /* a create of this attempt has been */
 	bool abandoned; /* a create that it has given up is not answered yet, */
 	bool deferred;  /* and the next one waits for that */
 	bool revoked;  /* somebody has asked for it */

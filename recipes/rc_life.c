@@ -9,6 +9,42 @@
 
 #define BACKOFF_FIRST_MS 100
 
+/* --- the program's callbacks ------------------------------------------------------------------ */
+
+struct guarded_call {
+	struct pando *client;
+	pando_run_fn *fn;
+	void *arg;
+};
+
+static void run_guarded(void *arg)
+{
+	const struct guarded_call *call = arg;
+	PANDO_GUARD(call->client);
+	call->fn(call->arg);
+}
+
+int rc_run(struct pando *c, pando_run_fn *fn, void *arg)
+{
+	return pando_run(c, run_guarded, &(struct guarded_call){ c, fn, arg });
+}
+
+int rc_run_between_callbacks(struct pando *c, pando_run_fn *fn, void *arg)
+{
+	const struct pando_guard guard = pando_guard_enter(c);
+	if (guard.result != PANDO_OK)
+		return guard.result;
+	bool waits = guard.client != NULL && pando_guard_is_suspended(c);
+	if (!waits)
+		fn(arg);
+	pando_guard_leave(&guard);
+	return waits ? rc_run(c, fn, arg) : PANDO_OK;
+}
+
+static void do_nothing(void *arg) {}
+
+void rc_await_callback(struct pando *c) { rc_run_between_callbacks(c, do_nothing, NULL); }
+
 /* --- references ------------------------------------------------------------------------------- */
 
 struct rc_refs *rc_ref(struct rc_refs *refs)
@@ -43,6 +79,15 @@ bool rc_answered(struct rc_calls *calls)
 }
 
 void rc_forget(struct rc_calls *calls) { calls->skip = calls->waiting; }
+
+bool rc_withdraw(struct rc_calls *calls, struct pando *c, const void *arg, bool writes)
+{
+	assert(calls->skip == calls->waiting);
+	unsigned count = pando_guard_withdraw(c, arg, writes, calls->waiting);
+	for (unsigned i = 0; i < count; i++)
+		(void)rc_answered(calls);
+	return count > 0;
+}
 
 /* --- retries ---------------------------------------------------------------------------------- */
 
@@ -84,11 +129,11 @@ bool rc_may_pass(int result)
 
 static void publish(struct rc_object *object, bool settled, int result)
 {
-	pthread_mutex_lock(&object->mutex);
+	pthread_mutex_lock(&object->result_mutex);
 	object->settled = settled;
 	object->result = result;
 	pthread_cond_broadcast(&object->changed);
-	pthread_mutex_unlock(&object->mutex);
+	pthread_mutex_unlock(&object->result_mutex);
 }
 
 void rc_object_unsettle(struct rc_object *object) { publish(object, false, PANDO_OK); }
@@ -96,7 +141,7 @@ void rc_object_unsettle(struct rc_object *object) { publish(object, false, PANDO
 void rc_object_report(struct rc_object *object, int result, const char *path)
 {
 	if (object->on_failure != NULL && !object->freed)
-		object->on_failure(result, path, object->failure_arg);
+		RC_CALLBACK(object->client, object->on_failure(result, path, object->failure_arg));
 }
 
 void rc_object_fail_at(struct rc_object *object, int result, const char *path)
@@ -106,6 +151,10 @@ void rc_object_fail_at(struct rc_object *object, int result, const char *path)
 	RC_HOLD(&object->refs);
 	object->running = false;
 	rc_forget(&object->calls);
+	if (object->starting) {
+		pando_timer_start(object->retry.timer, 0); /* L5: the next attempt reports */
+		return;
+	}
 	if (rc_may_pass(result))
 		rc_backoff_start(&object->retry, RC_BACKOFF_MAX_MS);
 	if (result == object->result)
@@ -197,6 +246,7 @@ static void destroy(struct rc_refs *refs)
 	if (object->class->destroy != NULL)
 		object->class->destroy(object);
 	pthread_cond_destroy(&object->changed);
+	pthread_mutex_destroy(&object->result_mutex);
 	pthread_mutex_destroy(&object->mutex);
 	pando_unref(object->client);
 	free(object->path);
@@ -217,35 +267,26 @@ void *rc_object_new(const struct rc_class *class, size_t bytes, struct pando *c,
 		.path = copy,
 		.calls.owner = &object->refs };
 	pthread_mutex_init(&object->mutex, NULL);
+	pthread_mutex_init(&object->result_mutex, NULL);
 	rc_cond_init(&object->changed);
 	return object;
-}
-
-struct start_call {
-	struct rc_object *object;
-	bool started;
-};
-
-static void run_start(void *arg)
-{
-	struct start_call *call = arg;
-	struct rc_object *object = call->object;
-	object->retry.timer = pando_timer_new(object->client, on_pause_over, object);
-	if (object->retry.timer != NULL)
-		object->listener = pando_listener_new(object->client, on_state, object);
-	call->started = object->listener != NULL;
-	if (call->started)
-		rc_object_restart(object);
 }
 
 void *rc_object_start(struct rc_object *object, bool complete)
 {
 	struct pando *c = object->client;
-	struct start_call call = { .object = object };
-	if (complete && pando_run(c, run_start, &call) == PANDO_OK && call.started)
-		return object;
-	rc_object_free(object);
-	return rc_new_failed(c);
+	if (complete && pando_state(c) != PANDO_STATE_CLOSED)
+		object->retry.timer = pando_timer_new(c, on_pause_over, object);
+	if (object->retry.timer != NULL)
+		object->listener = pando_listener_new(c, on_state, object);
+	if (object->listener == NULL) {
+		rc_object_free(object);
+		return rc_new_failed(c);
+	}
+	object->starting = true;
+	rc_object_restart(object);
+	object->starting = false;
+	return object;
 }
 
 static void run_free(void *arg)
@@ -265,7 +306,7 @@ static void run_free(void *arg)
 void rc_object_free(struct rc_object *object)
 {
 	if (object != NULL)
-		pando_run(object->client, run_free, object);
+		rc_run_between_callbacks(object->client, run_free, object);
 }
 
 int rc_object_wait(struct rc_object *object, int timeout_ms)
@@ -276,11 +317,11 @@ int rc_object_wait(struct rc_object *object, int timeout_ms)
 	int result = pando_may_wait(object->client);
 	if (result != PANDO_OK)
 		return result;
-	if (!rc_wait_until(&object->mutex, &object->changed, &object->settled, timeout_ms))
+	if (!rc_wait_until(&object->result_mutex, &object->changed, &object->settled, timeout_ms))
 		return PANDO_TIMED_OUT;
-	pthread_mutex_lock(&object->mutex);
+	pthread_mutex_lock(&object->result_mutex);
 	result = object->result;
-	pthread_mutex_unlock(&object->mutex);
+	pthread_mutex_unlock(&object->result_mutex);
 	return result;
 }
 
@@ -305,5 +346,5 @@ static void run_on_failure(void *arg)
 
 int rc_object_on_failure(struct rc_object *object, pando_failure_fn *fn, void *arg)
 {
-	return pando_run(object->client, run_on_failure, &(struct failure_call){ object, fn, arg });
+	return rc_run(object->client, run_on_failure, &(struct failure_call){ object, fn, arg });
 }

@@ -4,12 +4,37 @@
  *     reference each. A callback may free its object and close the client, which runs further callbacks inside it
  * L2  freeing an object cancels its watches and timers and forgets its requests, so nothing new enters it
  * L3  a single call (struct rc_op) ends with a refusal. What the program has asked for once and for all (struct
- *     rc_object, a grant with `again`, the removal of a node) reports the refusal once, and retries with a backoff */
+ *     rc_object, a grant with `again`, the removal of a node) reports the refusal once, and retries with a backoff
+ * L4  the program's callbacks run without the guard (RC_CALLBACK). Meanwhile other threads can do anything to an object
+ *     but free it
+ * L5  a call that does not block never calls the program back, whose thread may hold a lock that the callback takes.
+ *     An outcome that is known at once is left to a timer */
 #ifndef PANDO_RC_LIFE_H
 #define PANDO_RC_LIFE_H
 
 #include <pando/recipe.h>
 #include <pthread.h>
+
+#include "libclient/sync/sy_guard.h"
+
+/* --- the program's callbacks ------------------------------------------------------------------ */
+
+/* L4. The call's arguments are evaluated without the guard. */
+#define RC_CALLBACK(c, ...)                                                                        \
+	do {                                                                                       \
+		struct pando *const rc_client = (c);                                               \
+		pando_guard_suspend(rc_client);                                                    \
+		__VA_ARGS__;                                                                       \
+		pando_guard_resume(rc_client);                                                     \
+	} while (0)
+
+/* Like pando_run, but fn runs under the guard. It may call the program back. */
+int rc_run(struct pando *c, pando_run_fn *fn, void *arg);
+/* The same for an fn that does not. It stays on the calling thread unless it has to wait for a callback. A caller that
+ * holds the guard, such as a constructor that fails, does not wait. */
+int rc_run_between_callbacks(struct pando *c, pando_run_fn *fn, void *arg);
+/* Only waits for the callback that is running, if any. */
+void rc_await_callback(struct pando *c);
 
 /* --- references ------------------------------------------------------------------------------- */
 
@@ -41,6 +66,8 @@ int rc_asked(struct rc_calls *calls, int result);
 bool rc_answered(struct rc_calls *calls);
 /* Skips the replies to all requests so far. */
 void rc_forget(struct rc_calls *calls);
+/* After rc_forget, withdraws the unsent reads, or writes, that have this callback argument. True if there were any. */
+bool rc_withdraw(struct rc_calls *calls, struct pando *c, const void *arg, bool writes);
 
 /* --- retries ---------------------------------------------------------------------------------- */
 
@@ -61,7 +88,7 @@ bool rc_may_pass(int result);
 
 struct rc_object;
 
-/* All but destroy run on the client's thread, while a reference is held. */
+/* All but destroy run under the guard, while a reference is held. */
 struct rc_class {
 	/* Sends the first requests: at the start, in each new session and after a failure. */
 	void (*start)(struct rc_object *object);
@@ -83,13 +110,15 @@ struct rc_object {
 	struct rc_calls calls;
 	struct rc_backoff retry;
 	struct pando_listener *listener;
-	bool running; /* from start until it fails or is freed */
+	bool running;  /* from start until it fails or is freed */
+	bool starting; /* L5 */
 	bool freed;
 	pando_failure_fn *on_failure;
 	void *failure_arg;
 	const char *failed_path;
 
-	pthread_mutex_t mutex; /* for what other threads read, the recipe's own fields too */
+	pthread_mutex_t mutex;        /* for the recipe's own fields that other threads read */
+	pthread_mutex_t result_mutex; /* for what follows */
 	pthread_cond_t changed;
 	bool settled; /* it has succeeded or failed */
 	int result;
@@ -97,7 +126,8 @@ struct rc_object {
 
 /* A zeroed struct of that size; NULL, with the last error set, if there is no memory. */
 void *rc_object_new(const struct rc_class *class, size_t bytes, struct pando *c, const char *path);
-/* Ends a constructor. Returns the object, or frees it and fails as above if it is not `complete` or cannot start. */
+/* Ends a constructor, under the guard. Returns the object, or frees it and fails as above if it is not `complete` or
+ * cannot start. */
 void *rc_object_start(struct rc_object *object, bool complete);
 /* Any thread may call these three. rc_object_free accepts NULL. */
 void rc_object_free(struct rc_object *object);

@@ -21,6 +21,7 @@ static void op_end(struct rc_op *op, int result)
 	pando_watch_free(op->watch);
 	pando_listener_free(op->listener);
 	rc_forget(&op->calls);
+	rc_withdraw(&op->calls, op->client, op, false);
 	if (op->ending != NULL)
 		op->ending(op, result);
 }
@@ -29,8 +30,19 @@ void rc_op_finish(struct rc_op *op, int result)
 {
 	if (op->over)
 		return;
+	if (op->stage == RC_OP_STARTING) { /* L5 */
+		op->stage = RC_OP_DECIDED;
+		op->result = result;
+		rc_forget(&op->calls);
+		return;
+	}
+	if (op->stage == RC_OP_DECIDED)
+		result = op->result;
 	op_end(op, result);
-	op->done(op->client, result, op->arg);
+	if (op->internal)
+		op->done(op->client, result, op->arg);
+	else if (op->done != NULL)
+		RC_CALLBACK(op->client, op->done(op->client, result, op->arg));
 	rc_unref(&op->refs);
 }
 
@@ -108,44 +120,49 @@ static void op_state(struct pando *c, enum pando_state state, void *arg)
 		rc_op_finish(op, PANDO_CLOSED);
 }
 
-struct starting {
-	struct rc_op *op;
-	int timeout_ms;
-	bool writes; /* a request is always on its way, whose answer tells of any end */
-	int result;
-};
+static pando_result_fn waiter_told;
 
-/* All of it at home: nothing can end the operation before it has begun. */
-static void start_at_home(void *arg)
+/* False if done could not be called. What writes needs no listener as long as a request is on its way, whose answer
+ * tells of any end. */
+static bool op_begin(struct rc_op *op, int timeout_ms, bool writes)
 {
-	struct starting *s = arg;
-	struct rc_op *op = s->op;
 	struct pando *c = op->client;
 	op->timer = pando_timer_new(c, op_late, op);
 	op->watch = pando_watch_new(c, op_event, op);
-	if (!s->writes)
+	if (!writes)
 		op->listener = pando_listener_new(c, op_state, op);
-	if (op->timer != NULL && op->watch != NULL && (op->listener != NULL || s->writes)) {
-		if (s->timeout_ms > 0 && !s->writes)
-			pando_timer_start(op->timer, s->timeout_ms);
-		op->look(op);
-		return;
+	if (op->timer == NULL || op->watch == NULL || (op->listener == NULL && !writes))
+		return false;
+	if (timeout_ms > 0 && !writes)
+		pando_timer_start(op->timer, timeout_ms);
+	op->internal |= op->done == waiter_told;
+	op->stage = op->internal ? RC_OP_RUNNING : RC_OP_STARTING;
+	op->look(op);
+	if (op->stage != RC_OP_DECIDED) {
+		op->stage = RC_OP_RUNNING;
+		return true;
 	}
-	s->result = pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : PANDO_NO_MEMORY;
-	op_end(op, s->result);
-	rc_unref(&op->refs);
+	/* L5. If the client is closed before the timer fires, the listener stands in. */
+	pando_timer_start(op->timer, 0);
+	op->listener = op->listener ?: pando_listener_new(c, op_state, op);
+	return op->listener != NULL && pando_state(c) != PANDO_STATE_CLOSED;
 }
 
 static int op_start(struct rc_op *op, int timeout_ms, bool writes)
 {
-	struct starting s = { .op = op, .timeout_ms = timeout_ms, .writes = writes };
+	PANDO_GUARD(op->client);
 	op->refs = (struct rc_refs){ 1, op_destroy };
 	op->calls.owner = &op->refs;
 	op->result = PANDO_TIMED_OUT;
-	int rc = timeout_ms < PANDO_FOREVER ? PANDO_INVALID : pando_run(op->client, start_at_home, &s);
+	RC_HOLD(&op->refs);
+	int rc = timeout_ms < PANDO_FOREVER ? PANDO_INVALID : guard.result;
+	if (rc == PANDO_OK && !op_begin(op, timeout_ms, writes)) {
+		rc = pando_state(op->client) == PANDO_STATE_CLOSED ? PANDO_CLOSED : PANDO_NO_MEMORY;
+		op_end(op, rc);
+	}
 	if (rc != PANDO_OK)
 		rc_unref(&op->refs);
-	return rc == PANDO_OK ? s.result : rc;
+	return rc;
 }
 
 int rc_op_start(struct rc_op *op, int timeout_ms) { return op_start(op, timeout_ms, false); }
@@ -214,9 +231,6 @@ bool rc_wait_until(
 }
 
 struct rc_waiter {
-	rc_start_fn *start;
-	void *what;
-	struct pando *client;
 	pthread_mutex_t mutex;
 	pthread_cond_t changed;
 	bool done;
@@ -234,23 +248,17 @@ static void waiter_told(struct pando *c, int result, void *arg)
 	pthread_mutex_unlock(&w->mutex);
 }
 
-static void waiter_start(void *arg)
-{
-	struct rc_waiter *w = arg;
-	int rc = w->start(w->client, w->what, waiter_told, w);
-	if (rc != PANDO_OK)
-		waiter_told(w->client, rc, w);
-}
-
 int rc_wait(struct pando *c, rc_start_fn *start, void *what)
 {
 	int rc = pando_may_wait(c);
 	if (rc != PANDO_OK)
 		return rc;
-	struct rc_waiter w = { .start = start, .what = what, .client = c };
+	struct rc_waiter w = { .done = false };
 	pthread_mutex_init(&w.mutex, NULL);
 	rc_cond_init(&w.changed);
-	rc = pando_run(c, waiter_start, &w);
+	const struct pando_guard guard = pando_guard_enter(c);
+	rc = start(c, what, waiter_told, &w);
+	pando_guard_leave(&guard);
 	if (rc == PANDO_OK)
 		rc_wait_until(&w.mutex, &w.changed, &w.done, PANDO_FOREVER);
 	pthread_cond_destroy(&w.changed);

@@ -161,6 +161,7 @@ static int start(struct pando *c, struct rc_sweep what)
 	s->op = (struct rc_op){ .client = c,
 		.look = attempt,
 		.of_session = true,
+		.internal = true,
 		.done = on_done,
 		.arg = what.sweeps };
 	return rc_op_start(&s->op, PANDO_FOREVER);

@@ -263,21 +263,6 @@ static void services_changed(
 		s->fn(s, s->arg);
 }
 
-struct opening {
-	struct pando *client;
-	struct pando_services *services;
-	bool opened;
-};
-
-/* At home, so that no callback finds the services without their cache. */
-static void open_at_home(void *arg)
-{
-	struct opening *o = arg;
-	struct pando_services *s = o->services;
-	s->cache = pando_cache_new(o->client, s->path, services_changed, s);
-	o->opened = s->cache != NULL;
-}
-
 struct pando_services *pando_services_new(
 	struct pando *c, const char *base, const char *name, pando_services_fn *fn, void *arg)
 {
@@ -289,8 +274,9 @@ struct pando_services *pando_services_new(
 	s->fn = fn;
 	s->arg = arg;
 	s->path = rc_join(base, name);
-	struct opening o = { .client = c, .services = s };
-	if (s->path != NULL && pando_run(c, open_at_home, &o) == PANDO_OK && o.opened)
+	PANDO_GUARD(c); /* so that no callback finds the services without their cache */
+	s->cache = s->path != NULL ? pando_cache_new(c, s->path, services_changed, s) : NULL;
+	if (s->cache != NULL)
 		return s;
 	pando_services_free(s);
 	return rc_new_failed(c);

@@ -108,13 +108,13 @@ static void tell(struct pando_settings *s, const struct table *before)
 	const char **keys = malloc((table_size(before) + table_size(&s->table) + 1) * sizeof *keys);
 	size_t count = 0;
 	if (keys != NULL) {
-		pthread_mutex_lock(&s->object.mutex); /* for the key ring */
+		pando_guard_lock_mutex(s->object.client, &s->object.mutex); /* for the key ring */
 		count = differing(&s->table, before, false, keys, count);
 		count = differing(before, &s->table, true, keys, count);
 		pthread_mutex_unlock(&s->object.mutex);
 	}
 	if (count > 0)
-		s->fn(s, keys, count, s->arg);
+		RC_CALLBACK(s->object.client, s->fn(s, keys, count, s->arg));
 	free(keys);
 }
 
@@ -175,7 +175,7 @@ static void publish(struct pando_settings *s, struct table *table)
 		rc_object_fail(&s->object, PANDO_NO_MEMORY);
 		return;
 	}
-	pthread_mutex_lock(&s->object.mutex);
+	pando_guard_lock_mutex(s->object.client, &s->object.mutex);
 	struct table before = s->table;
 	struct table_secrets old_secrets = s->secrets;
 	s->table = *table;
@@ -277,9 +277,10 @@ struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const ch
 	if (keyring_file != NULL && !keyring_read(keyring_file, &s->ring, &s->secrets.error)) {
 		rc_new_error(s->secrets.error.no_memory ? PANDO_NO_MEMORY : PANDO_INVALID,
 			s->secrets.error.text);
-		pando_settings_free(s);
+		rc_unref(&s->object.refs);
 		return NULL;
 	}
+	PANDO_GUARD(c);
 	s->fn = fn;
 	s->arg = arg;
 	s->secrets.ring = keyring_file != NULL ? &s->ring : NULL;

@@ -162,12 +162,11 @@ static int tell_past(const struct work *w, int64_t number, const struct pando_re
 {
 	char *who = note_of(reply->data, "who"), *why = note_of(reply->data, "why");
 	bool good = who != NULL && why != NULL;
+	const struct pando_settings_past change = {
+		.number = number, .time = reply->stat->ctime, .who = who, .why = why
+	};
 	if (good)
-		w->past(&(struct pando_settings_past){ .number = number,
-				.time = reply->stat->ctime,
-				.who = who,
-				.why = why },
-			w->arg);
+		RC_CALLBACK(w->op.client, w->past(&change, w->arg));
 	free(who);
 	free(why);
 	return good ? PANDO_OK : PANDO_NO_MEMORY;
@@ -738,8 +737,8 @@ static void compare(const struct layer *from, struct layer *to, bool only_missin
 static int tell_differences(struct work *w)
 {
 	struct layer *after = w->needs_now ? w->now : w->then[1];
-	compare(w->then[0], after, false, w->difference, w->arg);
-	compare(after, w->then[0], true, w->difference, w->arg);
+	RC_CALLBACK(w->op.client, compare(w->then[0], after, false, w->difference, w->arg));
+	RC_CALLBACK(w->op.client, compare(after, w->then[0], true, w->difference, w->arg));
 	return PANDO_OK;
 }
 

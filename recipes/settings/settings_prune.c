@@ -426,6 +426,7 @@ static int prune_start(struct pando *c, const char *root, struct prune how, int 
 	p->op = (struct rc_op){ .client = c,
 		.look = prune_look,
 		.clean = prune_clean,
+		.internal = how.stored_limits,
 		.done = prune_finished,
 		.arg = p };
 	return rc_op_start_writing(&p->op, timeout_ms);

@@ -805,6 +805,8 @@ static void test_each_is_told_once(void)
 	CHECK_IS(pando_create_async(c, "/each/big", &node, PANDO_FOREVER, answered, &done),
 		PANDO_OK);
 	ask_each(c, &refused);
+	CHECK(refused.n == 0); /* never from within the call */
+	pump_until(c, &refused.n, ASKED);
 	CHECK(refused.n == ASKED && refused.bad == ASKED);
 	CHECK_TEXT(refused.last, "QUEUE_FULL");
 	pump_until(c, &done, 1);

@@ -637,7 +637,7 @@ static void try_gives_up_in_an_outage(unsigned kind)
 	pando_grant_free(k.grant);
 }
 
-static void asking_in_an_outage_piles_up_no_nodes(unsigned variant)
+static void asking_in_an_outage_piles_up_no_nodes(unsigned first_is_sent)
 {
 	struct contender k = { .client = SUBJECT };
 	admin_put(PATH, "");
@@ -646,10 +646,12 @@ static void asking_in_an_outage_piles_up_no_nodes(unsigned variant)
 	for (int i = 0; i < 5; i++) {
 		pando_grant_drop(k.grant);
 		EXPECT(pando_grant_ask(k.grant) == PANDO_OK);
+		if (first_is_sent)
+			world_settle();
 	}
 	world.clients[SUBJECT].stall_at = UINT_MAX;
-	EXPECT(has_heard(&k, "T") && strstr(pando_grant_node(k.grant), "0000000001") &&
-		nodes_of(SUBJECT) == 1);
+	EXPECT(has_heard(&k, "T") && nodes_of(SUBJECT) == 1 &&
+		strstr(pando_grant_node(k.grant), first_is_sent ? "0000000001" : "0000000000"));
 	pando_grant_free(k.grant);
 }
 
@@ -982,7 +984,7 @@ const struct script table_grant_scripts[] = { SCRIPT(grants_follow_a_queue, 64),
 	SCRIPT(writer_waits_for_curators_downgrade, 1), SCRIPT(creation_orders_the_last_number, 3),
 	SCRIPT(unordered_numbers_are_replaced, 1), SCRIPT(steps_in_a_queue_have_fixed_costs, 7),
 	SCRIPT(holder_hears_of_its_loss_in_time, 2 * KINDS),
-	SCRIPT(try_gives_up_in_an_outage, KINDS), SCRIPT(asking_in_an_outage_piles_up_no_nodes, 1),
+	SCRIPT(try_gives_up_in_an_outage, KINDS), SCRIPT(asking_in_an_outage_piles_up_no_nodes, 2),
 	SCRIPT(try_waits_at_the_gate_while_leases_change, 1),
 	SCRIPT(semaphore_needs_a_valid_count, 5), SCRIPT(revocation_restores_the_id, 22),
 	SCRIPT(revocation_ends_with_the_node, 1), SCRIPT(revoked_waiter_hears_when_it_holds, 1),

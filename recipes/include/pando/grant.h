@@ -45,7 +45,8 @@ struct pando_grant_options {
 	 * threads. pando_mutex(3) is re-entrant per thread. */
 	bool reentrant;
 	/* Rejoins the queue after a loss, and with a backoff after a refusal, until the grant is dropped. A take, a try
-	 * or a pando_grant_ask_now that is refused is not repeated. */
+	 * or a pando_grant_ask_now that is refused is not repeated. The grant can be lost and held again between two
+	 * calls, so fence with pando_fenced_set_token. pando_grant_run does not need this option, and ignores it. */
 	bool again;
 };
 
@@ -85,8 +86,8 @@ int pando_semaphore_resize_async(struct pando *c, const char *path, int leases, 
 struct pando_grant *pando_slot_new(
 	struct pando *c, const char *path, int leases, const struct pando_grant_options *options);
 
-/* Leadership among all candidates. Set `again` in the options to rejoin the election automatically after losing
- * leadership. To lead in turns, use pando_grant_run. */
+/* Leadership among all candidates. To rejoin the election after each loss, lead in pando_grant_run, or set `again` in
+ * the options and follow the events. */
 struct pando_grant *pando_leader_new(
 	struct pando *c, const char *path, const struct pando_grant_options *options);
 
@@ -99,14 +100,15 @@ int pando_grant_use_kazoo_names(struct pando_grant *grant);
 /* Calls `fn` at most once per acquisition, with the name of a contender that may ignore this grant because it uses
  * another recipe. For example, a lock reports a read or write lock, a LeaderLatch or a kazoo Lock on its path. `fn`
  * must not use the grant. A waiter notices the two contenders ahead of it. A holder reads the whole queue about once a
- * second while it changes, so it can miss a brief contender. The results are those of pando_grant_use_kazoo_names. */
+ * second while it changes, so it can miss a brief contender. The results are those of pando_grant_use_kazoo_names. If
+ * the call replaces an earlier function, it waits for a running callback. */
 typedef void pando_mixed_fn(const char *name, void *arg);
 int pando_grant_on_mixed(struct pando_grant *grant, pando_mixed_fn *fn, void *arg);
 
 /* Several grants, all held or none. They are acquired in path order, so two clients that want the same set cannot
  * deadlock. The parts must have one client and different paths. On success the new grant owns them: **do not free
  * them**, and use them only with pando_grant_fence. **The whole has the fencing token 0**, because each path has its
- * own tokens; ask each part. On failure the parts stay yours. */
+ * own tokens; ask each part. A part that is held or awaited is dropped. On failure the parts stay yours. */
 struct pando_grant *pando_all_new(
 	struct pando_grant *const *grants, size_t count, const struct pando_grant_options *options);
 
@@ -137,13 +139,14 @@ int pando_grant_try(struct pando_grant *grant);
 
 /* Acquires the grant, calls `work` in the caller's thread, releases it and rejoins the queue, until `work` returns
  * false. This corresponds to Curator's LeaderSelector. `work` may block, but must return soon after pando_grant_held
- * turns false. The result is PANDO_OK, or a failure of pando_grant_take. */
+ * turns false. A grant that is lost stays lost until `work` has returned, so its fenced writes fail, and asking for it
+ * gives PANDO_WRONG_TIME. The result is PANDO_OK, or a failure of pando_grant_take. */
 typedef bool pando_work_fn(struct pando_grant *grant, void *arg);
 int pando_grant_run(struct pando_grant *grant, pando_work_fn *work, void *arg);
 
-/* Releases the grant, or stops waiting for it; an idle grant is left alone. It does not wait for the server, and causes
- * no event. If the server refuses to delete the node, the library keeps trying, and pando_grant_result gives the reason
- * meanwhile. */
+/* Releases the grant, or stops waiting for it; with `again`, also from the callback for a loss. It waits neither for
+ * the server nor for callbacks, so an earlier event may still be delivered; it causes none itself. If the server
+ * refuses to delete the node, the library keeps trying, and pando_grant_result gives the reason meanwhile. */
 void pando_grant_drop(struct pando_grant *grant);
 
 /* Drops the grant, and returns PANDO_OK when its node is gone. After PANDO_TIMED_OUT or a refusal the grant is not held
@@ -152,7 +155,7 @@ int pando_grant_release(struct pando_grant *grant, int timeout_ms);
 int pando_grant_release_async(
 	struct pando_grant *grant, int timeout_ms, pando_result_fn *done, void *arg);
 
-/* Drops the grant and frees the handle. No further callback begins. NULL is fine. */
+/* Drops the grant and frees the handle. It waits for a running callback, and no further one begins. NULL is fine. */
 void pando_grant_free(struct pando_grant *grant);
 
 /* Whether the grant is held. After PANDO_GRANT_DOUBT, that lasts only until pando_session_left reaches 0. */
@@ -185,6 +188,15 @@ int pando_fenced_set(struct pando_grant *grant, const char *path, const void *da
 	int timeout_ms);
 int pando_fenced_set_async(struct pando_grant *grant, const char *path, const void *data,
 	size_t data_len, int timeout_ms, pando_result_fn *done, void *arg);
+
+/* Like pando_multi_check_grant and pando_fenced_set, but the grant counts as held only while its token is `fence`. Get
+ * that from pando_grant_fence before reading what the write depends on. For a grant from pando_all_new, pass the token
+ * of any part. */
+int pando_multi_check_token(struct pando_multi *m, struct pando_grant *grant, int64_t fence);
+int pando_fenced_set_token(struct pando_grant *grant, int64_t fence, const char *path,
+	const void *data, size_t data_len, int timeout_ms);
+int pando_fenced_set_token_async(struct pando_grant *grant, int64_t fence, const char *path,
+	const void *data, size_t data_len, int timeout_ms, pando_result_fn *done, void *arg);
 
 /* Checks a token of the grant at `path`, for a store that cannot remember tokens. This linearizable read returns
  * PANDO_OK while the token's owner holds the grant, and otherwise PANDO_NO_NODE. */

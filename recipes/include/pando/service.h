@@ -47,7 +47,7 @@ int pando_services_wait(struct pando_services *services, int timeout_ms);
 int pando_services_on_failure(struct pando_services *services, pando_failure_fn *fn, void *arg);
 
 /* Calls `fn`, unless it is NULL, for each enabled instance in order of id, and returns the count. It may be called from
- * any thread. `fn` must not block. */
+ * any thread. `fn` must not block or use any cache, service list or settings. */
 typedef void pando_service_fn(const struct pando_service *service, void *arg);
 size_t pando_services_each(struct pando_services *services, pando_service_fn *fn, void *arg);
 
