@@ -15,8 +15,11 @@ recipes_candidate_exe = executable('recipes_candidate', 'candidate.c', dependenc
   include_directories: root_inc, build_by_default: false)
 recipes_mistakes_exe = executable('recipes_mistakes', 'mistakes.c', dependencies: [recipes_dep, threads_dep],
   include_directories: root_inc, build_by_default: false)
+recipes_obvious_exe = executable('recipes_obvious', 'obvious.c', '../lib/c/relay.c',
+  dependencies: [recipes_dep, threads_dep], include_directories: root_inc, build_by_default: false)
 recipes_calls = [files('../client/test_calls.py'), recipes_exe, recipes_trouble_exe, recipes_mutex_exe,
-  recipes_refused_exe, recipes_secrets_exe, recipes_semaphore_exe, recipes_candidate_exe, recipes_mistakes_exe]
+  recipes_refused_exe, recipes_secrets_exe, recipes_semaphore_exe, recipes_candidate_exe, recipes_mistakes_exe,
+  recipes_obvious_exe]
 recipes_env = environment({'PANDO_PANDOD': pandod_exe.full_path()})
 test('recipes', debian_python, args: recipes_calls, env: recipes_env, depends: pandod_exe,
   suite: ['quick', 'fast', 'recipes', 'tsan'], timeout: 900)
@@ -25,6 +28,16 @@ test('recipes-zookeeper', debian_python, args: recipes_calls + '--zookeeper', en
   suite: ['long', 'recipes', 'interop'], timeout: 900)
 test('recipes-exports', python, suite: ['fast', 'recipes'],
   args: [files('../client/test_exports.py', '../../recipes/libpando-recipes.map'), recipes_lib, recipes_headers_files])
+
+# Random programs. A test in the suite `threads` runs under both sanitizers.
+recipes_careless_exe = executable('recipes_careless', 'careless/main.c', 'careless/steps.c',
+  'careless/client_actions.c', 'careless/recipe_actions.c', '../lib/c/relay.c',
+  dependencies: [recipes_dep, event_dep, threads_dep], include_directories: root_inc, build_by_default: false)
+recipes_careless = [files('test_careless.py'), recipes_careless_exe]
+test('recipes-careless', debian_python, args: recipes_careless, env: recipes_env, depends: pandod_exe,
+  suite: ['fast', 'recipes', 'threads'], timeout: 600)
+test('recipes-careless-long', debian_python, args: recipes_careless + ['--count', '1000'], env: recipes_env,
+  depends: pandod_exe, suite: ['long', 'recipes'], timeout: 7200)
 
 # With allocations that fail: only the recipes' own, so they are compiled anew.
 recipes_memory_args = []
