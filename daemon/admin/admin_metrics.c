@@ -443,6 +443,7 @@ static const struct metric metrics[] = {
 		0, SHARDS(frames_too_long) },
 	{ "zk_sessionless_connections_expired", LIMIT("handshake_timeout"), NULL, 0, RUN(late_handshakes) },
 	{ "zk_pando_clients_shed", LIMIT("client_memory"), NULL, 0, SHARDS(shed) },
+	{ "zk_pando_memory_waits", LIMIT("client_memory_wait"), NULL, 0, RUN(memory_waits) },
 	{ "zk_pando_growth_refused", LIMIT("growth"), NULL, 0, SHARDS(growth_refused) },
 	{ "zk_pando_replies_refused", LIMIT("reply_size"), NULL, 0, SHARDS(replies_refused) },
 	{ "zk_pando_replies_late", LIMIT("close_timeout"), NULL, 0, RUN(late_replies) },

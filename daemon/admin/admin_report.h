@@ -22,7 +22,7 @@ struct admin_counters {
 	uint64_t entry_bytes, entry_bytes_min, entry_bytes_max;
 	uint64_t quotas_passed, quotas_refused, ephemerals_refused, lists_refused;
 	uint64_t late_handshakes, late_replies, connections_refused;
-	uint64_t client_bytes, client_limit_bytes, session_limit;
+	uint64_t client_bytes, client_limit_bytes, memory_waits, session_limit;
 	uint64_t slow_fsyncs, slow_turns, slow_applies, slow_locks;
 	uint64_t backups, backup_failures, backup_age_ms, backup_command_failed, backup_key_id;
 	uint64_t history_gap_age_ms, setup_revision;

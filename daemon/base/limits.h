@@ -54,8 +54,8 @@
  * what would pass it is refused. They go into every entry of its writes. */
 #define LIMIT_IDENTITY_BYTES (8u << 10)
 
-/* Key maxClientBytes: buffers and watches of all connections together; above it the connection that holds most of it
- * is closed. Else ten thousand clients could each do what one may. */
+/* Key maxClientBytes: buffers and watches of all connections of all ports together; see pool.h. Else ten thousand
+ * clients could each do what one may. */
 #define LIMIT_CLIENT_BYTES 1073741824 /* 1 GiB */
 
 /* Key memoryBudgetBytes, at least: node/node_budget.h divides it, and caps several of the other limits. */
@@ -82,7 +82,7 @@
 #define LIMIT_AUDIT_EVENTS 256u
 #define LIMIT_AUDIT_LOGINS 2048u
 
-/* HTTP takes at most this part of the memory budget, and half as much if it only serves monitoring. */
+/* HTTP adds at most this part of the memory budget to the pool, and half as much if it only serves monitoring. */
 #define LIMIT_HTTP_BUDGET_FRACTION 8u
 /* Connections to an HTTP port above its limits, on which only probes and monitoring are served. */
 #define LIMIT_HTTP_EXTRA_CONNECTIONS 32u

@@ -7,12 +7,16 @@
 
 /* Output that waits for the client's window. Unlike SO_SNDBUF, this leaves the bytes in flight unlimited. */
 #define UNSENT_BYTES (32 << 10)
-/* Input has no such option, so only a near client gets a fixed window, which carries a gigabit a second or more. */
+/* Input has no such option, so only a near client gets a fixed window. */
 #define NEAR_RTT_US 1000
-#define NEAR_WINDOW_BYTES (128 << 10)
 
 /* From <linux/sock_diag.h>, which a musl toolchain may lack. */
 enum { MEMINFO_RMEM_ALLOC = 0, MEMINFO_WMEM_QUEUED = 5, MEMINFO_COUNT };
+/* From <linux/socket.h> and <asm/socket.h> of Linux 5.15. */
+#define RCVBUF_LOCK 2
+#ifndef SO_BUF_LOCK
+#define SO_BUF_LOCK 72
+#endif
 
 static void set_option(int fd, int level, int name, int value)
 {
@@ -27,18 +31,40 @@ void os_socket_limit_buffers(int fd)
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0 || info.tcpi_rtt == 0 ||
 		info.tcpi_rtt > NEAR_RTT_US)
 		return;
-	set_option(fd, SOL_SOCKET, SO_RCVBUF, NEAR_WINDOW_BYTES);
+	set_option(fd, SOL_SOCKET, SO_RCVBUF, OS_SOCKET_WINDOW_BYTES);
 	/* With a fixed buffer, the kernel no longer raises the initial limit by itself. */
-	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, NEAR_WINDOW_BYTES);
+	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, OS_SOCKET_WINDOW_BYTES);
 }
 
-size_t os_socket_bytes(int fd)
+bool os_socket_is_narrow(int fd)
+{
+	int bytes = 0;
+	socklen_t len = sizeof bytes;
+	/* The kernel doubles what was set. */
+	return getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len) == 0 &&
+	       bytes == 2 * OS_SOCKET_WINDOW_BYTES;
+}
+
+/* SO_RCVBUF stops at net.core.rmem_max, which is often 208 KiB. But a buffer that is not fixed grows to hold
+ * SO_RCVLOWAT, and stays that large. */
+void os_socket_widen(int fd, int window_bytes)
+{
+	if (setsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &(int){ 0 }, sizeof(int)) == 0) {
+		set_option(fd, SOL_SOCKET, SO_RCVLOWAT, window_bytes);
+		set_option(fd, SOL_SOCKET, SO_RCVLOWAT, 1);
+		set_option(fd, SOL_SOCKET, SO_BUF_LOCK, RCVBUF_LOCK);
+	} else {
+		set_option(fd, SOL_SOCKET, SO_RCVBUF, window_bytes);
+	}
+	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, window_bytes);
+}
+
+struct os_socket_usage os_socket_usage(int fd)
 {
 	uint32_t info[MEMINFO_COUNT] = { 0 };
 	socklen_t len = sizeof info;
-	if (getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &len) != 0)
-		return 0;
-	return (size_t)info[MEMINFO_RMEM_ALLOC] + info[MEMINFO_WMEM_QUEUED];
+	(void)getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &len);
+	return (struct os_socket_usage){ info[MEMINFO_RMEM_ALLOC], info[MEMINFO_WMEM_QUEUED] };
 }
 
 void os_socket_set_reset(int fd, bool resets)

@@ -8,8 +8,18 @@
 /* Keeps the buffers of a newly accepted TCP socket small, but for what is in flight to or from a distant client. */
 void os_socket_limit_buffers(int fd);
 
-/* The memory that its queued input and output take; 0 if the kernel does not tell. */
-size_t os_socket_bytes(int fd);
+/* The window that a near client gets at first. A larger request takes several round trips. */
+#define OS_SOCKET_WINDOW_BYTES (128u << 10)
+/* Whether the socket has that window. */
+bool os_socket_is_narrow(int fd);
+/* Gives such a socket a larger one, which is fixed too. */
+void os_socket_widen(int fd, int window_bytes);
+
+/* The memory that its queues take; zeros if the kernel does not tell. */
+struct os_socket_usage {
+	size_t input_bytes, output_bytes;
+};
+struct os_socket_usage os_socket_usage(int fd);
 
 /* Whether closing it resets the connection. Otherwise the kernel keeps its output, for minutes if nobody reads. */
 void os_socket_set_reset(int fd, bool resets);

@@ -45,7 +45,6 @@ struct run_http {
 	sem_t acknowledged; /* a thread has acted on its `started` or `stop` */
 	atomic_bool has_started;
 	struct rt_buf hosts;
-	struct http_account account;
 	struct run_secrets secrets;
 	struct run_etcd etcd_source;
 	struct run_consul consul_source;
@@ -223,19 +222,6 @@ static int open_port(struct run_http *h, const struct conf_http_port *port, stru
 	return port->monitoring ? 0 : rc;
 }
 
-static uint64_t spare_bytes(void *arg)
-{
-	const struct run_http *h = arg;
-	const struct run *r = h->run;
-	if (!h->has_started) /* the tree is being loaded */
-		return 0;
-	uint64_t client_bytes = 0;
-	for (uint32_t i = 0; i < r->io_count; i++)
-		client_bytes += atomic_load(&r->ios[i].shard.client_bytes);
-	return budget_spare_bytes(&r->data.budget, atomic_load(&r->data.gauges.tree_bytes),
-		client_bytes, tls_context_streams(r->tls.clients));
-}
-
 static void share_with_helper(void *helper, void (*fn)(void *, size_t), void *fn_arg, size_t count)
 {
 	helper_share(helper, fn, fn_arg, count);
@@ -260,11 +246,10 @@ static struct http_server *new_acceptor(struct run_http *h, struct event_base *b
 			"bodies of %llu bytes",
 			(unsigned long long)limits.buffer_bytes,
 			(unsigned long long)limits.body_bytes);
-	h->account = (struct http_account){ .share_bytes =
-						    max_u64(limits.budget_bytes, limits.work_bytes),
-		.max_work_bytes = limits.work_bytes,
-		.spare = spare_bytes,
-		.arg = h };
+	/* HTTP's own share has to do until the tree is loaded. */
+	struct pool *pool = &h->run->replica.pool;
+	uint64_t share = max_u64(limits.budget_bytes, limits.work_bytes);
+	pool_resize(pool, (struct pool_size){ share, share / 4, share });
 	int64_t per_address = conf->http.max_connections_per_address;
 	struct http_options options = {
 		.max_connections = (uint64_t)conf->http.max_connections,
@@ -274,7 +259,8 @@ static struct http_server *new_acceptor(struct run_http *h, struct event_base *b
 		.max_header_bytes = (uint64_t)conf->http.max_header_bytes,
 		.max_body_bytes = limits.body_bytes,
 		.max_buffer_bytes = limits.buffer_bytes,
-		.account = &h->account,
+		.max_work_bytes = limits.work_bytes,
+		.pool = pool,
 		.max_identity_bytes = (uint64_t)conf->max_identity_bytes,
 		.timeout_ms = conf->http.timeout_ms,
 		.idle_timeout_ms = conf->http.idle_timeout_ms,

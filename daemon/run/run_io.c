@@ -187,6 +187,7 @@ static void hook_conditions(struct replica_shard *shard, struct srv_conditions *
 	inout->audit_pressure = audit_thread_pressure(r->audit);
 	inout->history_is_behind = history_thread_is_behind(r->history);
 	inout->tls_connections = tls_context_streams(r->tls.clients);
+	inout->tree_bytes = atomic_load(&r->data.gauges.tree_bytes);
 }
 
 static bool hook_flush(struct replica_shard *shard, bool is_inline)

@@ -51,8 +51,8 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 	ret->history_gap_age_ms = now_ms > gap_ms ? (uint64_t)(now_ms - gap_ms) : 0;
 	ret->has_backup = backup_ms != 0;
 	ret->backup_age_ms = now_ms > backup_ms ? (uint64_t)(now_ms - backup_ms) : 0;
-	for (uint32_t i = 0; i < r->io_count; i++)
-		ret->client_bytes += atomic_load(&r->ios[i].shard.client_bytes);
+	ret->client_bytes = pool_used_bytes(&r->replica.pool);
+	ret->memory_waits = pool_waits(&r->replica.pool);
 	pthread_mutex_lock(&r->clients.gate_mutex);
 	ret->connections_refused = r->clients.gate.refused;
 	pthread_mutex_unlock(&r->clients.gate_mutex);
@@ -89,7 +89,7 @@ static void add_gathered(struct run *r, const struct io_gather *g, struct admin_
 	report->shard_count = r->io_count;
 	report->tenants = (const struct tenant_usage *)(const void *)g->tenants.p;
 	report->tenant_count = g->tenants.len / sizeof *report->tenants;
-	report->counters.client_limit_bytes = r->data.budget.client_bytes;
+	report->counters.client_limit_bytes = pool_limit_bytes(&r->replica.pool);
 	report->counters.session_limit = r->data.budget.sessions;
 	report->watch_history_bytes = srv_ring_bytes(r->data.ring);
 	report->key_history_bytes = r->data.key_history.bytes;

@@ -25,7 +25,7 @@
 
 struct rig {
 	struct event_base *base;
-	struct http_account account;
+	struct pool pool;
 	struct http_server *server;
 	struct channel *channel;
 	struct port_hub *hub;
@@ -92,14 +92,15 @@ static int connect_to(struct http_server *server)
 
 static void rig_init(struct rig *rig)
 {
-	*rig = (struct rig){ .base = event_base_new(),
-		.account = { .share_bytes = UINT32_MAX, .max_work_bytes = 1 << 20 } };
+	*rig = (struct rig){ .base = event_base_new() };
+	pool_resize(&rig->pool, (struct pool_size){ UINT32_MAX, 0, 1 << 20 });
 	const struct http_options http = { .max_connections = 4,
 		.max_files = 1024,
 		.max_header_bytes = 1024,
 		.max_body_bytes = 512,
 		.max_buffer_bytes = 1 << 20,
-		.account = &rig->account,
+		.max_work_bytes = 1 << 20,
+		.pool = &rig->pool,
 		.timeout_ms = NEVER_MS,
 		.idle_timeout_ms = NEVER_MS,
 		.hosts = "",

@@ -49,6 +49,7 @@ static const struct admin_counters counters = {
 	.disk_free_bytes = 150,
 	.disk_reserve_bytes = 151,
 	.client_limit_bytes = 152,
+	.memory_waits = 199,
 	.session_limit = 153,
 };
 static const struct srv_stats stats = {

@@ -179,6 +179,7 @@ if with_etcd
     'undo-random': ['history/test_undo_random.py', ['big']],
     'undo-random-long': ['history/test_undo_random.py', ['long'], ['--rounds', '300', '--stall', '6']],
     'keyspace-owner': ['etcd/test_keyspace_owner.py'],
+    'backpressure': ['server/test_backpressure.py', ['big']],
     'streaming': ['etcd/test_streaming.py', ['threads']],
     'streaming-full': ['etcd/test_streaming.py', ['long'], ['--full']],
     'keyspace-access': ['etcd/test_keyspace_access.py', ['quick']],

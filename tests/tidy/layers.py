@@ -86,7 +86,7 @@ LAYERS = {
     ),
     "daemon/net/http/": (
         FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/base/srv_gate.h",
-                 "daemon/base/minmax.h", "daemon/net/tls/"], ANY_SYSTEM),
+                 "daemon/base/minmax.h", "daemon/base/pool.h", "daemon/net/tls/"], ANY_SYSTEM),
     "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h", LOAN], ANY_SYSTEM),
     "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h",
                                     "daemon/os/os_clock.h", "daemon/os/os_say.h",
@@ -166,7 +166,7 @@ LIBRARIES = {
                   "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
     "stdatomic.h": ["daemon/front/etcd/etcd_call.c", "daemon/front/etcd/etcd_hasher.c",
-                    "daemon/net/http/http_account.h", "daemon/core/replica/",
+                    "daemon/core/replica/",
                     "daemon/disk/data/", "daemon/os/", "daemon/run/", "daemon/net/tls/",
                     "libclient/loop/", "libclient/sync/", "tools/pando/lib/job/"] + PEERS + BENCH + THREADS,
 }

@@ -12,6 +12,7 @@ unit_tests = {
   'base/test_gate': [[server_dep]],
   'base/test_lock_queue': [[locks_dep]],
   'base/test_member': [[base_dep]],
+  'base/test_pool': [[base_dep]],
   'base/test_os': [[os_dep]],
   'base/test_runtime': [[rt_dep, errors_dep]],
   'base/test_schema': [[schema_random_dep]],

@@ -10,6 +10,7 @@
 #define QUEUE_MIN_BYTES (4 * MIB)
 #define SESSIONS_MIN 1000u
 #define CLIENT_FRACTION 6u
+#define POOL_MIN_FRACTION 8u             /* beside a full tree */
 #define TLS_FRACTION 8u                  /* three quarters of the clients' share */
 #define TLS_CONNECTION_BYTES (32u << 10) /* OpenSSL's state, with the client's certificate */
 
@@ -50,10 +51,15 @@ static uint64_t caches_bytes(const struct budget *b)
 	return b->watch_history_bytes + b->key_history_bytes + b->cache_bytes;
 }
 
+static uint64_t caches_spare_bytes(const struct budget *b) { return caches_bytes(b) / 4 * 3; }
+
+static uint64_t pool_share_bytes(const struct budget *b) { return b->client_bytes + b->http_bytes; }
+
 /* Divides what the buffers leave. The caches of a small budget give up nothing, since they are small already. */
 static void divide_rest(struct budget *b, uint64_t rest)
 {
-	uint64_t most = rest + caches_bytes(b) / 4 * 3;
+	uint64_t most = rest + caches_spare_bytes(b) +
+			less(pool_share_bytes(b), b->total_bytes / POOL_MIN_FRACTION);
 	uint64_t work = max_u64(most / (WORK_FRACTION + 1) + 1, WORK_MIN_BYTES);
 	b->tree_bytes = max_u64(max_u64(rest / 2, 1), less(most, min_u64(work, WORK_MAX_BYTES)));
 	b->work_bytes = work_for(b->tree_bytes);
@@ -97,9 +103,15 @@ struct budget budget_divide(const struct budget *wanted)
 	return b;
 }
 
+/* What such a tree has taken back from the caches and the pool. */
+static uint64_t reclaimed_bytes(const struct budget *b, uint64_t tree_bytes)
+{
+	return less(b->lent_bytes, less(b->tree_bytes, tree_bytes));
+}
+
 uint64_t budget_cache_bytes(const struct budget *b, uint64_t share_bytes, uint64_t tree_bytes)
 {
-	uint64_t taken = less(b->lent_bytes, less(b->tree_bytes, tree_bytes));
+	uint64_t taken = min_u64(reclaimed_bytes(b, tree_bytes), caches_spare_bytes(b));
 	if (taken == 0)
 		return share_bytes;
 	uint64_t kept_percent = less(caches_bytes(b), taken) * 100 / caches_bytes(b);
@@ -139,20 +151,18 @@ uint64_t budget_tls_connections(const struct budget *b)
 				   : UINT64_MAX;
 }
 
-uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections)
+struct pool_size budget_pool(
+	const struct budget *b, uint64_t max_bytes, uint64_t tree_bytes, uint64_t tls_connections)
 {
 	if (b->total_bytes == 0)
-		return b->client_bytes;
-	uint64_t taken = min_u64(tls_connections, budget_tls_connections(b)) * TLS_CONNECTION_BYTES;
-	ASSERT(taken <= b->total_bytes / CLIENT_FRACTION);
-	return min_u64(b->client_bytes, b->total_bytes / CLIENT_FRACTION - taken);
-}
-
-uint64_t budget_spare_bytes(const struct budget *b, uint64_t tree_bytes, uint64_t client_bytes,
-	uint64_t tls_connections)
-{
-	uint64_t lendable = budget_client_bytes(b, tls_connections) / 4 * 3;
-	return budget_unused_bytes(b, tree_bytes) + less(lendable, client_bytes);
+		return (struct pool_size){ UINT64_MAX, b->client_bytes / 4, b->client_bytes };
+	uint64_t share =
+		pool_share_bytes(b) - less(reclaimed_bytes(b, tree_bytes), caches_spare_bytes(b));
+	uint64_t capacity = share + budget_unused_bytes(b, tree_bytes);
+	return (struct pool_size){ .capacity_bytes =
+					   less(capacity, tls_connections * TLS_CONNECTION_BYTES),
+		.min_bytes = share / 4,
+		.max_bytes = max_u64(max_bytes, b->client_bytes) };
 }
 
 uint64_t budget_tree_bytes(const struct state_counts *counts)

@@ -3,13 +3,15 @@
  * Queues, caches and client buffers each get a share, unless their own key asks for less. The tree and a working space
  * divide the rest. The latter holds old versions of nodes on their way to the state file, the log that a restart
  * replays, and the copies of a large write or reply. It starts with half, and gives way to the tree down to a fixed
- * amount. Then the caches give way. A snapshot needs no share, since the old tree is freed before it is loaded. */
+ * amount. Then the caches give way, and last the clients' pool, which until then also borrows what is unused. A
+ * snapshot needs no share, since the old tree is freed before it is loaded. */
 #ifndef PANDO_NODE_BUDGET_H
 #define PANDO_NODE_BUDGET_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "daemon/base/pool.h"
 #include "daemon/core/state/view.h"
 
 /* The budget for a process that may have this much resident memory (RAM, cgroup) and this much mapped memory (rlimits);
@@ -21,7 +23,7 @@ struct budget {
 	uint64_t tree_bytes;  /* the tree may grow to this; 0 without a budget */
 	/* The working space beside a full tree; 0 without a budget. */
 	uint64_t work_bytes;
-	/* The part of tree_bytes that the caches use until the tree needs it. */
+	/* The part of tree_bytes that the caches and the pool use until the tree needs it. */
 	uint64_t lent_bytes;
 	/* These are named after their keys. */
 	uint64_t pending_bytes, pending_log_bytes, pending_rows;
@@ -48,14 +50,11 @@ uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes);
 /* For flow control only: the budget with that working space, and with the limits on the backlog that fit it. */
 struct budget budget_beside(const struct budget *b, uint64_t tree_bytes);
 
-/* How many TLS connections clients may have. Their state comes out of the clients' share. */
+/* How many TLS connections clients may have. Their state comes out of the pool. */
 uint64_t budget_tls_connections(const struct budget *b);
-/* What the clients' share leaves for buffers and watches, given this number of TLS connections. */
-uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections);
-/* What the tree and the clients' share leave unused, for HTTP's connections to borrow. A quarter of the latter is
- * never lent, since it is needed faster than it could be given back. */
-uint64_t budget_spare_bytes(const struct budget *b, uint64_t tree_bytes, uint64_t client_bytes,
-	uint64_t tls_connections);
+/* The clients' pool beside such a tree and so many TLS connections. max_bytes is maxClientBytes as configured. */
+struct pool_size budget_pool(
+	const struct budget *b, uint64_t max_bytes, uint64_t tree_bytes, uint64_t tls_connections);
 
 /* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
  * side, and is the same on every member. */

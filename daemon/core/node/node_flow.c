@@ -279,9 +279,3 @@ enum srv_serving flow_serving(const struct node_status *st, bool read_only_mode)
 	       : st->may_read && read_only_mode ? SRV_READERS
 						: SRV_NOBODY;
 }
-
-uint64_t flow_client_share(uint64_t all, uint32_t shards, uint64_t others)
-{
-	uint64_t share = all / shards;
-	return others < all - share ? all - others : share;
-}

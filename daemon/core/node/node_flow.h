@@ -125,7 +125,5 @@ bool flow_room_due(struct flow *c);
 
 /* Whom a server that stands so serves. read_only_mode: the key readonlymode.enabled. */
 enum srv_serving flow_serving(const struct node_status *st, bool read_only_mode);
-/* What one shard's clients may hold: their equal share of `all`, or what the others leave of it. */
-uint64_t flow_client_share(uint64_t all, uint32_t shards, uint64_t others);
 
 #endif

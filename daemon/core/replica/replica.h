@@ -26,7 +26,6 @@ struct replica_shard {
 	atomic_ullong fed; /* batches seen; the driver sets UINT64_MAX when the shard has stopped */
 	atomic_bool watching;
 	atomic_llong quiet_until_ms;
-	atomic_ullong client_bytes;
 };
 
 /* Messages become the callee's. may_inline: the work is small, so the caller may do it for a loop that sleeps. */
@@ -70,6 +69,7 @@ struct replica {
 
 	struct replica_shard *shards[LIMIT_IO_THREADS];
 	uint32_t shard_count;
+	struct pool pool; /* the shards keep its size up to date */
 
 	struct feed_batch batches[LIMIT_FEED_BATCHES]; /* a ring, from `cleared` to `tail` */
 	struct feed_batch spares[LIMIT_FEED_BATCHES];
@@ -86,7 +86,7 @@ struct replica {
 	atomic_ullong sessions;
 };
 
-/* `sh` is zeroed and the driver's. The configuration's shard, zxid, ring and key_history are filled in here. */
+/* `sh` is zeroed and the driver's. The configuration's shard, zxid, ring, key_history and pool are filled in. */
 void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_config config);
 /* Frees the feed, and the shards with their connections. */
 void replica_done(struct replica *r);

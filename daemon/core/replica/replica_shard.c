@@ -2,8 +2,6 @@
  * its own writes, and a reply with zxid z follows every event up to z. */
 #include "daemon/core/replica/replica.h"
 
-#include "daemon/base/minmax.h"
-
 #define STOP_ALONE_ELECTIONS 4 /* election timeouts without a leader: nobody will answer */
 
 void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_config config)
@@ -12,6 +10,7 @@ void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_c
 	config.shard = r->shard_count;
 	config.zxid = r->node != NULL ? state_zxid(node_state(r->node)) : 0;
 	config.ring = r->ring;
+	config.pool = &r->pool;
 	config.key_history = r->key_history;
 	sh->replica = r;
 	sh->srv = srv_new(&config);
@@ -34,31 +33,9 @@ void replica_done(struct replica *r)
 		feed_done(&r->spares[--r->spare_count]);
 }
 
-/* A shard's clients may have an equal share of maxClientBytes, or what the others leave of it. */
-static void shed_clients(struct replica_shard *sh)
-{
-	const struct replica *r = sh->replica;
-	uint64_t all = budget_client_bytes(r->budget, sh->given.tls_connections);
-	uint64_t own = srv_client_bytes(sh->srv), others = 0;
-	atomic_store_explicit(&sh->client_bytes, own, memory_order_relaxed);
-	if (own <= all / r->shard_count)
-		return; /* without loading the others' counts, which change all the time */
-	for (uint32_t i = 0; i < r->shard_count; i++)
-		others += r->shards[i] != sh ? atomic_load(&r->shards[i]->client_bytes) : 0;
-	uint64_t share = flow_client_share(all, r->shard_count, others);
-	if (own <= share)
-		return;
-	/* Where the memory budget has lowered the limit, the largest connection may borrow the working space.
-	 * Otherwise the children that filled the tree could be neither listed nor deleted. */
-	uint64_t lent = min_u64(all + sh->given.memory.reply_bytes, r->max_client_bytes);
-	uint64_t ceiling = flow_client_share(lent, r->shard_count, others);
-	uint64_t heaviest = srv_heaviest_bytes(sh->srv);
-	srv_shed(sh->srv, min_u64(share + heaviest, ceiling), min_u64(all + heaviest, lent));
-}
-
 void shard_begin(struct replica_shard *sh)
 {
-	const struct replica *r = sh->replica;
+	struct replica *r = sh->replica;
 	struct srv_conditions *c = &sh->given;
 	r->hooks.conditions(sh, c);
 	c->now_us = r->hooks.now_us(r->arg);
@@ -68,8 +45,10 @@ void shard_begin(struct replica_shard *sh)
 	c->session_floor_ms = atomic_load(&r->session_floor_ms);
 	c->protect_quiet = atomic_load(&r->protect_quiet);
 	c->refuse_sessions = atomic_load(&r->sessions) >= r->budget->sessions;
+	pool_resize(&r->pool,
+		budget_pool(r->budget, r->max_client_bytes, c->tree_bytes, c->tls_connections));
 	srv_turn(sh->srv, c);
-	shed_clients(sh);
+	srv_shed(sh->srv);
 }
 
 static void drain_feed(struct replica_shard *sh)
@@ -82,7 +61,7 @@ static void drain_feed(struct replica_shard *sh)
 		/* Thousands may watch one change, so output is sent in the middle of it. */
 		while (!srv_feed(sh->srv, &r->batches[fed % LIMIT_FEED_BATCHES])) {
 			(void)r->hooks.flush(sh, false);
-			shed_clients(sh);
+			srv_shed(sh->srv);
 			(void)r->hooks.flush(sh, false); /* closes those, and frees their memory */
 		}
 	}
@@ -113,7 +92,6 @@ static bool finish(struct replica_shard *sh, bool is_inline)
 	bool is_flushed = r->hooks.flush(sh, is_inline);
 	route_from_shard(sh);
 	srv_clock_us(sh->srv, r->hooks.now_us(r->arg));
-	atomic_store_explicit(&sh->client_bytes, srv_client_bytes(sh->srv), memory_order_relaxed);
 	atomic_store(&sh->watching, srv_has_watches(sh->srv)); /* R3 */
 	return !is_flushed || srv_has_work(sh->srv) || sh->due_probes != NULL ||
 	       atomic_load(&sh->fed) != atomic_load(&r->tail);

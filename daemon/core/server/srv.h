@@ -18,9 +18,10 @@
 #include "daemon/base/audit_event.h"
 #include "daemon/base/digest_names.h"
 #include "daemon/base/feed.h"
+#include "daemon/base/pool.h"
+#include "daemon/core/server/admit/srv_tenants.h"
 #include "daemon/core/server/srv_latency.h"
 #include "daemon/core/server/srv_message.h"
-#include "daemon/core/server/admit/srv_tenants.h"
 #include "daemon/core/state/view.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_list.h"
@@ -77,7 +78,8 @@ struct srv_config {
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
 	const char *archived_root;     /* of the keyspace whose pages the driver answers, or NULL */
 	const struct key_history *key_history; /* shared by all shards */
-	struct tenants *tenants;       /* shared by all shards; NULL: roles' limits are ignored */
+	struct tenants *tenants; /* shared by all shards; NULL: roles' limits are ignored */
+	struct pool *pool;       /* shared by all shards and ports */
 	struct srv_auth_policy auth;
 	bool skip_acl;
 	bool exists_needs_read; /* and so do the events of one-shot watches */
@@ -135,6 +137,7 @@ struct srv_conditions {
 	bool history_is_behind; /* the writes of recorded commands wait */
 	struct srv_memory memory;
 	uint64_t tls_connections; /* of all shards */
+	uint64_t tree_bytes;      /* as the memory budget counts them */
 };
 /* Those of a server that is alone and lacks nothing. */
 extern const struct srv_conditions SRV_UNRESTRICTED;
@@ -144,13 +147,18 @@ void srv_turn(struct srv *s, const struct srv_conditions *given);
 /* For the latency histograms, when a turn's replies are sent. */
 void srv_clock_us(struct srv *s, int64_t now_us);
 
-/* Buffers and watches of all connections. srv_shed closes those that hold most until it is at most `bytes`: once a
- * turn, before its input, and within srv_feed. server_bytes is the limit of all shards together. */
+/* That of its configuration, and this shard's part of it. */
+struct pool *srv_pool(const struct srv *s);
 uint64_t srv_client_bytes(const struct srv *s);
-uint64_t srv_heaviest_bytes(const struct srv *s); /* of the connection that holds most */
-void srv_shed(struct srv *s, uint64_t bytes, uint64_t server_bytes);
+/* Closes the connections that the pool evicts: once a turn, before its input, and between the parts of srv_feed. */
+void srv_shed(struct srv *s);
+/* Whether that has closed the connection, so that the kernel should drop its output too. */
+bool srv_is_shed(const struct srv_conn *c);
 /* What the kernel holds for a connection counts among its buffers. */
-void srv_set_kernel_bytes(struct srv *s, struct srv_conn *c, size_t bytes);
+void srv_set_kernel_bytes(
+	struct srv *s, struct srv_conn *c, size_t input_bytes, size_t output_bytes);
+/* The size of the frame at the head of its input, if that is known and part of it is missing; else 0. */
+size_t srv_partial_frame_bytes(const struct srv_conn *c);
 
 /* A new connection. user is the driver's. */
 struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *user);
@@ -173,6 +181,12 @@ void srv_withdraw(struct srv_conn *c, int32_t xid);
 void srv_input_frame(struct srv *s, struct srv_conn *c, struct rt_blob *frame);
 /* While a caller is paused, it gets no notices and none of its reads of keys begins. */
 void srv_pause(struct srv *s, struct srv_conn *c, bool paused);
+/* Says how much a caller has collected from earlier replies, and keeps until it has the next. */
+void srv_set_caller_bytes(struct srv *s, struct srv_conn *c, size_t bytes);
+/* How many times its size a caller's reply can take as JSON. */
+#define SRV_CALLER_EXPANSION 6u
+/* Whether the driver may take a caller's output now. If not, the connection is dirty again when there is memory. */
+bool srv_may_take_output(struct srv *s, struct srv_conn *c);
 /* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has in frame_at
  * where its frame begins in srv_output, which the driver must then take whole. */
 void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans);

@@ -37,6 +37,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
 	fair_init(s);
+	memory_shard_init(s);
 	carrier_shard_init(s);
 	rt_set_init(&s->limits.sessions);
 	rt_set_init(&s->by_session);
@@ -63,7 +64,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 		srv_keys_conn_done(s, c);
 	s->in_flight -= c->writes.count;
 	s->in_flight_bytes -= c->writes.bytes;
-	s->client_bytes -= c->bytes;
+	pool_close(&c->memory.claim);
 	while (c->frames != NULL && c->in.p != NULL)
 		internal_next_frame(c);
 	rt_free(c->frames);
@@ -165,6 +166,7 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	rt_list_init(&c->watches.list);
 	rt_list_init(&c->fair.quiet);
 	rt_list_init(&c->fair.sibling);
+	pool_open(&c->memory.claim, s->branch);
 	c->slot = slot_new(s);
 	c->slot_life = s->lives[c->slot];
 	c->phase = CONN_NEW;
@@ -286,6 +288,17 @@ static bool frame_waits(const struct srv_conn *c)
 	return need != 0 && need <= input_waiting(c);
 }
 
+size_t srv_partial_frame_bytes(const struct srv_conn *c)
+{
+	return frame_waits(c) ? 0 : frame_bytes(c);
+}
+
+/* Its requests wait until its client has read more. */
+static bool awaits_reader(const struct srv *s, const struct srv_conn *c)
+{
+	return conn_output_bytes(c) > s->config.unread_bytes || c->memory.awaits_drain;
+}
+
 struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id)
 {
 	return conn_by_session(s, session_id);
@@ -293,7 +306,7 @@ struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id)
 
 void srv_heard(struct srv *s, struct srv_conn *c)
 {
-	if (conn_output_bytes(c) <= s->config.unread_bytes)
+	if (!awaits_reader(s, c))
 		c->heard_ms = s->now_ms;
 }
 
@@ -311,7 +324,7 @@ void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
 	}
 	if (c == s->carrier.conn)
 		carrier_asked(s);
-	else if (frame_waits(c))
+	else if (frame_waits(c) || pool_is_waiting(&c->memory.claim))
 		srv_heard(s, c);
 	struct node_touch t = { .session_id = session_id,
 		.generation = generation,
@@ -347,6 +360,7 @@ void conn_mark_ready(struct srv *s, struct srv_conn *c)
 void conn_finish(struct srv *s, struct srv_conn *c)
 {
 	c->phase = CONN_FINISHED;
+	pool_cancel(&c->memory.claim);
 	rt_list_remove(&c->ready);
 	listing_drop(s, c);
 	conn_mark_dirty(s, c);
@@ -395,12 +409,16 @@ struct rt_slice srv_output(const struct srv_conn *c)
 void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	ASSERT(bytes <= conn_output_bytes(c));
-	bool paused = conn_output_bytes(c) > s->config.unread_bytes;
+	bool paused = awaits_reader(s, c);
 	/* Some clients do not ping while replies arrive, so taking them is their only sign of life. */
-	if (paused && bytes > 0 && frame_waits(c))
+	if (paused && bytes > 0 && (frame_waits(c) || !srv_reading(c)))
 		c->heard_ms = s->now_ms;
 	c->out_at += bytes;
+	pool_progress(&c->memory.claim, bytes);
+	if (c->memory.event_bytes > conn_output_bytes(c))
+		c->memory.event_bytes = conn_output_bytes(c);
 	if (c->out_at == c->out.len) {
+		c->memory.awaits_drain = false;
 		c->out_at = 0;
 		c->out.len = 0;
 		out_release_buffer(s, &c->out);
@@ -410,7 +428,7 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 		c->out_at = 0;
 	}
 	conn_weigh(s, c);
-	if (paused && conn_output_bytes(c) <= s->config.unread_bytes && c->phase != CONN_FINISHED)
+	if (paused && !awaits_reader(s, c) && c->phase != CONN_FINISHED)
 		conn_mark_ready(s, c);
 	if (c->keys != NULL)
 		srv_keys_output_sent(s, c);
@@ -418,12 +436,15 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 
 bool srv_finished(const struct srv_conn *c) { return c->phase == CONN_FINISHED; }
 
-/* A whole frame waits, so more input would only pile up; a longer one needs all of its bytes. */
+/* A whole frame waits, so more input would only pile up; a longer one needs all of its bytes, once
+ * srv_memory.c has made room for them. */
 bool srv_reading(const struct srv_conn *c)
 {
 	if (c->phase == CONN_FINISHED || c->phase == CONN_WORD)
 		return false;
 	size_t need = frame_bytes(c);
+	if (need > c->in.cap || (c->memory.reads_little && need <= input_waiting(c)))
+		return input_waiting(c) < POOL_SMALL_BYTES;
 	/* The pings of a connection that is held back have to be found behind its requests. */
 	size_t most = limits_is_delayed(c) ? c->in.max - LIMIT_READ_BYTES : 0;
 	return input_waiting(c) < LIMIT_READ_BYTES || input_waiting(c) < most || need > input_waiting(c);
@@ -452,6 +473,7 @@ void srv_input(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	ASSERT(bytes <= c->in.cap - c->in.len);
 	c->in.len += bytes;
+	pool_progress(&c->memory.claim, bytes);
 	c->input_us = s->latency.now_us;
 	c->heard_ms = s->now_ms;
 	conn_weigh(s, c);
@@ -553,6 +575,7 @@ void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text)
 		return;
 	out_reserve_buffer(s, &c->out);
 	rt_buf_slice(&c->out, text);
+	c->memory.event_bytes = text.len;
 	conn_weigh(s, c);
 	conn_finish(s, c);
 }
@@ -582,6 +605,16 @@ static uint32_t look_ahead(const struct srv_conn *c, const struct state *view)
 	return frames;
 }
 
+/* Whether it has so much output that its next request must wait. srv_output_sent makes it ready again. */
+static bool must_drain(struct srv *s, struct srv_conn *c)
+{
+	if (conn_output_bytes(c) > s->config.unread_bytes)
+		conn_note_wait(c, &s->stats.unread_waits);
+	c->memory.awaits_drain = conn_output_bytes(c) > POOL_SMALL_BYTES && input_waiting(c) > 0 &&
+				 pool_level(s->config.pool) >= POOL_SHORT;
+	return awaits_reader(s, c);
+}
+
 /* Serves what can be served of one connection. */
 static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view)
 {
@@ -590,15 +623,13 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 	/* The shard's conditions may be older than the stub. */
 	if (view != NULL && state_is_stub(view))
 		conn_cut(s, c);
-	while (c->phase != CONN_FINISHED) {
+	while (c->phase != CONN_FINISHED && !pool_is_waiting(&c->memory.claim)) {
 		if (view != NULL && turn_is_full(s)) {
 			rt_list_append(&s->want_view, &c->ready);
 			return;
 		}
-		if (conn_output_bytes(c) > s->config.unread_bytes) {
-			conn_note_wait(c, &s->stats.unread_waits);
-			return; /* srv_output_sent makes it ready again */
-		}
+		if (must_drain(s, c))
+			return;
 		if (c->phase == CONN_NEW && word_frame(s, c))
 			return;
 		if (c->phase != CONN_NEW && c->phase != CONN_OPEN)
@@ -641,7 +672,7 @@ void conn_run_first(struct srv *s, struct rt_list *from, const struct state *vie
 	rt_list_remove(&c->ready);
 	bool was_reading = srv_reading(c);
 	conn_run(s, c, view);
-	conn_weigh(s, c);
+	memory_after_run(s, c);
 	/* the driver may have stopped reading it, or has to */
 	if (!was_reading || !srv_reading(c))
 		conn_mark_dirty(s, c);
@@ -656,6 +687,7 @@ void srv_work(struct srv *s, const struct state *view)
 		access_load(s, view);
 	listings_answer(s);
 	limits_work(s);
+	memory_work(s);
 	if (!rt_list_empty(&s->carrier.dirty))
 		carrier_work(s);
 	fair_work(s); /* before anybody else can take the room */
@@ -674,7 +706,7 @@ void srv_work(struct srv *s, const struct state *view)
 
 bool srv_idle(const struct srv *s)
 {
-	if (srv_has_work(s) || !rt_list_empty(&s->carrier.waiting) ||
+	if (srv_has_work(s) || pool_has_waiters(s->branch) || !rt_list_empty(&s->carrier.waiting) ||
 		!rt_list_empty(&s->want_barrier) || s->in_flight > 0 || s->proposals.len > 0)
 		return false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {

@@ -2,10 +2,10 @@
 #ifndef PANDO_SRV_INT_H
 #define PANDO_SRV_INT_H
 
-#include "daemon/core/server/srv.h"
-#include "daemon/core/server/srv_callers.h"
 #include "daemon/core/recent/srv_ring.h"
 #include "daemon/core/server/admit/srv_window.h"
+#include "daemon/core/server/srv.h"
+#include "daemon/core/server/srv_callers.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_heap.h"
@@ -132,8 +132,6 @@ struct srv_conn {
 	struct frame_queue *frames; /* see srv_input_frame; NULL unless that is used */
 	struct rt_buf out;
 	size_t out_at; /* sent */
-	size_t bytes;  /* its part of srv.client_bytes */
-	size_t kernel_bytes; /* of that, in its socket */
 	bool waited;   /* the request at the head of its input, for a limit: counted once */
 	/* The setting that last refused it something which it is likely to ask for again; static text, or NULL. */
 	const char *refused_by;
@@ -203,6 +201,14 @@ struct srv_conn {
 		uint32_t key_count; /* beside `count` */
 		bool too_large; /* a watch, or the listing that it came with, has been refused for its size */
 	} watches;
+	struct { /* srv_memory.c */
+		struct pool_claim claim;
+		size_t kernel_input_bytes, kernel_output_bytes;
+		size_t event_bytes;  /* at most so much of its output was made without admission */
+		size_t caller_bytes; /* see srv_set_caller_bytes */
+		bool awaits_drain;   /* its next request waits until its own output is sent */
+		bool reads_little;   /* the pool was full when it last ran */
+	} memory;
 	struct { /* srv_full.c */
 		uint32_t reserve_used;
 		bool was_refused;
@@ -313,7 +319,8 @@ struct srv {
 	struct rt_list listings; /* of struct listing */
 	uint32_t listings_complete;
 
-	uint64_t client_bytes; /* buffers and watches, as conn_weigh found them */
+	struct pool_branch *branch;
+	int64_t weigh_loans_ms; /* when that is next due */
 
 	size_t told_bytes; /* of events since the driver was last asked to send them */
 	/* Of the batch that srv_feed is at: what was told of it, and whether part of the next change was. */
@@ -393,8 +400,6 @@ static inline size_t conn_output_bytes(const struct srv_conn *c) { return c->out
 /* Whether its client speaks only ZooKeeper's protocol. */
 static inline bool conn_is_plain(const struct srv_conn *c) { return !c->extended && !c->internal; }
 
-/* Its memory may have changed. */
-void conn_weigh(struct srv *s, struct srv_conn *c);
 /* Its next request waits because of a limit, which that counts. */
 static inline void conn_note_wait(struct srv_conn *c, uint64_t *counter)
 {
@@ -406,6 +411,31 @@ static inline void conn_note_wait(struct srv_conn *c, uint64_t *counter)
 void conn_run_first(struct srv *s, struct rt_list *from, const struct state *view);
 /* A request that was answered elsewhere, while it was still in the input: on to the next. */
 void conn_served(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_memory.c */
+void memory_shard_init(struct srv *s);
+/* Resumes the connections for which there is memory again. */
+void memory_work(struct srv *s);
+/* Its memory may have changed. */
+void conn_weigh(struct srv *s, struct srv_conn *c);
+/* Whether the request at the head of the input may take so many more bytes. If not, it must be left without any
+ * effect: the connection waits, and is made ready when it should try again. */
+bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes);
+/* The same for its reply. */
+static inline bool conn_admit_reply(struct srv *s, struct srv_conn *c, size_t bytes)
+{
+	return bytes + c->memory.caller_bytes <= POOL_SMALL_BYTES || conn_admit(s, c, bytes);
+}
+/* The same for a reply whose size cannot be known beforehand, and is usually small. */
+bool conn_admit_unsized(struct srv *s, struct srv_conn *c);
+/* After the connection has run: makes room for the rest of a large frame, or has it wait for that, and weighs it. */
+void memory_after_run(struct srv *s, struct srv_conn *c);
+static inline bool conn_awaits_memory(const struct srv_conn *c)
+{
+	return c->memory.awaits_drain || pool_is_waiting(&c->memory.claim);
+}
+/* What a slice of a long read asks for. */
+#define SLICE_BYTES (64u << 10)
 
 /* srv_reply.c: frames out. room: bytes of the body; returns a writer over exactly that, or one that is full
  * when the connection was ended because its replies pass every bound. */
@@ -425,6 +455,8 @@ void reply_too_long(
 	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, size_t bytes);
 void reply_event(struct srv *s, struct srv_conn *c, const struct event *e);
 void out_reserve_buffer(struct srv *s, struct rt_buf *b);
+/* Grows a buffer to this capacity and no further, if its maximum allows that. */
+void out_grow_buffer(struct rt_buf *b, size_t cap);
 void out_release_buffer(struct srv *s, struct rt_buf *b);
 
 /* srv_request.c */
@@ -514,6 +546,8 @@ void limits_watch_removed(struct srv *s, const struct srv_conn *c);
 /* Whether the request at the head of the input is not to be served now. limits_work ends a wait for a rate. */
 bool limits_delay_request(struct srv *s, struct srv_conn *c, int32_t op, size_t body_bytes);
 bool limits_is_delayed(const struct srv_conn *c);
+/* Answers the pings behind a request that is held back, for the clients that allow it. */
+void limits_answer_pings(struct srv *s, struct srv_conn *c);
 void limits_work(struct srv *s);
 /* Fills in the last part of the info. */
 void limits_describe(const struct srv_conn *c, struct srv_conn_info *info);
@@ -614,7 +648,14 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 	struct rt_slice body, size_t frame_bytes, const struct state *view);
 /* Whether its request is a read that goes on in slices. */
 bool srv_keys_is_reading(const struct srv_conn *c);
-size_t srv_keys_conn_bytes(const struct srv_conn *c);
+struct keys_usage {
+	size_t watch_bytes, read_bytes;
+	/* Of the loans in its output: what copies would take, their references, and the old values that they keep. */
+	uint64_t lent_bytes, refs_bytes, pinned_bytes;
+};
+struct keys_usage srv_keys_usage(const struct srv_conn *c);
+/* Brings pinned_bytes closer to the present, with a bounded amount of work. */
+void srv_keys_weigh_loans(struct srv_conn *c);
 void srv_keys_conn_done(struct srv *s, struct srv_conn *c);
 void srv_keys_shard_done(struct srv *s);
 /* srv_keys_watch.c */

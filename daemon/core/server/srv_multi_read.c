@@ -139,7 +139,7 @@ void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_reque
 		reply_error(s, c, h->xid, h->op, request_refuse_costly(s, c, limit));
 	else if (m.reply_bytes > longest_reply(s))
 		reply_too_long(s, c, h, m.reply_bytes);
-	else
+	else if (conn_admit_reply(s, c, m.reply_bytes))
 		answer(&m, h->xid, *body);
 	acl_memo_clear(&m.acls);
 }

@@ -144,7 +144,11 @@ static void answer(struct page *p, const struct wire_request_header *h, const st
 	size_t bytes = wire_children_page_response_size(&response);
 	if (bytes > p->srv->config.reply_bytes) {
 		reply_too_long(p->srv, p->conn, h, bytes);
-	} else if (!add_watch(p)) {
+		return;
+	}
+	if (!conn_admit_reply(p->srv, p->conn, bytes))
+		return;
+	if (!add_watch(p)) {
 		reply_error(p->srv, p->conn, h->xid, h->op, ZK_SYSTEM_ERROR);
 	} else {
 		struct rt_writer w =

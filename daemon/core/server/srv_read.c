@@ -140,12 +140,15 @@ static void read_data(const struct reading *q)
 	const struct znode *n = readable_node(q, &r);
 	if (n == NULL)
 		return;
+	struct wire_get_data_response a = { .data = state_node_data(n), .stat = stat_of(q, n) };
+	size_t room = rt_slice_size(a.data) + WIRE_STAT_BYTES;
+	if (!conn_admit_reply(q->s, q->c, room))
+		return;
 	if (r.watch && !watch_add(q->s, q->c, WATCH_DATA, r.path, 0)) {
 		refuse(q, ZK_SYSTEM_ERROR);
 		return;
 	}
-	struct wire_get_data_response a = { .data = state_node_data(n), .stat = stat_of(q, n) };
-	struct rt_writer w = answer(q, rt_slice_size(a.data) + WIRE_STAT_BYTES);
+	struct rt_writer w = answer(q, room);
 	wire_get_data_response_encode(&w, &a);
 }
 
@@ -175,6 +178,8 @@ void read_put_names(
 static void read_many_children(
 	const struct reading *q, const struct znode *n, struct rt_slice path, bool watch)
 {
+	if (!conn_admit(q->s, q->c, SLICE_BYTES))
+		return;
 	switch (listing_slice(q->s, q->c, q->h, q->view, n)) {
 	case LISTED_PART:
 		break;
@@ -211,6 +216,8 @@ static void read_children(const struct reading *q)
 		reply_too_long(q->s, q->c, q->h, room);
 		return;
 	}
+	if (!conn_admit_reply(q->s, q->c, room))
+		return;
 	if (r.watch && !watch_add(q->s, q->c, WATCH_CHILD, r.path, 0)) {
 		refuse(q, ZK_SYSTEM_ERROR);
 		return;
@@ -265,6 +272,8 @@ static void read_acl(const struct reading *q)
 	}
 	struct wire_get_acl_response a = { .acl = state_node_acl(q->view, n),
 		.stat = stat_of(q, n) };
+	if (!conn_admit_reply(q->s, q->c, rt_vec_size(a.acl)))
+		return;
 	struct rt_buf copy, effective;
 	rt_buf_init(&copy, SIZE_MAX);
 	rt_buf_init(&effective, SIZE_MAX);
@@ -356,7 +365,7 @@ static void read_ephemerals(const struct reading *q)
 	state_each_own(q->view, q->c->session_id, put_own, &l);
 	if (l.paths.overflow) {
 		reply_too_long(q->s, q->c, q->h, q->s->config.reply_bytes);
-	} else {
+	} else if (conn_admit_reply(q->s, q->c, 4 + l.paths.len)) {
 		struct rt_writer w = answer(q, 4 + l.paths.len);
 		rt_put_i32(&w, l.count);
 		rt_put_bytes(&w, l.paths.p, l.paths.len);
@@ -429,6 +438,8 @@ static void read_results(const struct reading *q)
 		refuse(q, ZK_SESSION_EXPIRED);
 		return;
 	}
+	if (!conn_admit_reply(q->s, q->c, found.bytes + 1))
+		return;
 	uint8_t *results = rt_alloc(found.bytes + 1);
 	struct rt_writer copy = rt_writer_of(results, found.bytes);
 	state_results_encode(&copy, &found);

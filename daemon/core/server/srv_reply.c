@@ -3,6 +3,9 @@
 
 #include "schema/runtime/rt_mem.h"
 
+#define SPARE_BYTES                                                                                \
+	1024u /* after a large reply, so that a ping or an event does not double the buffer */
+
 void out_reserve_buffer(struct srv *s, struct rt_buf *b)
 {
 	if (b->p != NULL)
@@ -10,6 +13,15 @@ void out_reserve_buffer(struct srv *s, struct rt_buf *b)
 	b->p = s->pool_count > 0 ? s->pool[--s->pool_count] : rt_alloc(POOL_BUFFER_BYTES);
 	b->cap = POOL_BUFFER_BYTES;
 	b->len = 0;
+}
+
+void out_grow_buffer(struct rt_buf *b, size_t cap)
+{
+	ASSERT(!b->is_borrowed);
+	if (cap <= b->cap || cap > b->max)
+		return;
+	b->p = rt_realloc(b->p, cap);
+	b->cap = cap;
 }
 
 /* An empty buffer goes back, so that idle connections hold none. */
@@ -50,7 +62,10 @@ struct rt_writer reply_begin(
 	struct srv *s, struct srv_conn *c, int32_t xid, int64_t zxid, int32_t err, size_t room)
 {
 	size_t frame = WIRE_REPLY_HEADER_BYTES + room;
+	size_t old_cap = c->out.len > 0 ? c->out.cap : 0;
 	out_reserve_buffer(s, &c->out);
+	if (frame > c->out.cap) /* rounded up, it would take more of the pool than was admitted */
+		out_grow_buffer(&c->out, c->out.len + 4 + frame + SPARE_BYTES);
 	uint8_t *p = rt_buf_grow(&c->out, 4 + frame);
 	if (p == NULL) {
 		reply_close_unread(s, c);
@@ -64,7 +79,10 @@ struct rt_writer reply_begin(
 	s->stats.sent++;
 	c->stats.last_zxid = zxid;
 	s->turn_bytes += 4 + frame;
-	conn_weigh(s, c);
+	if (xid == WIRE_XID_NOTIFICATION || xid == WIRE_XID_KEYS_NOTICE)
+		c->memory.event_bytes += 4 + frame;
+	if (c->out.cap != old_cap)
+		conn_weigh(s, c);
 	conn_mark_dirty(s, c);
 	return w;
 }

@@ -128,6 +128,8 @@ static enum served serve_read(struct srv *s, struct srv_conn *c, const struct wi
 		return WAIT_VIEW;
 	c->awaits_index = false;
 	read_serve(s, c, h, body, view);
+	if (conn_awaits_memory(c))
+		return WAIT_ANSWER;
 	if (c->awaits_index)
 		return WAIT_VIEW;
 	if (c->listing != NULL)

@@ -318,6 +318,11 @@ enum served write_admit(struct srv *s, struct srv_conn *c, const struct write_re
 		return refuse_in_order(s, c, w);
 	if (!refused && waits_for_records(s, c, w))
 		return WAIT_GROWTH;
+	/* Neither a result nor the events can wait once the write is in the log. */
+	if (c->writes.count > 0 && pool_level(s->config.pool) == POOL_OVERDRAWN)
+		return WAIT_WRITES;
+	if (w->survey.in_flight > w->body.len + POOL_SMALL_BYTES && !conn_admit_unsized(s, c))
+		return WAIT_ANSWER;
 	enum served wait = op == WIRE_OP_PANDO_KEYS_RENEW
 				   ? fair_admit_renewal(s, c)
 				   : fair_admit(s, c, op, in_flight_bytes(w->survey.in_flight));

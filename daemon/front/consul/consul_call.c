@@ -83,7 +83,7 @@ static void on_close(struct http_request *req, void *arg) { consul_call_abort(ar
 static void weigh_body(void *arg)
 {
 	struct consul_call *call = arg;
-	http_set_kept_bytes(call->req, port_body_memory(&call->out));
+	port_body_charge(&call->out, call->req);
 }
 
 static void on_drain(struct http_request *req, void *arg)

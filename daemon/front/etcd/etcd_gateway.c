@@ -164,7 +164,7 @@ static void work(struct gateway_call *g)
 			take_request(g);
 	}
 	if (g->req != NULL)
-		http_set_kept_bytes(g->req, port_body_memory(&call->out));
+		port_body_charge(&call->out, g->req);
 	if (!call->ended && !http_reserve(g->req, call->kept_bytes + port_client_weight(g->client)))
 		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);
 }

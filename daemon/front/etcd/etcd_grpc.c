@@ -66,6 +66,7 @@ static void drop_streams(struct session *session)
 static void end_session(struct session *session)
 {
 	drop_streams(session);
+	http_conn_cancel_admission(session->conn);
 	http_conn_finish(session->conn);
 }
 
@@ -197,6 +198,8 @@ static void serve_streams(struct session *session)
 	while (!rt_list_empty(&session->waiting) &&
 		grpc_stream_admit(rt_list_entry(session->waiting.next, struct stream, waiting)))
 		continue;
+	if (rt_list_empty(&session->waiting))
+		http_conn_cancel_admission(session->conn);
 	/* Invariant G2. */
 	if (session->unconsumed > 0 && port_client_bytes(session->client) < session->budget) {
 		MUST(nghttp2_session_consume_connection(session->h2, session->unconsumed) == 0);
@@ -226,6 +229,23 @@ static bool send_frames(struct session *session)
 	return got >= 0;
 }
 
+static void charge(struct session *session)
+{
+	const struct stream_weight *streams = &session->weight;
+	size_t forwarded = port_client_bytes(session->client);
+	/* A client that does not read can have nghttp2 queue any number of resets. */
+	size_t queued = nghttp2_session_get_outbound_queue_size(session->h2) * QUEUED_FRAME_BYTES;
+	http_conn_set_kept(session->conn,
+		&(struct http_kept){ .call_bytes = streams->call_bytes +
+						   port_client_weight(session->client) - forwarded,
+			.unasked_bytes = streams->unasked_bytes + queued,
+			.admitted_bytes = session->large_bytes,
+			.forwarded_bytes = forwarded,
+			.reply_bytes = streams->reply_bytes,
+			.pinned_bytes = streams->pinned_bytes,
+			.blocks_input = session->unconsumed > 0 });
+}
+
 static void on_work(evutil_socket_t fd, short what, void *arg)
 {
 	struct session *session = arg;
@@ -238,12 +258,11 @@ static void on_work(evutil_socket_t fd, short what, void *arg)
 		end_session(session);
 		return;
 	}
-	session->paused = session->backlog > session->budget / (session->paused ? 2 : 1); /* G3 */
+	size_t backlog = session->weight.backlog;
+	session->paused = backlog > session->budget / (session->paused ? 2 : 1) || /* G3 */
+			  (backlog > OUTPUT_BYTES && http_conn_lacks_memory(session->conn));
 	port_client_pause(session->client, session->paused);
-	/* A client that does not read can have nghttp2 queue any number of resets. */
-	size_t queued = nghttp2_session_get_outbound_queue_size(session->h2) * QUEUED_FRAME_BYTES;
-	http_conn_set_kept_bytes(
-		session->conn, session->kept_bytes + queued + port_client_weight(session->client));
+	charge(session);
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)
@@ -339,7 +358,7 @@ static void send_settings(struct session *session)
 		     session->h2, NGHTTP2_FLAG_NONE, 0, (int32_t)window) == 0);
 }
 
-static void on_answered(void *session) { grpc_session_schedule(session); }
+static void on_room(void *session) { grpc_session_schedule(session); }
 
 /* gRPC's clients leave out a member to which they cannot connect, but not one that gives errors. */
 static bool is_open(void *arg)
@@ -360,7 +379,7 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 	session->conn = conn;
 	session->budget = http_buffer_limit(etcd->server) / BUDGET_FRACTION;
 	session->lasting_max = http_buffer_limit(etcd->server) / LASTING_STREAM_BYTES;
-	session->client = port_client_new(etcd->port, caller, on_answered, session);
+	session->client = port_client_new(etcd->port, caller, on_room, session);
 	session->h2 = new_h2(session);
 	rt_list_init(&session->streams);
 	rt_list_init(&session->ready);
@@ -414,5 +433,5 @@ static void close_session(void *arg)
 	rt_free(session);
 }
 
-const struct http_protocol grpc_protocol = { open_session, take_input, on_drained, close_session,
-	is_open };
+const struct http_protocol grpc_protocol = { open_session, take_input, on_drained, on_room,
+	close_session, is_open };

@@ -1,12 +1,13 @@
 /* gRPC on nghttp2: etcd_grpc.c has the connections, and etcd_grpc_stream.c their streams.
  *
- * Everything that a connection holds counts towards the HTTP server's memory limit, which closes the
- * heaviest. Flow control keeps a client that obeys it well below that. With the session's `budget`:
+ * Everything that a connection holds counts towards the pool. Flow control keeps a client that obeys it well below
+ * the limit of one connection. With the session's `budget`:
  *
- * G1  a large request gets more than its stream's first window only while it fits into the budget,
+ * G1  a large request gets more than its stream's first window only if the pool admits it and it fits the budget,
  *     together with the others that do and the requests that the shard has not answered
  * G2  the connection's window is not renewed while the unanswered requests exceed the budget
- * G3  the shard's replies are held back while the memory of those that the client has not taken exceeds it
+ * G3  the shard's replies are held back while the memory of those that the client has not taken exceeds it. That
+ *     leaves out the old values that they keep alive, which holding back would not bound
  *
  * nghttp2 closes streams only while it reads or writes. It does either only from the event loop, so
  * a stream outlives the handler that ends its call. */
@@ -16,6 +17,12 @@
 #include <nghttp2/nghttp2.h>
 
 #include "daemon/front/etcd/etcd_int.h"
+
+/* The memory of a stream, or of all of a session's. */
+struct stream_weight {
+	size_t call_bytes, unasked_bytes, reply_bytes, pinned_bytes; /* as in struct http_kept */
+	size_t backlog;                                              /* for G3 */
+};
 
 struct session {
 	struct etcd *etcd;
@@ -29,8 +36,7 @@ struct session {
 	struct rt_list ready;             /* streams for grpc_stream_work */
 	struct rt_list waiting;           /* streams with a large request, by G1 */
 	size_t bridges;
-	size_t kept_bytes;  /* by the streams */
-	size_t backlog;     /* the replies among kept_bytes */
+	struct stream_weight weight;
 	size_t large_bytes; /* of the requests that G1 has admitted */
 	size_t unconsumed;  /* of the connection's window */
 	size_t inflated;    /* bytes decompressed since the session last yielded */
@@ -57,7 +63,7 @@ struct stream {
 	struct session *session;
 	int32_t id;
 	struct rt_list link, ready, waiting;
-	size_t kept_bytes, backlog; /* as the session has counted them */
+	struct stream_weight weight; /* as the session has counted it */
 
 	/* The request's headers. */
 	const struct method *method;

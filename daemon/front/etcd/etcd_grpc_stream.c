@@ -9,6 +9,7 @@
 #define STREAM_BYTES 1536u  /* this struct, and nghttp2's */
 #define HEADER_OVERHEAD 32u /* as HTTP/2 counts it */
 #define STALLED_TICKS 2u    /* so at least one whole timeout has passed */
+#define LONG_RANGES 4u      /* fewer, of any length, hold up no other call by G3 */
 #define PYTHON_AGENT "grpc-python/"
 #define GRPC_TYPE "application/grpc"
 
@@ -17,17 +18,31 @@ static struct stream *stream_of(const struct rpc *call)
 	return rt_list_entry((uintptr_t)call, struct stream, call);
 }
 
+static void set_weight(struct stream *stream, struct stream_weight weight)
+{
+	struct stream_weight *all = &stream->session->weight;
+	all->call_bytes += weight.call_bytes - stream->weight.call_bytes;
+	all->unasked_bytes += weight.unasked_bytes - stream->weight.unasked_bytes;
+	all->reply_bytes += weight.reply_bytes - stream->weight.reply_bytes;
+	all->pinned_bytes += weight.pinned_bytes - stream->weight.pinned_bytes;
+	all->backlog += weight.backlog - stream->weight.backlog;
+	stream->weight = weight;
+}
+
 static void weigh(struct stream *stream)
 {
-	struct session *session = stream->session;
-	size_t backlog = port_body_memory(&stream->call.out);
-	size_t kept_bytes = STREAM_BYTES + (stream->call.begun ? 0 : stream->header_bytes) +
-			    stream->in.len + backlog + stream->call.kept_bytes +
-			    bridge_bytes(stream->bridge);
-	session->kept_bytes += kept_bytes - stream->kept_bytes;
-	session->backlog += backlog - stream->backlog;
-	stream->kept_bytes = kept_bytes;
-	stream->backlog = backlog;
+	struct port_memory out = port_body_memory(&stream->call.out);
+	size_t refs_max = stream->session->budget / LONG_RANGES;
+	set_weight(stream,
+		(struct stream_weight){
+			.call_bytes = STREAM_BYTES + stream->call.kept_bytes + out.unready_bytes,
+			.unasked_bytes = (stream->call.begun ? 0 : stream->header_bytes) +
+					 (stream->admitted ? 0 : stream->in.len) +
+					 bridge_bytes(stream->bridge),
+			.reply_bytes = out.text_bytes + out.refs_bytes,
+			.pinned_bytes = out.pinned_bytes,
+			.backlog = out.text_bytes +
+				   (out.refs_bytes < refs_max ? out.refs_bytes : refs_max) });
 }
 
 /* Drops what has been taken of a buffer, once that is more than the rest that has to move. */
@@ -89,8 +104,7 @@ void grpc_stream_free(struct stream *stream)
 	drop_headers(stream);
 	end_large_request(stream);
 	stream->session->stream_count--;
-	stream->session->kept_bytes -= stream->kept_bytes;
-	stream->session->backlog -= stream->backlog;
+	set_weight(stream, (struct stream_weight){ 0 });
 	rt_list_remove(&stream->link);
 	rt_list_remove(&stream->ready);
 	rt_buf_done(&stream->in);
@@ -387,7 +401,11 @@ bool grpc_stream_admit(struct stream *stream)
 	struct session *session = stream->session;
 	size_t used = session->large_bytes + port_client_bytes(session->client);
 	bool alone = session->large_bytes == 0 && used < session->budget;
-	if (!alone && used + stream->large_bytes > session->budget) /* G1 */
+	if (!alone && used + stream->large_bytes > session->budget) { /* G1 */
+		http_conn_cancel_admission(session->conn);
+		return false;
+	}
+	if (!http_conn_admit(session->conn, stream->large_bytes))
 		return false;
 	stream->admitted = true;
 	session->large_bytes += stream->large_bytes;
@@ -490,7 +508,7 @@ static bool awaits_window(const struct stream *stream)
 	const struct session *session = stream->session;
 	if (stream->bridge != NULL
 			? !bridge_has_output(stream->bridge)
-			: !stream->call.ended && (stream->backlog == 0 || !session->paused))
+			: !stream->call.ended && (stream->weight.backlog == 0 || !session->paused))
 		return false;
 	return nghttp2_session_get_stream_remote_window_size(session->h2, stream->id) <= 0 ||
 	       (!session->has_sent && http_conn_backlog(session->conn) == 0);

@@ -29,7 +29,7 @@ struct port_part {
 	struct port_body *body;
 	enum part_kind kind;
 	uint64_t bytes; /* these two as the body has counted them */
-	size_t memory;
+	struct port_memory memory;
 
 	struct rt_slice left; /* in `text`, or in a block */
 	struct rt_buf text;
@@ -42,15 +42,25 @@ struct port_part {
 
 /* ---- Parts ---- */
 
-static void recount(struct port_part *part)
+static void count(struct port_part *part, uint64_t bytes, struct port_memory memory)
 {
-	uint64_t bytes = part->format != NULL ? part->loan->bytes : part->left.len;
-	size_t memory = sizeof *part + part->text.len +
-			(part->loan != NULL ? key_loan_memory(part->loan) : 0);
+	struct port_memory *all = &part->body->parts_memory;
 	part->body->parts_bytes += bytes - part->bytes;
-	part->body->parts_memory += memory - part->memory;
+	all->text_bytes += memory.text_bytes - part->memory.text_bytes;
+	all->refs_bytes += memory.refs_bytes - part->memory.refs_bytes;
+	all->pinned_bytes += memory.pinned_bytes - part->memory.pinned_bytes;
 	part->bytes = bytes;
 	part->memory = memory;
+}
+
+static void recount(struct port_part *part)
+{
+	struct port_memory memory = { .text_bytes = sizeof *part + part->text.len };
+	if (part->loan != NULL) {
+		memory.pinned_bytes = (size_t)part->loan->kept_bytes;
+		memory.refs_bytes = key_loan_memory(part->loan) - memory.pinned_bytes;
+	}
+	count(part, part->format != NULL ? part->loan->bytes : part->left.len, memory);
 }
 
 static struct port_part *part_new(
@@ -74,8 +84,7 @@ static struct port_part *part_new(
 
 static void part_free(struct port_part *part)
 {
-	part->body->parts_bytes -= part->bytes;
-	part->body->parts_memory -= part->memory;
+	count(part, 0, (struct port_memory){ 0 });
 	rt_list_remove(&part->link);
 	rt_list_remove(&part->on_scale);
 	rt_buf_done(&part->text);
@@ -93,13 +102,13 @@ static void on_weigh(evutil_socket_t fd, short what, void *arg)
 	for (size_t steps = WEIGH_STEPS; steps > 0 && !rt_list_empty(&scale->parts);) {
 		struct port_part *part =
 			rt_list_entry(scale->parts.next, struct port_part, on_scale);
-		size_t before = part->memory;
+		size_t before = part->memory.pinned_bytes;
 		if (!key_loan_weigh(part->loan, &steps))
 			break;
 		rt_list_remove(&part->on_scale);
 		rt_list_append(&weighed, &part->on_scale);
 		recount(part);
-		if (part->memory != before)
+		if (part->memory.pinned_bytes != before)
 			part->body->on_weighed(part->body->arg);
 	}
 	rt_list_move(&scale->parts, &weighed);
@@ -289,12 +298,24 @@ uint64_t port_body_bytes(const struct port_body *body)
 	return body->parts_bytes + body->text.len;
 }
 
-size_t port_body_memory(const struct port_body *body)
+struct port_memory port_body_memory(const struct port_body *body)
 {
-	return body->parts_memory + body->text.len;
+	struct port_memory memory = body->parts_memory;
+	memory.text_bytes += body->text.len;
+	if (port_body_bytes(body) > 0)
+		return memory;
+	return (struct port_memory){ .unready_bytes = memory.text_bytes + memory.refs_bytes,
+		.pinned_bytes = memory.pinned_bytes };
 }
 
 /* ---- HTTP/1 ---- */
+
+void port_body_charge(const struct port_body *body, struct http_request *req)
+{
+	struct port_memory memory = port_body_memory(body);
+	http_set_kept_bytes(req, memory.text_bytes + memory.refs_bytes,
+		memory.pinned_bytes + memory.unready_bytes);
+}
 
 bool port_body_reply(
 	struct port_body *body, struct http_request *req, int status, const char *content_type)

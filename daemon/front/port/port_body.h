@@ -13,13 +13,20 @@ struct port_scale *port_scale_new(struct event_base *base);
 /* Call it once all bodies that use the scale are done. */
 void port_scale_free(struct port_scale *scale);
 
+struct port_memory {
+	size_t text_bytes;
+	size_t refs_bytes;    /* of loans */
+	size_t unready_bytes; /* in place of both, while the client has nothing to take */
+	size_t pinned_bytes;  /* its share of the blocks that only loans keep alive */
+};
+
 struct port_body {
 	/* The end of the queue. The owner appends to this buffer, and may set its maximum size. */
 	struct rt_buf text;
 
 	struct rt_list parts, kept;
 	uint64_t parts_bytes;
-	size_t parts_memory;
+	struct port_memory parts_memory;
 	bool defers_values;
 	struct port_scale *scale;
 	void (*on_weighed)(void *arg);
@@ -49,8 +56,10 @@ struct key_loan *port_body_release(struct port_part *kept);
 size_t port_body_read(struct port_body *body, uint8_t *to, size_t room);
 /* About how many bytes are left; 0 exactly if it is empty. */
 uint64_t port_body_bytes(const struct port_body *body);
-/* The memory that it holds, with its share of the blocks that only loans keep alive. */
-size_t port_body_memory(const struct port_body *body);
+/* The memory that it holds. */
+struct port_memory port_body_memory(const struct port_body *body);
+/* Charges that to the request's connection. */
+void port_body_charge(const struct port_body *body, struct http_request *req);
 
 /* Finishes the request with a short body, and returns true. For a long one it only begins a stream. */
 bool port_body_reply(

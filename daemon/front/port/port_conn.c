@@ -238,6 +238,16 @@ void port_conn_pause(struct port_conn *conn, bool paused)
 	submit_soon(conn->hub);
 }
 
+void port_conn_set_caller_bytes(struct port_conn *conn, size_t bytes)
+{
+	bytes = bytes > POOL_SMALL_BYTES ? bytes : 0;
+	if (!port_conn_is_open(conn) || bytes == conn->caller_bytes)
+		return;
+	conn->caller_bytes = bytes;
+	channel_set_caller_bytes(conn->hub->channel, conn->number, bytes);
+	submit_soon(conn->hub);
+}
+
 void port_conn_withdraw(struct port_conn *conn, int32_t xid)
 {
 	ASSERT(port_conn_is_open(conn));

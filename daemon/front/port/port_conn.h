@@ -75,6 +75,7 @@ struct port_conn {
 	uint64_t number; /* 0 while it is closed */
 	const struct port_conn_hooks *hooks;
 	size_t unanswered;
+	size_t caller_bytes;    /* as the shard was last told */
 	struct rt_list waiting; /* in the hub's list while a request is unanswered */
 	uint64_t heard_tick;
 	bool paused, in_handshake;
@@ -98,6 +99,8 @@ void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct r
 void port_conn_handshake(struct port_conn *conn, struct rt_slice request);
 /* Stops or resumes the delivery of its frames; some may be on their way. A closed one is fine. */
 void port_conn_pause(struct port_conn *conn, bool paused);
+/* As srv_set_caller_bytes. A closed one is fine. */
+void port_conn_set_caller_bytes(struct port_conn *conn, size_t bytes);
 /* As srv_withdraw. It must be open. */
 void port_conn_withdraw(struct port_conn *conn, int32_t xid);
 /* Closes the connection. The shard drops the requests that it has not begun. A closed one is fine. */

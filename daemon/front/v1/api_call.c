@@ -162,6 +162,7 @@ static void begin_request(
 	call->next = next;
 	if (!port_conn_is_open(&call->conn))
 		connect_caller(call);
+	port_conn_set_caller_bytes(&call->conn, call->collected + call->held);
 }
 
 static struct wire_delegation delegation_of(const struct call *call)
@@ -336,6 +337,7 @@ static void hand_over(struct call *call, struct reply *reply)
 	call_reply_fn *next = call->next;
 	ASSERT(next != NULL);
 	call->next = NULL;
+	port_conn_set_caller_bytes(&call->conn, 0);
 	next(call, reply);
 }
 

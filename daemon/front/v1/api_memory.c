@@ -12,10 +12,12 @@ bool call_reserve(struct call *call, size_t bytes)
 			.message =
 				alone ? "the request needs more memory than httpMaxBufferBytes, or its "
 					"share of the memory budget"
-				      : "the requests in progress take all of httpMaxBufferBytes, or of "
+				      : "the requests in progress take all of maxClientBytes, or of "
 					"its share of the memory budget",
-			.remedy = "send or ask for less at a time, or raise httpMaxBufferBytes or "
-				  "memoryBudgetBytes" });
+			.remedy =
+				alone ? "send or ask for less at a time, or raise httpMaxBufferBytes or "
+					"memoryBudgetBytes"
+				      : "try again, or raise maxClientBytes or memoryBudgetBytes" });
 	return false;
 }
 

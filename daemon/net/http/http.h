@@ -68,7 +68,7 @@ struct event_base *http_event_base(const struct http_server *server);
 
 /* The most that one reply may take in memory. */
 size_t http_buffer_limit(const struct http_server *server);
-/* The most that all handlers may hold by http_reserve. */
+/* The most that one handler may hold by http_reserve. */
 size_t http_reserve_limit(const struct http_server *server);
 
 /* ---- Reading a request ---- */
@@ -113,11 +113,11 @@ struct rt_slice http_body(struct http_request *req);
 /* ---- Replying ---- */
 
 /* Says how much the handler now holds for the request, such as its parsed body or a reply that it
- * collects in steps. False, and no change, if the account (http_account.h) has no room for it. */
+ * collects in steps. False, and no change, above http_reserve_limit or if handlers hold the whole pool. */
 bool http_reserve(struct http_request *req, size_t bytes);
-/* Says how much it holds of a reply that the client has not taken. That is charged to the connection, which may be
- * closed for it. */
-void http_set_kept_bytes(struct http_request *req, size_t bytes);
+/* Says how much it holds of a reply that the client has not taken, and of old values that only this reply keeps alive.
+ * That is charged to the connection, which may be closed for it. */
+void http_set_kept_bytes(struct http_request *req, size_t reply_bytes, size_t pinned_bytes);
 
 /* Sets a header of the reply. The defaults, which this replaces, are Cache-Control: no-store and a
  * Content-Security-Policy that allows nothing. False, and no change, if the value has a control

@@ -11,7 +11,6 @@
 #define LINGER_MS 2000 /* of silence */
 #define LINGERING_MAX 64u
 #define DRAIN_GRACE_MS 200 /* for a request that is on its way when a stop begins */
-#define HEAD_COPIES 4u     /* its buffer's slack, and the URL in the request and its handler */
 
 void http_conn_schedule(struct http_conn *conn)
 {
@@ -32,20 +31,6 @@ void http_conn_set_deadline(struct http_conn *conn, int64_t ms)
 	MUST(evtimer_add(&conn->deadline, &tv) == 0);
 }
 
-void http_conn_account(struct http_conn *conn)
-{
-	const struct http_request *req = conn->request;
-	size_t head_bytes = req != NULL ? sizeof *req + HEAD_COPIES * req->message.head.len : 0;
-	http_charge_work(&conn->charge, conn->request_bytes + head_bytes + http_conn_backlog(conn) +
-						conn->kept_bytes + (size_t)conn->kernel_bytes);
-}
-
-void http_conn_set_kept_bytes(struct http_conn *conn, size_t bytes)
-{
-	conn->kept_bytes = bytes;
-	http_conn_account(conn);
-}
-
 /* ---- The end ---- */
 
 void http_conn_set_reset(struct http_conn *conn, bool resets)
@@ -60,7 +45,7 @@ void http_conn_close_later(struct http_conn *conn)
 	if (conn->state == CONN_HANDSHAKE && !conn->close_pending)
 		tls_handshake_cancel(&conn->handshake);
 	conn->close_pending = true;
-	http_charge_close(&conn->charge);
+	http_memory_close(conn);
 	rt_list_remove(&conn->extra);
 	http_conn_schedule(conn);
 }
@@ -76,11 +61,6 @@ void http_conn_shed(struct http_conn *conn, const char *why)
 		http_conn_set_reset(conn, true);
 	/* Free the output now, since many more replies may be made before the connection is closed. */
 	MUST(evbuffer_drain(conn->out, http_conn_backlog(conn)) == 0);
-}
-
-void http_conn_evict(struct http_charge *charge, const char *why)
-{
-	http_conn_shed(rt_list_entry(charge, struct http_conn, charge), why);
 }
 
 bool http_conn_is_closing(const struct http_conn *conn)
@@ -138,6 +118,8 @@ void http_conn_destroy(struct http_conn *conn)
 	else
 		retire(conn);
 	http_conn_detach(conn);
+	if (conn->is_wide)
+		pool_return_window(conn->server->options.pool);
 	close(conn->fd);
 	conn->server->shared->sockets--;
 	rt_free(conn);
@@ -218,15 +200,13 @@ void http_conn_attach(struct http_conn *conn, struct http_server *server)
 	MUST(event_assign(&conn->writable, base, conn->fd, EV_WRITE, http_io_on_writable, conn) ==
 		0);
 	rt_list_append(&server->conns, &conn->link);
-	uint64_t state_bytes = conn->charge.state_bytes;
-	http_charge_open(&conn->charge, server->branch);
-	http_charge_state(&conn->charge, state_bytes);
+	http_memory_open(conn);
 }
 
 void http_conn_detach(struct http_conn *conn)
 {
 	delete_events(conn);
-	http_charge_close(&conn->charge);
+	http_memory_close(conn);
 	rt_list_remove(&conn->link);
 }
 

@@ -315,6 +315,7 @@ static void serve(struct http_request *req)
 		(void)cut_short(req);
 	const struct http_route *route =
 		http_find_route(req->server, req->conn->port, req->target.path);
+	req->conn->is_monitoring = route != NULL && route->monitoring;
 	if (!check_range(req) || !check_host(req, route) || !check_origin(req) ||
 		!check_admitted(req, route) || !check_route(req, route) || !check_credentials(req))
 		return;

@@ -2,14 +2,15 @@
  *
  * http_server.c    servers and routes, and connections on their way between them
  * http_port.c      listening and admission
- * http_conn.c      connections: deadlines, memory, closing
+ * http_conn.c      connections: deadlines and closing
+ * http_memory.c    what they hold of the pool
  * http_tls.c       their handshakes
  * http_io.c        their bytes
  * http_takeover.c  those that speak HTTP/2
  * http_dispatch.c  what a request must pass before its handler sees it
  * http_request.c   the calls of handlers
  *
- * Handlers may end a connection in the middle of its own input, and the account may end any. So a connection is
+ * Handlers may end a connection in the middle of its own input, and the pool may end any. So a connection is
  * only marked, and is closed later, from the event loop. */
 #ifndef PANDO_HTTP_INT_H
 #define PANDO_HTTP_INT_H
@@ -18,6 +19,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "daemon/base/limits.h"
 #include "daemon/base/srv_gate.h"
@@ -45,8 +47,9 @@
 struct http_shared {
 	struct http_server *acceptor, *workers[LIMIT_IO_THREADS];
 	unsigned worker_count;
-	pthread_mutex_t mutex;    /* guards the ports' gates and the servers' arrivals */
-	_Atomic uint64_t sockets; /* of all connections */
+	pthread_mutex_t mutex;           /* guards the ports' gates and the servers' arrivals */
+	_Atomic uint64_t sockets;        /* of all connections */
+	_Atomic uint64_t reserved_bytes; /* by http_reserve */
 	/* The counters for http_stats. */
 	_Atomic uint64_t connections, replies[5], connections_refused, timeouts, shed,
 		foreign_refused;
@@ -56,12 +59,16 @@ struct http_server {
 	struct event_base *base;
 	struct http_options options;
 	struct http_shared *shared;
-	struct http_branch *branch;
+	struct pool_branch *branch;
+	uint64_t state_bytes;     /* of its connections */
+	struct event check, poll; /* for evictions, and for the waiters of its branch */
+	bool checks;              /* the first of these is pending */
 	const struct http_service *services[HTTP_SERVICES_MAX];
 	struct http_route *routes;
 	size_t route_count;
 	bool started, draining, closed;
-	struct rt_list conns, arrivals;
+	struct rt_list conns; /* the longest inactive first */
+	struct rt_list arrivals;
 	struct rt_list due; /* connections that `work` is to flush or close */
 	struct event work;
 	struct event wake; /* an eventfd, for arrivals and finished handshakes */
@@ -127,10 +134,13 @@ struct http_conn {
 	struct http_caller caller;    /* without identities */
 	struct http_request *request; /* from CONN_HEAD to CONN_SERVING */
 	void *session;                /* of the protocol that has taken it over, or NULL */
-	struct http_charge charge;
-	uint64_t kept_bytes; /* see http_conn_set_kept_bytes */
-	bool admitted;       /* by the port's gate */
-	bool close_pending;  /* to be closed by its server's `work` */
+	struct pool_claim claim;
+	uint64_t state_bytes; /* see http_memory_set_state */
+	struct http_kept kept;
+	bool is_wide;       /* it has one of the pool's windows */
+	bool is_monitoring; /* its last request was */
+	bool admitted;      /* by the port's gate */
+	bool close_pending; /* to be closed by its server's `work` */
 	bool close_when_sent;
 	bool resets; /* see http_conn_set_reset */
 	bool linger;
@@ -153,6 +163,7 @@ struct http_request {
 	struct rt_buf basic;
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
+	bool is_body_admitted;
 	bool streaming, is_finite, has_own_chunks;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;
@@ -187,13 +198,11 @@ static inline const struct http_service *http_conn_service(const struct http_con
 {
 	return conn->server->services[conn->port->service];
 }
-/* Put the connection into a server's list, loop and branch of the account, and take it out of them. */
+/* Put the connection into a server's list, loop and branch of the pool, and take it out of them. */
 void http_conn_attach(struct http_conn *conn, struct http_server *server);
 void http_conn_detach(struct http_conn *conn);
 /* Closes the connection after that time, or sooner if it only delays a stop. */
 void http_conn_set_deadline(struct http_conn *conn, int64_t ms);
-/* Charges the account for what the connection holds now, which may cause it or others to be closed. */
-void http_conn_account(struct http_conn *conn);
 /* Whether closing the socket, or the end of the process, resets the connection instead of ending it in order. */
 void http_conn_set_reset(struct http_conn *conn, bool resets);
 /* Has its output sent later in this iteration of the loop. */
@@ -202,11 +211,28 @@ void http_conn_schedule(struct http_conn *conn);
 void http_conn_on_due(evutil_socket_t fd, short what, void *arg);
 /* Calls http_conn_close_later because of the memory that the connection holds, and logs why. */
 void http_conn_shed(struct http_conn *conn, const char *why);
-http_evict_fn http_conn_evict;
 /* Closes the connection from the event loop. */
 void http_conn_close_later(struct http_conn *conn);
 /* Closes and frees it now. */
 void http_conn_destroy(struct http_conn *conn);
+
+/* ---- http_memory.c ---- */
+
+void http_memory_init(struct http_server *server);
+void http_memory_done(struct http_server *server);
+/* Begin and end counting the connection at its server. The second may be repeated. */
+void http_memory_open(struct http_conn *conn);
+void http_memory_close(struct http_conn *conn);
+/* Sets the memory that the connection takes even when it is idle. */
+void http_memory_set_state(struct http_conn *conn, uint64_t bytes);
+/* How many more connections with that much state there is room for. */
+uint64_t http_memory_room(const struct http_server *server, uint64_t state_bytes);
+/* Charges the pool for what the connection holds now, which may cause it or others to be closed. */
+void http_conn_account(struct http_conn *conn);
+/* Notes that the client has sent or taken so many bytes. */
+void http_memory_progress(struct http_conn *conn, size_t bytes);
+/* Whether more input may be read. If not, http_io_resume follows when there is memory, or the reply is sent. */
+bool http_memory_admit_input(struct http_conn *conn);
 
 /* ---- http_tls.c ---- */
 

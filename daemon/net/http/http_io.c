@@ -97,7 +97,7 @@ static void receive(struct http_conn *conn)
 	if (got <= 0)
 		return;
 	size_t len = (size_t)got;
-	http_charge_touch(&conn->charge);
+	http_memory_progress(conn, len);
 	if (conn->state != CONN_TAKEN_OVER)
 		conn->request_bytes += len;
 	/* This bounds the framing of chunks, and what is pipelined behind a request. */
@@ -129,14 +129,16 @@ void http_io_on_readable(evutil_socket_t fd, short what, void *arg)
 	if (!http_conn_is_closing(conn))
 		take_waiting(conn);
 	bool is_readable = (what & EV_READ) || tls_stream_buffered(conn->tls);
-	if (is_readable && !wants_input(conn))
+	bool is_paused = is_readable && !(wants_input(conn) && http_memory_admit_input(conn));
+	if (is_paused)
 		event_del(&conn->readable);
 	else if (is_readable && conn->destination == NULL && !has_yielded(conn))
 		receive(conn);
 	http_conn_account(conn);
 	if (conn->destination != NULL && !conn->close_pending)
 		http_move(conn);
-	else if (wants_input(conn) && (has_yielded(conn) || tls_stream_buffered(conn->tls)))
+	else if (!is_paused && wants_input(conn) &&
+		 (has_yielded(conn) || tls_stream_buffered(conn->tls)))
 		http_io_resume(conn);
 }
 
@@ -199,7 +201,7 @@ static bool finish_piece(const struct piece *piece)
 	struct http_conn *conn = piece->conn;
 	if (piece->sent >= 0) {
 		conn->burst_bytes += (size_t)piece->sent;
-		http_charge_touch(&conn->charge);
+		http_memory_progress(conn, (size_t)piece->sent);
 		MUST(evbuffer_drain(conn->out, (size_t)piece->sent) == 0);
 	} else if (piece->sent == -EAGAIN || piece->sent == -EINTR) {
 		await_room(conn);

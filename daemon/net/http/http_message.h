@@ -43,6 +43,9 @@ void http_message_done(struct http_message *m);
  * phase must be one before HTTP_PHASE_COMPLETE. */
 size_t http_message_parse(struct http_message *m, struct rt_slice input);
 
+/* The most that its body can take, once the head is complete. */
+static inline size_t http_message_body_max(const struct http_message *m) { return m->body.max; }
+
 /* The value of the first header of that name, in any case, or NULL. */
 const char *http_message_header(const struct http_message *m, const char *name);
 

@@ -56,7 +56,7 @@ static void trim_extras(struct http_port *port)
 static void fit_gate(struct http_port *port, uint64_t state_bytes)
 {
 	const struct http_options *options = &port->server->options;
-	uint64_t room = http_branch_room(port->server->branch, state_bytes);
+	uint64_t room = http_memory_room(port->server, state_bytes);
 	/* Most descriptors stay for the clients that have sessions to lose. */
 	uint64_t most = min_u64(min_u64(options->max_connections, options->max_files / 4),
 		max_u64(port->gate.total + room, CONNECTIONS_MIN));
@@ -79,7 +79,7 @@ static bool admit(struct http_conn *conn)
 	conn->admitted = gate_enter(&port->gate, conn->fd, conn->caller.address) == NULL;
 	pthread_mutex_unlock(&server->shared->mutex);
 	if (conn->admitted) {
-		http_charge_state(&conn->charge, state_bytes);
+		http_memory_set_state(conn, state_bytes);
 		server->shared->connections++;
 		return true;
 	}
@@ -119,7 +119,7 @@ int http_conn_open_inner(struct http_conn *outer, bool may_be_extra)
 		close(ends[0]);
 		return -1;
 	}
-	http_charge_state(&conn->charge, HTTP_CONN_BYTES);
+	http_memory_set_state(conn, HTTP_CONN_BYTES);
 	http_request_begin(conn); /* so it cannot turn out to be HTTP/2 again */
 	http_conn_set_deadline(conn, server->options.timeout_ms);
 	http_io_resume(conn);

@@ -36,7 +36,7 @@ static void release(struct http_request *req)
 		req->conn->state = CONN_SENDING;
 	}
 	(void)http_reserve(req, 0);
-	http_set_kept_bytes(req, 0);
+	http_set_kept_bytes(req, 0, 0);
 	req->server->orphans -= req->conn == NULL;
 	rt_free(req);
 }
@@ -99,21 +99,6 @@ struct rt_slice http_body(struct http_request *req) { return rt_buf_view(&req->m
 bool http_closed(const struct http_request *req)
 {
 	return req->conn == NULL || req->conn->close_pending;
-}
-
-bool http_reserve(struct http_request *req, size_t bytes)
-{
-	struct http_server *server = req->server;
-	if (!http_branch_reserve(server->branch, req->reserved, bytes, http_reserve_limit(server)))
-		return false;
-	req->reserved = bytes;
-	return true;
-}
-
-void http_set_kept_bytes(struct http_request *req, size_t bytes)
-{
-	if (req->conn != NULL)
-		http_conn_set_kept_bytes(req->conn, bytes);
 }
 
 /* ---- Replies ---- */

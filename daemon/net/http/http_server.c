@@ -4,7 +4,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "daemon/base/minmax.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -30,11 +29,11 @@ bool http_must_move(struct http_conn *conn, const char *path)
 
 void http_wake(void *server) { (void)eventfd_write(((struct http_server *)server)->wake_fd, 1); }
 
-/* On its way a connection is in no branch of the account. All of it counts as state meanwhile, so that admission
+/* On its way a connection is in no branch of the pool. All of it counts as state meanwhile, so that admission
  * stops before too many wait for a busy worker. */
 static uint64_t moving_bytes(const struct http_conn *conn)
 {
-	return conn->charge.state_bytes + conn->charge.work_bytes;
+	return conn->state_bytes + sizeof(struct http_request) + 2 * conn->request_bytes;
 }
 
 void http_move(struct http_conn *conn)
@@ -42,7 +41,7 @@ void http_move(struct http_conn *conn)
 	struct http_server *to = conn->destination;
 	ASSERT(!conn->close_pending && http_conn_backlog(conn) == 0);
 	http_conn_detach(conn);
-	to->options.account->state_bytes += moving_bytes(conn);
+	pool_add_state(to->options.pool, moving_bytes(conn));
 	pthread_mutex_lock(&to->shared->mutex);
 	bool is_first = rt_list_empty(&to->arrivals);
 	rt_list_append(&to->arrivals, &conn->link);
@@ -61,7 +60,7 @@ static void take_arrivals(struct http_server *server)
 	rt_list_each (&arrivals, link, next) {
 		struct http_conn *conn = rt_list_entry(link, struct http_conn, link);
 		rt_list_remove(link);
-		server->options.account->state_bytes -= moving_bytes(conn);
+		pool_add_state(server->options.pool, 0 - moving_bytes(conn));
 		http_conn_attach(conn, server);
 		MUST(event_add(&conn->readable, NULL) == 0);
 		event_active(&conn->more, EV_TIMEOUT, 0);
@@ -88,7 +87,7 @@ static struct http_server *server_new(
 	server->base = base;
 	server->options = *options;
 	server->shared = shared;
-	server->branch = http_branch_new(options->account, base, http_conn_evict);
+	http_memory_init(server);
 	rt_list_init(&server->ports);
 	rt_list_init(&server->conns);
 	rt_list_init(&server->arrivals);
@@ -137,22 +136,22 @@ size_t http_buffer_limit(const struct http_server *server)
 
 size_t http_reserve_limit(const struct http_server *server)
 {
-	return server->options.account->max_work_bytes - server->options.max_buffer_bytes;
+	return server->options.max_work_bytes - server->options.max_buffer_bytes;
 }
 
 struct http_stats http_server_stats(const struct http_server *server)
 {
 	const struct http_shared *shared = server->shared;
-	uint64_t work_bytes = server->options.account->work_bytes;
 	struct http_stats stats = { .connections = shared->connections,
-		.buffer_bytes =
-			work_bytes - min_u64(work_bytes, server->options.account->reserved_bytes),
+		.buffer_bytes = pool_branch_bytes(shared->acceptor->branch),
 		.connections_refused = shared->connections_refused,
 		.timeouts = shared->timeouts,
 		.shed = shared->shed,
 		.foreign_refused = shared->foreign_refused };
 	for (size_t i = 0; i < sizeof stats.replies / sizeof stats.replies[0]; i++)
 		stats.replies[i] = shared->replies[i];
+	for (unsigned i = 0; i < shared->worker_count; i++)
+		stats.buffer_bytes += pool_branch_bytes(shared->workers[i]->branch);
 	return stats;
 }
 
@@ -230,7 +229,7 @@ void http_server_free(struct http_server *server)
 	event_del(&server->work);
 	event_del(&server->wake);
 	close(server->wake_fd);
-	http_branch_free(server->branch);
+	http_memory_done(server);
 	rt_buf_done(&server->scratch);
 	rt_free(server->routes);
 	rt_free(server);

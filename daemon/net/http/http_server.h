@@ -7,7 +7,8 @@
 #define PANDO_HTTP_SERVER_H
 
 #include "daemon/base/audit_event.h"
-#include "daemon/net/http/http_account.h"
+#include "daemon/base/pool.h"
+#include "daemon/net/http/http.h"
 #include "daemon/net/http/http_stats.h"
 #include "daemon/net/tls/tls_context.h"
 
@@ -24,7 +25,8 @@ struct http_options {
 	uint64_t max_header_bytes;            /* the request line and all headers */
 	uint64_t max_body_bytes;
 	uint64_t max_buffer_bytes; /* of one reply */
-	struct http_account *account;
+	uint64_t max_work_bytes;   /* of one connection, with that reply */
+	struct pool *pool;
 	uint64_t max_identity_bytes;
 	int64_t timeout_ms; /* to send a request, and to take any part of a reply */
 	int64_t idle_timeout_ms;

@@ -17,6 +17,8 @@ struct http_protocol {
 	size_t (*input)(void *session, struct rt_slice bytes);
 	/* The kernel has taken all that was written. */
 	void (*drained)(void *session);
+	/* The next http_conn_admit will succeed. Either that or http_conn_cancel_admission must follow soon. */
+	void (*admitted)(void *session);
 	/* The connection has ended, and must not be used any more. */
 	void (*closed)(void *session);
 	/* Whether `open` would keep a connection now. Asked on the acceptor's thread. */
@@ -36,8 +38,26 @@ struct http_service {
 void http_conn_write(struct http_conn *conn, struct rt_slice bytes);
 /* Bytes that the kernel has not taken yet. */
 size_t http_conn_backlog(const struct http_conn *conn);
-/* Says how much the session holds besides that backlog. The connection may be closed for it: see http_account.h. */
-void http_conn_set_kept_bytes(struct http_conn *conn, size_t bytes);
+
+/* What a session or a handler holds besides that backlog. */
+struct http_kept {
+	size_t call_bytes;    /* the state of calls and their watches */
+	size_t unasked_bytes; /* input that has come without admission, and frames that answer it */
+	size_t admitted_bytes;  /* large requests that are arriving */
+	size_t forwarded_bytes; /* requests that the shard has */
+	size_t reply_bytes;
+	size_t pinned_bytes; /* old values that only its replies keep alive */
+	bool blocks_input;   /* its flow control keeps the client from sending */
+};
+/* The connection may be closed for it: see daemon/base/pool.h. */
+void http_conn_set_kept(struct http_conn *conn, const struct http_kept *kept);
+/* Whether there is memory for a request of that size. If not, the protocol's `admitted` follows. */
+bool http_conn_admit(struct http_conn *conn, size_t bytes);
+/* Says that no request waits for that any more. */
+void http_conn_cancel_admission(struct http_conn *conn);
+/* Whether the pool is overdrawn, so that no more replies should be made ahead of the client. */
+bool http_conn_lacks_memory(const struct http_conn *conn);
+
 /* Whether the connection is being closed, so that it is pointless to write more. */
 bool http_conn_is_closing(const struct http_conn *conn);
 /* Reads no more, and closes the connection from the event loop once its backlog is sent. */

@@ -17,7 +17,7 @@ static void take_over(struct http_conn *conn)
 		http_conn_close_later(conn);
 	} else {
 		conn->state = CONN_TAKEN_OVER;
-		http_charge_state(&conn->charge, conn->charge.state_bytes + HTTP_H2_BYTES);
+		http_memory_set_state(conn, conn->state_bytes + HTTP_H2_BYTES);
 		conn->request_bytes = 0;
 		evtimer_del(&conn->deadline);
 		conn->session =

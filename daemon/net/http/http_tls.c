@@ -50,7 +50,7 @@ void http_tls_take_finished(struct http_server *server)
 			http_conn_close_later(conn);
 			continue;
 		}
-		http_charge_state(&conn->charge, state_bytes(tls_stream_ssl(conn->tls)));
+		http_memory_set_state(conn, state_bytes(tls_stream_ssl(conn->tls)));
 		http_conn_set_deadline(conn, job->deadline_ms - run_now_ms());
 		http_io_resume(conn);
 	}

@@ -25,10 +25,10 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "daemon/os/os_clock.h"
-#include "daemon/os/os_socket.h"
 #include "daemon/net/tls/tls_handshaker.h"
 #include "daemon/net/tls/tls_identity.h"
+#include "daemon/os/os_clock.h"
+#include "daemon/os/os_socket.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
@@ -51,6 +51,7 @@ struct tr_conn {
 	int fd;
 	int send_error; /* met by tr_flush_inline; the kernel reports an error only once */
 	size_t kernel_bytes; /* what its socket held when last asked, and what was sent since */
+	bool is_wide;        /* it has one of the pool's windows */
 	bool reading;
 	bool writing;
 	bool finishing; /* its deadline is that of its last replies */
@@ -111,6 +112,7 @@ static void begin(struct tr_loop *l)
 static void conn_close(struct tr_conn *c)
 {
 	struct tr_loop *l = c->loop;
+	bool is_shed = c->srv != NULL && srv_is_shed(c->srv);
 	if (c->srv != NULL)
 		srv_closed(l->shard, c->srv);
 	if (c->reading)
@@ -120,8 +122,10 @@ static void conn_close(struct tr_conn *c)
 	rt_list_remove(&c->link);
 	rt_list_remove(&c->readable);
 	tls_stream_free(c->tls);
-	if (c->writing) /* its output is cut short anyway */
+	if (c->writing || is_shed) /* its output is cut short anyway */
 		os_socket_set_reset(c->fd, true);
+	if (c->is_wide)
+		pool_return_window(srv_pool(l->shard));
 	close(c->fd);
 	l->hooks.gone(l->hooks.arg, c->address);
 	rt_free(c);
@@ -236,9 +240,22 @@ static void transmit(void *sendings, size_t i)
 
 static void measure_socket(struct tr_conn *c)
 {
-	size_t bytes = os_socket_bytes(c->fd);
-	c->kernel_bytes = bytes > MEASURE_BYTES ? bytes : 0;
-	srv_set_kernel_bytes(c->loop->shard, c->srv, c->kernel_bytes);
+	struct os_socket_usage usage = os_socket_usage(c->fd);
+	if (usage.input_bytes + usage.output_bytes <= MEASURE_BYTES)
+		usage = (struct os_socket_usage){ 0 };
+	c->kernel_bytes = usage.input_bytes + usage.output_bytes;
+	srv_set_kernel_bytes(c->loop->shard, c->srv, usage.input_bytes, usage.output_bytes);
+}
+
+/* Lets a large request arrive in one round trip, once it has been admitted. */
+static void widen_window(struct tr_conn *c)
+{
+	if (c->is_wide || srv_partial_frame_bytes(c->srv) <= OS_SOCKET_WINDOW_BYTES ||
+		!srv_reading(c->srv))
+		return;
+	c->is_wide = os_socket_is_narrow(c->fd) && pool_take_window(srv_pool(c->loop->shard));
+	if (c->is_wide)
+		os_socket_widen(c->fd, POOL_WINDOW_BYTES);
 }
 
 /* What follows from a write: the connection ends, or waits for what it needs next. */
@@ -253,14 +270,16 @@ static void conn_sent(const struct sending *w)
 		srv_output_sent(c->loop->shard, c->srv, (size_t)w->sent);
 	struct rt_slice out = srv_output(c->srv);
 	if (out.len == 0 && srv_finished(c->srv)) {
-		if (c->writing && w->out.len == 0) /* the shard has discarded the rest */
+		if ((c->writing && w->out.len == 0) ||
+			srv_is_shed(c->srv)) /* the shard has discarded the rest */
 			conn_close(c);
 		else
 			linger(c);
 		return;
 	}
-	if (out.len > 0 && !c->writing)
+	if ((out.len > 0) != c->writing)
 		measure_socket(c);
+	widen_window(c);
 	/* one that is to be closed and does not read its last replies is not waited for without an end */
 	if (srv_finished(c->srv) && !c->finishing) {
 		c->finishing = true;

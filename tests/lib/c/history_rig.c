@@ -215,7 +215,10 @@ void rig_start(struct rig *r, int64_t stored_zxid)
 		history_queue_restart(&r->queue, r->state, r->batch.last_time_ms);
 	history_maintain(r->history, r->wall_ms, r->spare_bytes);
 	load(r);
-	r->shard = srv_new(&(struct srv_config){ .frame_bytes = 1u << 20,
+	r->pool = (struct pool){ 0 };
+	pool_resize(&r->pool, (struct pool_size){ UINT64_MAX, 0, UINT64_MAX });
+	r->shard = srv_new(&(struct srv_config){ .pool = &r->pool,
+		.frame_bytes = 1u << 20,
 		.reply_bytes = 8u << 20,
 		.unread_bytes = 1u << 20,
 		.identity_bytes = 4096,

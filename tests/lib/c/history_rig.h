@@ -23,6 +23,7 @@ struct rig {
 	struct rt_buf log; /* every entry's payload, as a buffer */
 	struct state *state;
 	struct feed_batch batch; /* of the last entry */
+	struct pool pool;
 	struct srv *shard;
 	struct history_queue queue;
 	struct history *history; /* NULL while it is stopped */

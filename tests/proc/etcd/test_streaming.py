@@ -256,26 +256,31 @@ def many_watchers_of_a_large_value(t):
 
 
 def readers_that_keep_old_values_alive(t):
-    count = sized(t, 26, 300)
-    with serving(t, {"stateIntervalMs": 100}) as server:
+    """Each keeps its own generation of the values, and together they overfill the pool."""
+    count, generations = sized(t, 11, 300), sized(t, 6, 4)
+    with serving(t, {"stateIntervalMs": 100}, 64) as server:
         writer = connect(server)
         fill(writer, count)
-        for number, method in enumerate((RANGE, RANGE_STREAM), 1):
-            c, stream = begin_range(server, method)
-            for _ in range(2):
+        for method in RANGE, RANGE_STREAM:
+            before, readers = shed(server), []
+            for _ in range(generations):
+                readers.append(begin_range(server, method))
                 fill(writer, count)
-            wait_until(lambda number=number: shed(server) == number, "the budget to end " + method)
-            t.eq((c.finish(stream).messages, c.closed), ([], True), "the stalled reader is closed")
+            wait_until(lambda before=before: shed(server) > before, "the budget to end " + method)
+            t.ok(any(not c.call(RANGE, [(1, b"x")]).ended for c, _ in readers), "a stalled reader is closed")
+            for c, _ in readers:
+                c.sock.close()
+            wait_until(lambda: server.http.metrics()["pando_etcd_connections"] == 1, "the others to leave")
         t.eq(writer.call(DELETE, ALL).status, OK, "and nobody else")
 
         def fill_consul():
             for key, value in pairs_of(count):
                 server.consul.put(key.decode(), value, flags=len(responses))
-        responses = []
-        for _ in range(4):
+        before, responses = shed(server), []
+        for _ in range(generations + 1):
             fill_consul()
             responses.append(begin(server, server.consul, "GET", "/v1/kv/k?recurse").getresponse())
-        wait_until(lambda: shed(server) > 2, "the budget to end a listing")
+        wait_until(lambda: shed(server) > before, "the budget to end a listing")
         try:
             t.fail("all listings came: %s" % [len(response.read()) for response in responses])
         except (http.client.IncompleteRead, ConnectionError):

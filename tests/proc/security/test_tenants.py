@@ -100,17 +100,13 @@ def http_callers(t, server):
 
 
 def http_memory_of_others(t):
-    """Writes that are held back keep their memory, which makes the moment long enough to be met."""
+    """Writes that are held back keep their memory, and none is refused for that of the others."""
     with httpapi.serve(t, {**SETTINGS, "httpMaxBufferBytes": "4m", "httpMaxBodyBytes": "1m"}) as server:
         ann, data = server.api.as_caller(ANN), bytes(900000)
         load(t, server, "write-bytes 1")
         t.eq(ann.put("/nodes/big", data).status, 201, "the first write is the burst")
-
-        def one_too_many():
-            replies = [write.reply() for write in [ann.begin("PUT", "/nodes/big", data) for _ in range(3)]]
-            return [reply for reply in replies if reply.status != 200]
-        reply, = wait_until(one_too_many, "a refusal")
-        t.eq((reply.outcome, b"httpMaxBufferBytes" in reply.body), ((503, "overloaded"), True), "the third write")
+        writes = [ann.begin("PUT", "/nodes/big", data) for _ in range(3)]
+        t.eq([write.reply().status for write in writes], [200] * 3, "together they exceed httpMaxBufferBytes")
         load(t, server)
         t.eq([ann.put("/nodes/big", data).status for _ in range(3)], [200] * 3, "the memory is given back")
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Members with a full tree in real memory cgroups: whatever happens to them, the kernel kills none."""
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -21,8 +22,9 @@ from pandotest import wait_until  # noqa: E402
 
 SESSION_MS = 1200000
 PATIENCE = 600
+STALLED_READERS = 400
 SETTINGS = {"maxSessionTimeout": SESSION_MS, "logRetainBytes": 0, "logSegmentBytes": "16m", "electionTimeoutMs": 5000,
-            "backupFromLoopback": "true"}
+            "backupFromLoopback": "true", "maxClientCnxns": 0}
 
 
 @contextlib.contextmanager
@@ -71,7 +73,7 @@ def crowd(stack, server):
         client = stack.enter_context(connect(server))
         watch(client, range(share // 16 // 1000), 900)
         client.must("add_watch", "/", 1)
-    for _ in range(share >> 20):
+    for _ in range(STALLED_READERS):
         client = stack.enter_context(connect(server))
         client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(12)))
 
@@ -115,6 +117,24 @@ def full_tree(t, value_bytes, threads):
         for server in e:
             with connect(server) as client:
                 t.ok(client.must("get", bulk.path_of(nodes[-1]))[0] == value, "the last value after a restart")
+
+
+def herds(t):
+    """The kernel's socket buffers count only under cgroup v2."""
+    with confined(t, 1, 2) as e, contextlib.ExitStack() as stack:
+        value = bytes(900000)
+        with connect(e[1]) as client:
+            client.must("create", "/large", value)
+            count = max(bulk.fill(client, value))
+        write_all(e[1], "delete", range(count // 20))
+        clients = [stack.enter_context(connect(e[1])) for _ in range(300)]
+        crowd(stack, e[1])
+
+        def write_and_read(number):
+            path = bulk.path_of(count - 1 - number % (count // 2))
+            return clients[number].err("set", path, value), clients[number].err("get", path)
+        with concurrent.futures.ThreadPoolExecutor(len(clients)) as threads:
+            t.eq(set(threads.map(write_and_read, range(len(clients)))), {(zkwire.OK, zkwire.OK)}, "all are served")
 
 
 def returning_watcher(t):
@@ -223,6 +243,7 @@ def main():
     runner = pandotest.Runner(options, server_class)
     runner.run("a full tree of large nodes, with eight I/O threads", full_tree, 3000, 8)
     runner.run("a full tree of small nodes, with one I/O thread", full_tree, 100, 1)
+    runner.run("a herd is served beside a full tree and stalled readers", herds)
     runner.run("a watcher of everything returns to each of eight I/O threads", returning_watcher)
     runner.run("a fragmented heap ends in a refusal", fragmented_heap)
     runner.run("old versions are bounded when ACLs change", changed_acls)

@@ -206,7 +206,8 @@ def already_too_large(t):
 
 
 def full_of_children(t):
-    with t.server({"memoryBudgetBytes": "128m"}) as server, server.client(timeout=SESSION_MS) as client:
+    with t.server({"memoryBudgetBytes": "128m", "maxSessionTimeout": SESSION_MS}) as server, \
+            server.client(timeout=SESSION_MS) as client:
         client.must("create", "/queue")
         paths = fill(server, "/queue/" + "n" * 200, b"", depth=500)
         t.eq(len(client.must("children", "/queue")), len(paths), "they can be listed, and so deleted")

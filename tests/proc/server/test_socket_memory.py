@@ -3,7 +3,6 @@
 
 import contextlib
 import pathlib
-import select
 import sys
 
 sys.dont_write_bytecode = True
@@ -28,7 +27,6 @@ def stall(stack, server, count, requests=8):
     for _ in range(count):
         client = stack.enter_context(server.client(timeout=LONG))
         client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(requests)))
-        select.select([client.sock], [], [], zkwire.PATIENCE)
     return client
 
 
@@ -68,9 +66,10 @@ def sockets_count(t):
 def closed_sockets(t):
     with t.server(SETTINGS) as s, s.client(timeout=LONG) as c, contextlib.ExitStack() as stack:
         c.must("create", "/large", bytes(900000))
-        stall(stack, s, 40)
-        wait_until(lambda: metric(s, "zk_pando_clients_shed") >= 25, "most to be closed")
-        wait_until(lambda: sum(map(bool, queued(s.port))) <= 15, "their output to go")
+        stall(stack, s, 16)
+        shed = wait_until(lambda: metric(s, "zk_pando_clients_shed"), "some to be closed")
+        c.must("get", "/large")  # after all of them
+        wait_until(lambda: sum(map(bool, queued(s.port))) <= 16 - shed, "their output to go")
         t.ok(sum(queued(s.port)) < 3 * MIB, "the kernel holds little")
 
 
@@ -81,9 +80,8 @@ def innocent_watcher(t):
         for i in range(33):
             c.call("exists", f"/{i:0100000}", True)
         stall(stack, s, 80, requests=80)
-        wait_until(lambda: metric(s, "zk_watch_count") == 0, "the largest client to be disconnected")
-        with s.client(session=c.session.id, password=c.session.password) as back:
-            t.ok(back.session.timeout > 0 and "session ended" not in s.stderr(), "its session lives")
+        wait_until(lambda: metric(s, "zk_pando_clients_shed"), "readers to be disconnected")
+        t.eq((c.err("exists", "/large"), metric(s, "zk_watch_count")), (zkwire.OK, 33), "the watcher stays")
 
 
 def main():
@@ -91,7 +89,7 @@ def main():
     runner.run("a stalled reader leaves little in its socket", every_port)
     runner.run("what a socket holds counts as its client's memory", sockets_count)
     runner.run("a reader that is disconnected leaves nothing behind", closed_sockets)
-    runner.run("stalled readers do not end a watcher's session", innocent_watcher)
+    runner.run("stalled readers do not cost a watcher its connection", innocent_watcher)
     runner.finish()
 
 

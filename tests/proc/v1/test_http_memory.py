@@ -30,7 +30,8 @@ def flood(number, count, payload):
     with contextlib.ExitStack() as stack:
         for _ in range(count):
             sock = stack.enter_context(socket.create_connection((web.HOST, number), source_address=FLOODER))
-            with contextlib.suppress(ConnectionError):
+            sock.settimeout(0.05)  # the server may hold the rest back
+            with contextlib.suppress(ConnectionError, TimeoutError):
                 sock.sendall(payload)
         yield
 

@@ -22,6 +22,13 @@ static uint64_t caches_beside(const struct budget *b, uint64_t tree_bytes)
 	       budget_cache_bytes(b, b->cache_bytes, tree_bytes);
 }
 
+static uint64_t pool_beside(const struct budget *b, uint64_t tree_bytes, uint64_t tls_connections)
+{
+	struct pool pool = { 0 };
+	pool_resize(&pool, budget_pool(b, LIMIT_CLIENT_BYTES, tree_bytes, tls_connections));
+	return pool_limit_bytes(&pool);
+}
+
 TEST(test_the_default_follows_the_tightest_limit)
 {
 	ck_assert_uint_eq(budget_default(800 * MIB, UINT64_MAX), 700 * MIB);
@@ -35,8 +42,9 @@ TEST(test_a_full_tree_and_all_buffers_fit)
 	for (uint64_t total = LIMIT_BUDGET_MIN_BYTES; total <= UINT64_C(1) << 50;
 		total += total / 3) {
 		struct budget b = divide(total);
-		uint64_t used = b.tree_bytes + b.work_bytes + 2 * b.pending_bytes + b.client_bytes +
-				caches_beside(&b, b.tree_bytes) + 4 * b.window_bytes;
+		uint64_t used = b.tree_bytes + b.work_bytes + 2 * b.pending_bytes +
+				pool_beside(&b, b.tree_bytes, 0) + caches_beside(&b, b.tree_bytes) +
+				4 * b.window_bytes;
 		ck_assert_uint_lt(used, total);
 		ck_assert_uint_gt(b.tree_bytes, total / 100 * 19);
 		ck_assert_uint_gt(b.tree_bytes, smaller_tree);
@@ -63,14 +71,24 @@ TEST(test_the_caches_give_way_to_a_tree_of_half_a_gibibyte)
 	struct budget b = divide(budget_default(1024 * MIB, UINT64_MAX));
 	uint64_t all = b.watch_history_bytes + b.cache_bytes;
 	ck_assert_uint_ge(b.tree_bytes, 512 * MIB);
-	ck_assert_uint_eq(caches_beside(&b, b.tree_bytes / 10 * 9), all);
+	ck_assert_uint_eq(caches_beside(&b, 480 * MIB), all);
 	ck_assert_uint_eq(caches_beside(&b, 2 * b.tree_bytes), all / 4);
 	ck_assert_uint_ge(budget_work_bytes(&b, b.tree_bytes), LIMIT_REPLY_BYTES);
 	ck_assert_uint_ge(budget_work_bytes(&b, 256 * MIB), 256 * MIB);
 	for (uint64_t tree = 0; tree <= b.tree_bytes; tree += MIB)
-		ck_assert_uint_le(tree + caches_beside(&b, tree) + budget_unused_bytes(&b, tree) +
+		ck_assert_uint_le(tree + caches_beside(&b, tree) + pool_beside(&b, tree, 0) +
 					  budget_work_bytes(&b, tree),
-			b.tree_bytes + b.work_bytes + all / 4);
+			b.tree_bytes + b.work_bytes + all / 4 + b.total_bytes / 8);
+}
+
+TEST(test_http_adds_to_the_pool_only_until_the_tree_needs_it)
+{
+	struct budget plain = divide(896 * MIB), wanted = plain;
+	wanted.http_bytes = 112 * MIB;
+	struct budget b = budget_divide(&wanted);
+	ck_assert_uint_eq(b.tree_bytes, plain.tree_bytes);
+	ck_assert_uint_gt(pool_beside(&b, 400 * MIB, 0), 260 * MIB);
+	ck_assert_uint_eq(pool_beside(&b, b.tree_bytes, 0), 112 * MIB);
 }
 
 TEST(test_a_process_above_its_ceiling_caps_the_tree)
@@ -130,10 +148,10 @@ TEST(test_tls_connections_come_out_of_the_clients_share)
 {
 	struct budget b = divide(768 * MIB), ample = divide(16384 * MIB), none = divide(0);
 	ck_assert_uint_eq(budget_tls_connections(&b), 3072);
-	ck_assert_uint_eq(budget_client_bytes(&b, 0), 128 * MIB);
-	ck_assert_uint_eq(budget_client_bytes(&b, 1024), 96 * MIB);
-	ck_assert_uint_eq(budget_client_bytes(&b, 9999), 32 * MIB);
-	ck_assert_uint_eq(budget_client_bytes(&ample, 9999), LIMIT_CLIENT_BYTES);
+	ck_assert_uint_eq(pool_beside(&b, 400 * MIB, 0), 128 * MIB);
+	ck_assert_uint_eq(pool_beside(&b, 400 * MIB, 1024), 96 * MIB);
+	ck_assert_uint_eq(pool_beside(&b, 400 * MIB, 9999), 32 * MIB);
+	ck_assert_uint_eq(pool_beside(&ample, 0, 9999), LIMIT_CLIENT_BYTES);
 	ck_assert_uint_eq(budget_tls_connections(&none), UINT64_MAX);
-	ck_assert_uint_eq(budget_client_bytes(&none, UINT32_MAX), LIMIT_CLIENT_BYTES);
+	ck_assert_uint_eq(pool_beside(&none, 0, UINT32_MAX), LIMIT_CLIENT_BYTES);
 }

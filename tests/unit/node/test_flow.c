@@ -363,11 +363,3 @@ TEST(test_read_only_service_needs_sound_data_and_the_setting)
 	ck_assert_int_eq(flow_serving(&st, true), SRV_READERS);
 	ck_assert_int_eq(flow_serving(&st, false), SRV_NOBODY);
 }
-
-TEST(test_a_shard_gets_its_share_or_what_the_others_leave)
-{
-	ck_assert_uint_eq(flow_client_share(1000, 1, 0), 1000);
-	ck_assert_uint_eq(flow_client_share(1000, 4, 100), 900);
-	ck_assert_uint_eq(flow_client_share(1000, 4, 800), 250);
-	ck_assert_uint_eq(flow_client_share(1000, 4, 5000), 250);
-}

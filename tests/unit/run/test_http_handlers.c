@@ -45,8 +45,9 @@ static void share_backwards(void *arg, void (*fn)(void *, size_t), void *fn_arg,
 
 static void start(int64_t timeout_ms)
 {
-	static struct http_account account = { .share_bytes = UINT32_MAX,
-		.max_work_bytes = BUFFER_BYTES };
+	static struct pool pool;
+	pool = (struct pool){ 0 };
+	pool_resize(&pool, (struct pool_size){ UINT32_MAX, 0, UINT32_MAX });
 	int fd;
 	ck_assert(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
 	say_init(RUN_CONF_ERROR, RUN_CONF_TEXT);
@@ -57,7 +58,8 @@ static void start(int64_t timeout_ms)
 					       .max_header_bytes = 4096,
 					       .max_body_bytes = 4096,
 					       .max_buffer_bytes = BUFFER_BYTES,
-					       .account = &account,
+					       .max_work_bytes = BUFFER_BYTES,
+					       .pool = &pool,
 					       .timeout_ms = timeout_ms,
 					       .idle_timeout_ms = NEVER_MS,
 					       .hosts = "",

@@ -52,15 +52,12 @@ TEST(test_a_session_at_one_shard_counts_at_all)
 	zk_free(second);
 }
 
-TEST(test_the_largest_connection_borrows_the_trees_reserve_up_to_the_key, .to = 3)
+TEST(test_a_request_that_is_larger_than_the_pool_is_served)
 {
-	enum { LITTLE = 100000, MUCH = 10000000 };
 	struct zk_client *c = zk_session(p, 0);
-	p->budget.client_bytes = LITTLE;
-	p->given.memory.reply_bytes = _i == 1 ? LITTLE : MUCH;
-	p->replica.max_client_bytes = _i == 2 ? LITTLE : MUCH;
+	p->budget.client_bytes = 100000;
 	zk_set(c, "/", big(1000000));
 	inproc_settle(p);
-	ck_assert_int_eq(c->link->conn != NULL, _i == 0);
+	ck_assert_ptr_nonnull(strstr(zk_told(c), "1 OK"));
 	zk_free(c);
 }

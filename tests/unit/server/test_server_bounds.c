@@ -620,22 +620,25 @@ TEST(test_hanging_up_with_writes_in_flight_gives_their_room_back)
 }
 
 /* Clients that each do what one may, and together too much. */
-TEST(test_the_heaviest_clients_are_shed_and_the_others_served)
+TEST(test_stalled_senders_are_shed_and_the_others_served)
 {
 	enum { MANY = 20 };
 	struct zk_client *c = zk_session(p, 0), *heavy[MANY];
 	struct srv_stats st;
 	static uint8_t half[600000];
 	rt_store32(half, 1000000);
+	p->budget.client_bytes = 10 * 1100000u;
 	for (int i = 0; i < MANY; i++) {
 		heavy[i] = zk_session(p, 0);
 		inproc_send(heavy[i]->link,
 			rt_slice_of(half, (uint32_t)sizeof half - (uint32_t)i * 1000));
 	}
 	inproc_settle(p);
-	ck_assert_uint_gt(srv_client_bytes(p->shards[0]), MANY * 580000u);
-	srv_shed(p->shards[0], 10 * 1100000u, 10 * 1100000u);
-	ck_assert_uint_le(srv_client_bytes(p->shards[0]), 10 * 1100000u);
+	for (int ms = 0; ms < POOL_STEP_MS + 1000; ms += 250) {
+		ck_assert_uint_le(srv_client_bytes(p->shards[0]), p->budget.client_bytes);
+		p->now_ms += 250;
+		inproc_io(p, 0);
+	}
 	inproc_settle(p);
 	srv_stats(p->shards[0], &st);
 	ck_assert_uint_gt(st.shed, 0);

@@ -211,7 +211,7 @@ static void end_delay(struct srv *s, struct srv_conn *c)
 /* Some clients drop a connection whose ping is not answered in time, however many other replies
  * they get. They all match it by its xid, so it may overtake. libpando would take that for a lost
  * reply, and is content with any other. */
-static void answer_pings(struct srv *s, struct srv_conn *c)
+void limits_answer_pings(struct srv *s, struct srv_conn *c)
 {
 	if (c->extended || c->internal || auth_is_missing(s, c, WIRE_OP_PING))
 		return;
@@ -271,7 +271,7 @@ bool limits_delay_request(struct srv *s, struct srv_conn *c, int32_t op, size_t 
 			rt_heap_put(&s->limits.delayed, &l->release, s->now_ms + delay.wait_ms);
 	}
 	if (limits_is_delayed(c))
-		answer_pings(s, c);
+		limits_answer_pings(s, c);
 	return limits_is_delayed(c);
 }
 
@@ -280,12 +280,16 @@ static int64_t next_release_ms(const struct srv *s)
 	return s->limits.delayed.count > 0 ? s->limits.delayed.v[0]->key : INT64_MAX;
 }
 
-/* Nothing announces that the history has caught up or is stuck, so the writes that wait for it poll. */
+/* Nothing announces that the history has caught up or is stuck, or that another thread has freed memory. So the
+ * requests that wait for either poll. */
 int64_t srv_wake_at_ms(const struct srv *s)
 {
 	enum { HISTORY_POLL_MS = 5 };
-	int64_t at_ms = next_release_ms(s), poll_ms = s->now_ms + HISTORY_POLL_MS;
-	return s->given.history_is_behind && poll_ms < at_ms ? poll_ms : at_ms;
+	int64_t at_ms = next_release_ms(s);
+	int64_t poll_ms = pool_has_waiters(s->branch)  ? s->now_ms + POOL_POLL_MS
+			  : s->given.history_is_behind ? s->now_ms + HISTORY_POLL_MS
+						       : INT64_MAX;
+	return poll_ms < at_ms ? poll_ms : at_ms;
 }
 
 void limits_work(struct srv *s)

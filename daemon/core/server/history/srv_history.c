@@ -131,7 +131,7 @@ static enum served submit(struct srv *s, struct srv_conn *c, struct history_quer
 	q->charged_bytes = history_query_bytes(q);
 	s->history.count++;
 	s->history.bytes += q->charged_bytes;
-	s->client_bytes += q->charged_bytes;
+	pool_add(s->config.pool, POOL_HELD, q->charged_bytes);
 	message_add(s, SRV_HISTORY)->history = q;
 	c->history.is_asked = true;
 	return WAIT_ANSWER;
@@ -141,6 +141,8 @@ static enum served ask(struct srv *s, struct srv_conn *c, const struct wire_requ
 	struct rt_slice body, const struct state *view)
 {
 	ASSERT(c->writes.count == 0);
+	if (h->op != WIRE_OP_PANDO_HISTORY_STATUS && !conn_admit(s, c, LIMIT_PAGE_BYTES))
+		return WAIT_ANSWER;
 	struct history_query *q = history_query_new(h->op, body, s->zxid);
 	c->awaits_index = false;
 	int32_t err = prepare(s, c, view, q);
@@ -240,10 +242,9 @@ void srv_history_answer(struct srv *s, struct history_query *q)
 {
 	struct srv_conn *c = conn_by_token(s, q->conn);
 	ASSERT(s->history.count > 0 && s->history.bytes >= q->charged_bytes);
-	ASSERT(s->client_bytes >= q->charged_bytes);
 	s->history.count--;
 	s->history.bytes -= q->charged_bytes;
-	s->client_bytes -= q->charged_bytes;
+	pool_add(s->config.pool, POOL_HELD, 0 - (uint64_t)q->charged_bytes);
 	if (c == NULL || c->phase != CONN_OPEN) {
 		history_query_free(q);
 		return;

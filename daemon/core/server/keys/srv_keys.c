@@ -87,6 +87,15 @@ static bool waits_for_barrier(const struct key_request *q)
 		       op == WIRE_OP_PANDO_KEYS_WATCH);
 }
 
+/* Pairs are lent, so a read takes little memory here unless it has many slices. */
+static bool has_memory(struct srv *s, struct srv_conn *c, int32_t op)
+{
+	if (c->keys == NULL || (op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES))
+		return true;
+	return srv_keys_usage(c).read_bytes > POOL_SMALL_BYTES ? conn_admit(s, c, SLICE_BYTES)
+							       : conn_admit_unsized(s, c);
+}
+
 /* Serves a request that does not enter the log. */
 static enum served serve_locally(struct srv *s, struct srv_conn *c, const struct key_request *q,
 	size_t frame_bytes, const struct state *view)
@@ -103,6 +112,8 @@ static enum served serve_locally(struct srv *s, struct srv_conn *c, const struct
 	}
 	if (syncs && !sync_passed(s, c, frame_bytes))
 		return WAIT_BARRIER;
+	if (view != NULL && !has_memory(s, c, h->op))
+		return WAIT_ANSWER;
 	enum served served = WAIT_VIEW;
 	if (view != NULL)
 		served = serve_with_view(s, c, q, view);

@@ -99,15 +99,31 @@ bool srv_keys_is_reading(const struct srv_conn *c)
 	return c->keys->read != NULL || c->keys->lease_read != NULL;
 }
 
-size_t srv_keys_conn_bytes(const struct srv_conn *c)
+struct keys_usage srv_keys_usage(const struct srv_conn *c)
 {
-	return c->keys->watch_bytes + key_read_bytes(c->keys->read) +
-	       lease_read_bytes(c->keys->lease_read);
+	const struct conn_keys *keys = c->keys;
+	return (struct keys_usage){ .watch_bytes = keys->watch_bytes,
+		.read_bytes = key_read_bytes(keys->read) + lease_read_bytes(keys->lease_read),
+		.lent_bytes = keys->lent_bytes,
+		.refs_bytes = keys->refs_bytes,
+		.pinned_bytes = keys->pinned_bytes };
+}
+
+void srv_keys_weigh_loans(struct srv_conn *c)
+{
+	size_t steps = LIMIT_KEY_STEPS;
+	c->keys->pinned_bytes = 0;
+	rt_list_each (&c->keys->loans, link, next) {
+		struct key_loan *loan = rt_list_entry(link, struct key_loan, link);
+		(void)key_loan_weigh(loan, &steps);
+		c->keys->pinned_bytes += loan->kept_bytes;
+	}
 }
 
 void srv_pause(struct srv *s, struct srv_conn *c, bool paused)
 {
 	c->caller.paused = paused;
+	conn_weigh(s, c);
 	if (c->keys == NULL || c->phase == CONN_FINISHED)
 		return;
 	srv_keys_output_sent(s, c);

@@ -18,7 +18,18 @@
 
 /* LOAN says that the next of the loans that travel beside the batch belongs to the next frame.
  * REFUSE is the shard's CLOSE of a connection that has written nothing. */
-enum message_kind { OPEN, FRAME, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE, REFUSE };
+enum message_kind {
+	OPEN,
+	FRAME,
+	BYTES,
+	LOAN,
+	PAUSE,
+	RESUME,
+	WITHDRAW,
+	CALLER_BYTES,
+	CLOSE,
+	REFUSE
+};
 
 /* In a batch, each message is followed by its bytes. */
 struct message {
@@ -41,10 +52,11 @@ struct channel {
 	void *wake_arg;
 	uint64_t max_undelivered; /* above it, the shard hands over no more */
 
-	pthread_mutex_t mutex; /* guards the next six */
+	pthread_mutex_t mutex; /* guards the next seven */
 	struct rt_buf to_shard, to_client;
 	struct rt_list loans; /* of to_client */
 	uint64_t undelivered; /* its bytes, and those that copies of the loans would take */
+	uint64_t charged;     /* to the pool, for what the client will make of them */
 	bool shard_waits;     /* for room in to_client */
 	bool client_left;
 
@@ -198,6 +210,12 @@ void channel_withdraw(struct channel *ch, uint64_t conn, int32_t xid)
 	rt_store32(rt_buf_grow(&ch->outbox, sizeof xid), (uint32_t)xid);
 }
 
+void channel_set_caller_bytes(struct channel *ch, uint64_t conn, uint64_t bytes)
+{
+	put_header(&ch->outbox, conn, CALLER_BYTES, sizeof bytes);
+	rt_store64(rt_buf_grow(&ch->outbox, sizeof bytes), bytes);
+}
+
 void channel_close(struct channel *ch, uint64_t conn) { put_header(&ch->outbox, conn, CLOSE, 0); }
 
 void channel_submit(struct channel *ch)
@@ -222,7 +240,8 @@ void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
 	pthread_mutex_lock(&ch->mutex);
 	move_batch(&ch->delivering, &ch->to_client);
 	rt_list_move(&loans, &ch->loans);
-	ch->undelivered = 0;
+	uint64_t charged = ch->charged;
+	ch->undelivered = ch->charged = 0;
 	bool shard_waits = ch->shard_waits;
 	ch->shard_waits = false;
 	pthread_mutex_unlock(&ch->mutex);
@@ -248,6 +267,8 @@ void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
 		}
 	}
 	recycle(&ch->delivering);
+	if (charged > 0)
+		pool_add(srv_pool(ch->shard), POOL_ACTIVE, 0 - charged);
 }
 
 struct rt_list *channel_loans(struct channel *ch) { return &ch->frame_loans; }
@@ -314,6 +335,8 @@ static void take_message(struct channel *ch, const struct message *m, struct rt_
 		srv_input_frame(ch->shard, l->conn, frame_of(m, bytes));
 	} else if (m->kind == WITHDRAW) {
 		srv_withdraw(l->conn, (int32_t)rt_load32(bytes.p));
+	} else if (m->kind == CALLER_BYTES) {
+		srv_set_caller_bytes(ch->shard, l->conn, rt_load64(bytes.p));
 	} else if (m->kind == CLOSE) {
 		link_close(ch, l);
 	} else {
@@ -363,10 +386,12 @@ static void link_output(struct channel *ch, struct link *l, bool client_left)
 	struct rt_list loans;
 	rt_list_init(&loans);
 	rt_list_remove(&l->pending);
+	if (!client_left && !srv_may_take_output(ch->shard, l->conn))
+		return;
 	srv_take_loans(l->conn, &loans);
 	struct rt_slice out = srv_output(l->conn);
 	if (out.len > 0) {
-		/* Loans never wait here, since only the client's end counts what they keep alive. */
+		/* A pause never holds up loans, since nobody would count what they keep alive. */
 		if (l->paused && !client_left && rt_list_empty(&loans))
 			return;
 		put_frames(ch, l->number, out, &loans);
@@ -403,6 +428,10 @@ void channel_flush(struct channel *ch)
 	pthread_mutex_lock(&ch->mutex);
 	ch->shard_waits = !rt_list_empty(&ch->pending);
 	ch->undelivered += ch->replies.len + ch->lent_bytes;
+	if (ch->replies.len > POOL_SMALL_BYTES && !client_left) {
+		ch->charged += ch->replies.len * SRV_CALLER_EXPANSION;
+		pool_add(srv_pool(ch->shard), POOL_ACTIVE, ch->replies.len * SRV_CALLER_EXPANSION);
+	}
 	ch->lent_bytes = 0;
 	rt_list_move(&ch->loans, &ch->reply_loans);
 	/* The client may have taken everything meanwhile, and must still wake a shard that waits. */

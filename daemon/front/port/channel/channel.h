@@ -29,6 +29,8 @@ uint64_t channel_open_caller(
 void channel_send(struct channel *ch, uint64_t conn, struct rt_blob *frame);
 /* Stops or resumes the delivery of a connection's frames. Some may be on their way already. */
 void channel_pause(struct channel *ch, uint64_t conn, bool paused);
+/* As srv_set_caller_bytes. */
+void channel_set_caller_bytes(struct channel *ch, uint64_t conn, uint64_t bytes);
 /* As srv_withdraw. It overtakes the requests that wait. */
 void channel_withdraw(struct channel *ch, uint64_t conn, int32_t xid);
 /* Closes a connection; one that has ended is fine. Frames for it may still arrive. */

@@ -1,0 +1,174 @@
+/* The one pool of memory for the clients of all ports: what may begin, what waits, and who is disconnected.
+ *
+ * Each event loop has a branch, and each of its connections a claim. A branch and its claims belong to one thread at a
+ * time. Functions that take the pool may be called on any. pool.c says why waiting cannot deadlock. */
+#ifndef PANDO_BASE_POOL_H
+#define PANDO_BASE_POOL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "daemon/base/limits.h"
+#include "schema/runtime/rt_list.h"
+
+/* A request or reply up to this size needs no admission. */
+#define POOL_SMALL_BYTES (16u << 10)
+/* The minimum rate: while others wait, a client must send or take so many bytes within that time. */
+#define POOL_STEP_BYTES (32u << 10)
+#define POOL_STEP_MS 4000
+/* Branches do not wake each other. One that has waiters calls pool_resume at this interval. */
+#define POOL_POLL_MS 2
+/* The receive window of a socket that carries large requests. */
+#define POOL_WINDOW_BYTES (1u << 20)
+#define POOL_BRANCHES (2 * LIMIT_IO_THREADS + 1)
+
+enum pool_use {
+	POOL_WATCHES,
+	/* What grows without admission: unread events, and old values that only a reply keeps alive. */
+	POOL_BACKLOG,
+	/* What will be freed without any further admission, unless its client stalls. */
+	POOL_ACTIVE,
+	/* Requests that an HTTP port has passed on to a shard. */
+	POOL_FORWARDED,
+	/* What the server itself holds back. Nobody is disconnected for it. */
+	POOL_HELD,
+	POOL_USES
+};
+
+struct pool_usage {
+	uint64_t bytes[POOL_USES];
+	/* Only the client can move things on, so the minimum rate applies. */
+	bool awaits_client;
+};
+
+/* Part of a connection. Calls on a zeroed or closed claim do nothing, and admit nothing. */
+struct pool_claim {
+	struct pool_branch *branch;
+	struct rt_list link, waiting;
+	struct pool_usage usage;
+	/* While it waits: its place, lowest first, and what it has asked for. */
+	int64_t rank;
+	uint64_t wanted_bytes;
+	/* Set aside by pool_resume for its next pool_try, and included in POOL_ACTIVE. */
+	uint64_t granted_bytes;
+	uint32_t moved_bytes, stalled_ms;
+};
+
+enum pool_reason { POOL_TOO_SLOW, POOL_MOST_WATCHES, POOL_MOST_BACKLOG };
+
+struct pool_hooks {
+	/* The claim's next pool_try will succeed. */
+	void (*resume)(void *arg, struct pool_claim *claim);
+	/* Must have the connection closed. It may close this claim, which is closed afterwards, but no other. */
+	void (*evict)(void *arg, struct pool_claim *claim, enum pool_reason reason);
+	/* Whether what the branch admits becomes POOL_FORWARDED. */
+	bool forwards;
+};
+
+struct pool_branch {
+	struct pool *pool;
+	const struct pool_hooks *hooks;
+	void *arg;
+	struct rt_list claims, queue;
+	int64_t checked_ms;
+	uint64_t bytes[POOL_USES];
+	/* Keeps the branches on different cache lines. */
+	char padding[64];
+};
+
+struct pool_size {
+	/* For buffers and watches, and for the state of HTTP connections. */
+	uint64_t capacity_bytes;
+	/* Bounds on the part for buffers and watches. The upper one prevails. */
+	uint64_t min_bytes, max_bytes;
+};
+
+/* Starts as zeros, needs pool_resize before any use, and has nothing to free. Its members are private. */
+struct pool {
+	struct pool_size size;
+	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
+	/* A bit for each branch whose first waiter competes for memory, and that waiter's rank. */
+	uint32_t waiting;
+	int64_t ranks[POOL_BRANCHES];
+	uint32_t branch_count;
+	struct pool_branch branches[POOL_BRANCHES];
+};
+
+/* ---- The pool ---- */
+
+void pool_resize(struct pool *pool, struct pool_size size);
+/* What buffers and watches may take, and what they take. */
+uint64_t pool_limit_bytes(const struct pool *pool);
+uint64_t pool_used_bytes(const struct pool *pool);
+/* How often work has had to wait. */
+uint64_t pool_waits(const struct pool *pool);
+/* Counts memory that belongs to no claim. Amounts are modulo 2^64, here and in pool_add_state. */
+void pool_add(struct pool *pool, enum pool_use use, uint64_t bytes);
+
+enum pool_level {
+	POOL_AMPLE,
+	/* Large work may have to wait, so no connection should run ahead of its client. */
+	POOL_SHORT,
+	/* No more input should be read than the next request needs. */
+	POOL_FULL,
+	/* Full even without what the server holds back. Work of unknown size needs admission too. */
+	POOL_OVERDRAWN
+};
+enum pool_level pool_level(const struct pool *pool);
+
+/* The state of HTTP connections (TLS, HTTP/2): counts it, returns it, and says how much there may be. The limit for
+ * new connections is a little lower than that at which old ones must go. */
+void pool_add_state(struct pool *pool, uint64_t bytes);
+uint64_t pool_state_bytes(const struct pool *pool);
+uint64_t pool_state_limit_bytes(const struct pool *pool, bool for_new);
+
+/* Whether one more socket may have a window of POOL_WINDOW_BYTES. TCP cannot withdraw a window, so it is returned only
+ * when the socket is closed. */
+bool pool_take_window(struct pool *pool);
+void pool_return_window(struct pool *pool);
+
+/* ---- Branches ---- */
+
+/* A new branch, which lives as long as the pool. The hooks are borrowed. */
+struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks, void *arg);
+/* The sum of its claims; on any thread. */
+uint64_t pool_branch_bytes(const struct pool_branch *branch);
+static inline bool pool_has_waiters(const struct pool_branch *branch)
+{
+	return !rt_list_empty(&branch->queue);
+}
+/* Resumes its waiters in order, as far as there is memory. */
+void pool_resume(struct pool_branch *branch);
+/* Evicts the claims that must go. Call it after watches or backlogs have grown, and at least twice a second while
+ * pool_may_evict. */
+void pool_evict(struct pool_branch *branch, int64_t now_ms);
+bool pool_may_evict(const struct pool_branch *branch);
+
+/* ---- Claims ---- */
+
+void pool_open(struct pool_claim *claim, struct pool_branch *branch);
+void pool_close(struct pool_claim *claim);
+/* Says what the connection holds now. */
+void pool_set(struct pool_claim *claim, const struct pool_usage *usage);
+/* Notes that the client has sent or taken so many bytes. */
+void pool_progress(struct pool_claim *claim, uint64_t bytes);
+
+struct pool_request {
+	uint64_t bytes;
+	/* The part of the claim that is freed only if this request is admitted. It must count as POOL_ACTIVE, but as
+	 * POOL_HELD while the claim waits. */
+	uint64_t invested_bytes;
+	int64_t now_ms;
+};
+/* Whether the work may begin. If so, its bytes count as POOL_ACTIVE until the next pool_set. */
+bool pool_try(struct pool_claim *claim, struct pool_request request);
+/* Queues the claim for the `resume` hook. One that waits already keeps its place. */
+void pool_wait(struct pool_claim *claim, struct pool_request request);
+static inline bool pool_is_waiting(const struct pool_claim *claim)
+{
+	return claim->wanted_bytes != 0;
+}
+/* Gives up its place in the queue, or what was set aside for it. */
+void pool_cancel(struct pool_claim *claim);
+
+#endif

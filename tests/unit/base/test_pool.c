@@ -1,0 +1,142 @@
+/* The clients' pool: who is admitted, in what order, and who is evicted. */
+#include "daemon/base/pool.h"
+#include "tests/unit/unit.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+/* A, B and C are one shard's, D is another's, and E is an HTTP port's. */
+enum { A, B, C, D, E, CLAIMS };
+static struct pool pool;
+static struct pool_branch *branches[3];
+static struct pool_claim claims[CLAIMS];
+static int64_t now_ms;
+/* A lower-case letter for each claim that was resumed, and a capital for each that was evicted. */
+static char calls[16];
+
+static void on_resume(void *arg, struct pool_claim *claim)
+{
+	calls[strlen(calls)] = (char)('a' + (claim - claims));
+}
+
+static void on_evict(void *arg, struct pool_claim *claim, enum pool_reason reason)
+{
+	calls[strlen(calls)] = (char)('A' + (claim - claims));
+}
+
+static void begin(void)
+{
+	static const struct pool_hooks shard = { on_resume, on_evict, false },
+				       port = { on_resume, on_evict, true };
+	pool = (struct pool){ 0 };
+	memset(calls, 0, sizeof calls);
+	pool_resize(&pool, (struct pool_size){ 80 * MIB, 2 * MIB, UINT64_MAX });
+	for (int i = 0; i < 3; i++)
+		branches[i] = pool_join(&pool, i < 2 ? &shard : &port, NULL);
+	for (int i = 0; i < CLAIMS; i++)
+		pool_open(&claims[i], branches[i < C ? 0 : i - C]);
+}
+
+static void hold(int who, enum pool_use use, uint64_t mib)
+{
+	struct pool_usage usage = { .awaits_client = use == POOL_ACTIVE && mib > 0 };
+	usage.bytes[use] = mib * MIB;
+	pool_set(&claims[who], &usage);
+}
+
+static bool ask(int who, uint64_t mib, uint64_t invested_mib)
+{
+	now_ms += 100;
+	struct pool_request request = { mib * MIB, invested_mib * MIB, now_ms };
+	if (pool_try(&claims[who], request))
+		return true;
+	pool_wait(&claims[who], request);
+	return false;
+}
+
+static void run(int64_t ms)
+{
+	for (int64_t end_ms = now_ms + ms; now_ms < end_ms; now_ms += 250)
+		for (int i = 0; i < 3; i++) {
+			pool_evict(branches[i], now_ms);
+			pool_resume(branches[i]);
+		}
+}
+
+TEST(test_waiters_go_in_order_across_threads)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 60);
+	ck_assert(!ask(D, 10, 0) && !ask(B, 10, 0));
+	hold(A, POOL_ACTIVE, 55);
+	ck_assert(!ask(C, 1, 0));
+	run(1000);
+	ck_assert_str_eq(calls, "d");
+	ck_assert(ask(D, 10, 0));
+	hold(D, POOL_ACTIVE, 0);
+	run(1000);
+	ck_assert_str_eq(calls, "db");
+}
+
+TEST(test_unfinished_work_goes_first_however_much_is_held_back)
+{
+	begin();
+	hold(A, POOL_HELD, 500);
+	ck_assert(ask(D, 20, 0));
+	ck_assert(!ask(A, 20, 0) && !ask(B, 20, 1) && !ask(C, 20, 2));
+	hold(D, POOL_ACTIVE, 0);
+	run(60000);
+	ck_assert_str_eq(calls, "c");
+}
+
+TEST(test_only_a_stalled_client_is_evicted_and_only_while_others_wait)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 70);
+	hold(B, POOL_ACTIVE, 1);
+	run(60000);
+	ck_assert(!ask(D, 1, 0));
+	run(POOL_STEP_MS / 2);
+	now_ms += 60000; /* the server itself was stopped */
+	run(1);
+	ck_assert_str_eq(calls, "");
+	for (int i = 0; i < 20; i++) {
+		pool_progress(&claims[A], POOL_STEP_BYTES);
+		pool_progress(&claims[B], POOL_STEP_BYTES / 4);
+		run(POOL_STEP_MS);
+	}
+	ck_assert_str_eq(calls, "B");
+}
+
+TEST(test_a_port_that_waits_for_the_shards_does_not_hold_them_up)
+{
+	begin();
+	hold(E, POOL_FORWARDED, 70);
+	ck_assert(!ask(E, 1, 0) && ask(A, 1, 0));
+	hold(E, POOL_FORWARDED, 30);
+	run(1);
+	ck_assert_str_eq(calls, "e");
+}
+
+TEST(test_what_cannot_wait_costs_its_largest_holder_the_connection, .to = 2)
+{
+	enum pool_use use = _i == 0 ? POOL_WATCHES : POOL_BACKLOG;
+	begin();
+	hold(A, use, 30);
+	hold(B, POOL_HELD, 500);
+	hold(D, use, 50);
+	run(1);
+	ck_assert_str_eq(calls, "");
+	hold(A, use, 31);
+	run(1);
+	ck_assert_str_eq(calls, "D");
+	ck_assert_uint_eq(pool_used_bytes(&pool), 531 * MIB);
+}
+
+TEST(test_wide_windows_are_bounded)
+{
+	begin();
+	for (int i = 0; i < 4; i++)
+		ck_assert(pool_take_window(&pool) == (i < 2));
+	pool_return_window(&pool);
+	ck_assert(pool_take_window(&pool));
+}
