@@ -66,6 +66,21 @@ def an_agent_renews_files(t, d):
     t.eq(pki.read(d.directory / "crl.pem"), pki.read(etc / "crl.pem"), "no earlier edition is left to expire")
 
 
+def a_host_lacks_the_list(t, d):
+    """The agent has reached the third host, but not the first."""
+    ca, lists = company(d, "etc/pando"), [d.root(host.number) / "etc/pando/ours.crl" for host in d]
+    first, second = ca.numbered_crl(1, {}), ca.numbered_crl(2, {ca.client("thief"): "keyCompromise"})
+    for file in lists:
+        shutil.copy(first, file)
+    adopt(d, lambda host: TLS.format("/etc/pando") + "ssl.crlFile=/etc/pando/ours.crl\n", AS_ANN)
+    lists[1].unlink()
+    shutil.copy(second, lists[2])
+    for script in "install", f"hosts/{d[2].host}/install":
+        expect(t, d.shell(AS_ANN + "prod/" + script), 1, f"{d[2].host} would get an earlier one", "--pull")
+    d.run(AS_ANN + "pando setup prod --pull; prod/install")
+    t.eq(set(map(pki.read, lists)), {pki.read(second)}, "the hosts' lists")
+
+
 def settings_and_backups(t, d):
     text = adopt(d, lambda host: f"clientPort=2181\nmaxClientCnxns={300 if host.number == 1 else 60}\n")
     t.ok("--new-backup-key" in text, text)
@@ -120,6 +135,7 @@ def main():
             t.run("--secure with certificates in /{} for {}".format(*case), on_hosts, 2, securing_beside_the_company,
                   *case)
         t.run("--secure asks for certificates, and checks them", on_hosts, 2, securing_with_supplied_certificates)
+        t.run("a host that lacks the revocation list gets the latest", on_hosts, 3, a_host_lacks_the_list)
     else:
         t.run("what a CA's agent has renewed stays", on_hosts, 1, an_agent_renews_files)
         t.run("an edit reaches the hosts with the usual value, and backups begin", on_hosts, 3, settings_and_backups)

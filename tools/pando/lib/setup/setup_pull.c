@@ -96,6 +96,18 @@ static int copy_own(const struct fetched *f, const struct fetched_host *from,
 	return copy(f->dir, fetched_path(f, from, name).text, to, name);
 }
 
+/* A CA's agent may have reached only some of the hosts. */
+static int copy_later_crl(const struct fetched *f, const struct fetched_host *from,
+	const struct setup_host *unused, const char *name)
+{
+	struct setup_path own = fetched_path(f, from, name),
+			  shared = setup_path_of(f->dir, NULL, name);
+	if (!setup_dir_may_share(name) || !crl_file_is_behind(shared.text, own.text) ||
+		crl_file_is_behind(own.text, shared.text))
+		return OK;
+	return copy(f->dir, own.text, NULL, name);
+}
+
 /* From now on the install script may replace that version (P2). */
 static int note_fetched(const struct fetched *f, const struct fetched_host *from,
 	const struct setup_host *to, const char *name)
@@ -105,20 +117,18 @@ static int note_fetched(const struct fetched *f, const struct fetched_host *from
 	struct tls_file file = { 0 };
 	if (strcmp(name, "pando.conf") == 0)
 		return OK;
-	bool is_trust = strcmp(name, SETUP_TRUST) == 0;
 	int r = setup_dir_load(dir, path.text, &file);
-	if (r == OK && setup_dir_may_share(name) && setup_dir_has(dir, NULL, name) &&
-		!setup_dir_holds(dir, NULL, name, rt_slice_of(file.bytes, file.len)))
-		app_warn(dir->app,
-			"the %s of %s differs from the shared one; %s/" SETUP_RETIRED " has a copy",
-			name, to->name, dir->path);
-	if (r == OK && (is_trust || setup_dir_has(dir, NULL, name)) &&
-		!setup_dir_holds(dir, NULL, name, rt_slice_of(file.bytes, file.len)))
-		r = setup_dir_keep(dir, to, name);
+	bool differs = r == OK && setup_dir_may_share(name) && setup_dir_has(dir, NULL, name) &&
+		       !setup_dir_holds(dir, NULL, name, rt_slice_of(file.bytes, file.len));
 	tls_file_done(&file);
-	return r == OK ? setup_record_fetched(
-				 dir, to, revisions_last(path.text).digest, path.text, name)
-		       : r;
+	if (differs)
+		app_warn(dir->app, "%s has another %s than %s; a copy is in %s/" SETUP_RETIRED,
+			to->name, name, dir->path, dir->path);
+	if (r == OK && (differs || strcmp(name, SETUP_TRUST) == 0))
+		r = setup_dir_keep(dir, to, name);
+	if (r != OK)
+		return r;
+	return setup_record_fetched(dir, to, revisions_last(path.text).digest, path.text, name);
 }
 
 static bool is_old_backup_key(const char *name) { return fnmatch("backup-*.key", name, 0) == 0; }
@@ -202,24 +212,29 @@ static int merge_revocations(const struct fetched *f)
 	return r;
 }
 
+static int each_members_file(const struct fetched *f, file_visitor *visit)
+{
+	int r = OK;
+	for (int i = 0; r == OK && i < f->dir->conf.count; i++) {
+		const struct fetched_host *host = fetched_member(f, &f->dir->conf.hosts[i]);
+		if (host != NULL)
+			r = each_file(f, host, &f->dir->conf.hosts[i], visit);
+	}
+	return r;
+}
+
 static int copy_files(const struct fetched *f)
 {
 	struct setup_dir *dir = f->dir;
-	const struct fetched_host *newest = fetched_newest(f);
 	int r = merge_revocations(f);
-	for (int i = 0; r == OK && i < dir->conf.count; i++) {
-		const struct fetched_host *host = fetched_member(f, &dir->conf.hosts[i]);
+	for (int i = 0; r == OK && i < dir->conf.count; i++)
 		r = setup_dir_create_host(dir, &dir->conf.hosts[i]);
-		if (r == OK && host != NULL)
-			r = each_file(f, host, &dir->conf.hosts[i], copy_own);
-	}
 	if (r == OK)
-		r = each_file(f, newest, NULL, copy_shared);
-	for (int i = 0; r == OK && i < dir->conf.count; i++) {
-		const struct fetched_host *host = fetched_member(f, &dir->conf.hosts[i]);
-		if (host != NULL)
-			r = each_file(f, host, &dir->conf.hosts[i], note_fetched);
-	}
+		r = each_members_file(f, copy_own);
+	if (r == OK)
+		r = each_file(f, fetched_newest(f), NULL, copy_shared);
+	if (r == OK)
+		r = each_members_file(f, copy_later_crl) ?: each_members_file(f, note_fetched);
 	return r == OK ? setup_ca_retire_foreign(dir) : r;
 }
 

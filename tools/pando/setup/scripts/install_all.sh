@@ -115,6 +115,7 @@ share_connections "${hosts%% *}"
 reach $hosts $former
 check_directory "$dir" || exit 1
 ask_for_password $hosts $former
+check_crls "$dir" || exit 1
 follow_plan "$@"
 $dry_run || cmp -s "$dir/.members" "$dir/.members.applied" || is_edited ||
 	replace_file "$dir/.members" "$dir/.members.applied"

@@ -47,3 +47,26 @@ check_directory() (
 	! $unrecorded || ! pando --timeout 5s doctor 2>/dev/null | grep -q 'is outdated: the member' ||
 		die_outdated "$1" "\`pando doctor\` names members with files from another copy of it"
 )
+
+# check_crls DIR: a host that lacks a shared CRL, as a new one does, must not get an edition that the CA's agent has
+# replaced on the others. It needs sudo's password.
+# shellcheck disable=SC2016 # the host expands it
+check_crls() (
+	for key in ssl.crlFile ssl.quorum.crlFile; do
+		path=$(setting "$1/ensemble.conf" $key) having='' lacking=''
+		[ -f "$1/${path#/etc/pando/}" ] || continue
+		for name in $(hosts_of "$1"); do
+			! has "$down" "$name" || continue
+			if ssh -n -o ConnectTimeout=10 "$name" "test -e $(quote "$path")" 2>/dev/null; then
+				having="$having $name"
+			elif [ $? = 1 ]; then
+				lacking=$name
+			fi
+		done
+		for name in ${lacking:+$having}; do
+			known=$(grep -F " ${path##*/}/" "$1/hosts/$name/.versions" | tail -n 100)
+			as_root "$name" 'echo "$2" | grep -q "^$(sha256sum <"$1" | cut -c -64) "' "$path" "$known" ||
+				die_outdated "$1" "$path has changed on $name, and $lacking would get an earlier one"
+		done
+	done
+)

@@ -138,6 +138,7 @@ install_remotely() {
 		reach $hosts $former
 		check_directory "$setup"
 		ask_for_password "$host"
+		check_crls "$setup"
 	fi
 	if $check; then copy_and_install --unsafe "$@"; else follow_plan "$@"; fi
 }
