@@ -17,7 +17,7 @@ import pandotest
 
 PATIENCE = 120
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-NAMES = ["zoo1", "zoo2", "zoo3", "admin", "zoo4"]
+NAMES = ["zoo1", "zoo2", "zoo3", "admin", "zoo4", "zoo5"]
 INSIDE = "PANDO_TEST_NAMESPACES"
 PASSWORD, ASKS_FOR_PASSWORD = r" it's \n $ecret", "[sudo] password"
 REBOOTED = 133  # systemd-nspawn's exit status

@@ -8,7 +8,8 @@ if get_option('prefix') == '/usr/local'
   test('hosts-unit', python, args: files('test_unit.py'), env: hosts_env, depends: [pandod_exe, pando_exe],
     suite: ['install', 'ci'], timeout: 600)
 endif
-foreach name : ['backups', 'security', 'first_year', 'members', 'library', 'by_hand', 'guides', 'setup_advice', 'image']
+foreach name : ['backups', 'security', 'first_year', 'members', 'library', 'by_hand', 'guides', 'setup_advice', 'image',
+    'adopted']
   test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: tool_env, suite: 'hosts',
     depends: [pandod_exe, pando_exe], timeout: 3600)
 endforeach
