@@ -3,6 +3,8 @@
 
 import contextlib
 import pathlib
+import socket
+import struct
 import sys
 
 sys.dont_write_bytecode = True
@@ -14,6 +16,7 @@ from pandotest import metric, wait_until  # noqa: E402
 
 KIB, MIB = 1 << 10, 1 << 20
 LONG = 600000
+SND_WND_AT = 228  # in struct tcp_info
 SETTINGS = {"maxSessionTimeout": LONG, "maxClientCnxns": 0, "maxReplyBytes": "3m", "maxClientBytes": "16m"}
 
 
@@ -84,12 +87,23 @@ def innocent_watcher(t):
         t.eq((c.err("exists", "/large"), metric(s, "zk_watch_count")), (zkwire.OK, 33), "the watcher stays")
 
 
+def wide_window(t):
+    """With a window of 128 KiB, each such request would take seven round trips."""
+    def window_after_write():
+        c.must("set", "/", bytes(900000))
+        return struct.unpack_from("I", c.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 256), SND_WND_AT)[0]
+
+    with t.server(SETTINGS) as s, s.client(timeout=LONG) as c:
+        t.ok(any(window_after_write() > 300 * KIB for _ in range(50)), "the window grows")
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     runner.run("a stalled reader leaves little in its socket", every_port)
     runner.run("what a socket holds counts as its client's memory", sockets_count)
     runner.run("a reader that is disconnected leaves nothing behind", closed_sockets)
     runner.run("stalled readers do not cost a watcher its connection", innocent_watcher)
+    runner.run("a client with large requests gets a wide window", wide_window)
     runner.finish()
 
 
