@@ -96,6 +96,7 @@ struct pool {
 
 /* ---- The pool ---- */
 
+/* Takes effect with the next admission or eviction. */
 void pool_resize(struct pool *pool, struct pool_size size);
 /* What buffers and watches may take, and what they take. */
 uint64_t pool_limit_bytes(const struct pool *pool);
@@ -146,7 +147,9 @@ bool pool_may_evict(const struct pool_branch *branch);
 
 /* ---- Claims ---- */
 
+/* Begins a claim of nothing. It must stay at its address until it is closed. */
 void pool_open(struct pool_claim *claim, struct pool_branch *branch);
+/* Gives back all that it holds, and its place in the queue. */
 void pool_close(struct pool_claim *claim);
 /* Says what the connection holds now. */
 void pool_set(struct pool_claim *claim, const struct pool_usage *usage);

@@ -19,7 +19,6 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 #include <pthread.h>
-#include <stdatomic.h>
 
 #include "daemon/base/limits.h"
 #include "daemon/base/srv_gate.h"
