@@ -88,6 +88,8 @@ def a_refused_move(t):
         a, b, c, spare = (host.host for host in d)
         digest = base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()
         by_hand(d, f"reconfigEnabled=true\nDigestAuthenticationProvider.superDigest=super:{digest}\n")
+        # The first change restarts adopted members, which would then follow the new address by themselves.
+        d.run("echo maxSessions=5000 >>prod/ensemble.conf; prod/install")
         install = "PANDO_AUTH=digest:super:secret prod/install "
         edit(d, re.escape(a), spare)
         before = d.pids(), d.files()

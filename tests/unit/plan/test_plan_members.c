@@ -364,7 +364,8 @@ static void add_beginnings(int members, enum edit edit, uint8_t reconfig_kind, s
 static void search(int members, enum edit edit)
 {
 	struct states found = { .size = sizeof(struct world) };
-	for (int kind = 0; kind < RECONFIG_KINDS; kind++)
+	/* A refused reconfig does not depend on the number of members. */
+	for (int kind = 0; kind < (members > 3 ? DENIED : RECONFIG_KINDS); kind++)
 		add_beginnings(members, edit, (uint8_t)kind, &found);
 	for (size_t next = 0; next < found.count; next++) {
 		struct world w;

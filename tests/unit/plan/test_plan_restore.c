@@ -320,6 +320,16 @@ static void finish(struct world w, enum plan_goal goal)
 	}
 }
 
+static void try_consents(const struct world *w, struct command c, struct states *found)
+{
+	for (int consent = 0; consent < 3; consent++) {
+		struct world copy = *w;
+		c.yes = consent == 1;
+		c.again = consent == 2;
+		(void)run(&copy, &c, found);
+	}
+}
+
 static void try_commands(const struct world *w, struct states *found)
 {
 	enum plan_goal last = w->phase == PHASE_DONE && !w->pods ? GOAL_REJOIN : GOAL_SURVIVORS;
@@ -327,13 +337,15 @@ static void try_commands(const struct world *w, struct states *found)
 	uint8_t hidden = w->m.running & (uint8_t)~w->m.reachable;
 	for (enum plan_goal goal = GOAL_RESTORE; goal <= last; goal++) {
 		finish(*w, goal);
-		for (uint8_t lost = 0; lost <= w->all; lost++)
-			for (int consent = 0; consent < 3 && !(lost & hidden); consent++) {
-				struct world copy = *w;
-				(void)run(&copy,
-					&(struct command){ goal, lost, consent == 1, consent == 2 },
-					found);
-			}
+		for (uint8_t lost = 0; lost <= w->all; lost++) {
+			/* One host that is wrongly named or left out is enough for a refusal. */
+			int mistakes =
+				__builtin_popcount(lost & w->m.running & ~w->m.foreign) +
+				__builtin_popcount(w->all & ~w->m.reachable & ~lost & ~w->lost);
+			if (!(lost & hidden) && (mistakes <= 1 || w->pods))
+				try_consents(
+					w, (struct command){ .goal = goal, .lost = lost }, found);
+		}
 	}
 }
 

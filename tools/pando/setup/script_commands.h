@@ -1,4 +1,4 @@
-/* The unlisted commands with which the scripts of a setup directory and of the chart look and plan; see
+/* The unlisted commands with which the scripts of a setup directory look and plan; see
  * docs/internals/procedures.md. Each returns an exit status. */
 #ifndef PANDO_SCRIPT_COMMANDS_H
 #define PANDO_SCRIPT_COMMANDS_H

@@ -99,6 +99,7 @@ static const struct field run_fields[] = {
 	{ OF_RUN(yes), FLAG, NULL },
 	{ OF_RUN(again), FLAG, NULL },
 	{ OF_RUN(force), FLAG, NULL },
+	{ OF_RUN(restart), FLAG, NULL },
 	{ OF_RUN(packages), FLAG, NULL },
 	{ OF_RUN(begun), FLAG, NULL },
 	{ OF_RUN(source), TEXT, NULL },

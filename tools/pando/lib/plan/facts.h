@@ -107,8 +107,8 @@ struct plan_facts {
 	enum plan_goal goal;
 	bool pods;         /* the members are pods, so lost ones get new volumes */
 	const char *place; /* for messages: the setup directory, or the release and its cluster */
-	bool dry_run, yes, again, force, packages; /* the command line */
-	bool begun;                                /* this run has passed a step `look` */
+	bool dry_run, yes, again, force, restart, packages; /* the command line */
+	bool begun;                                         /* this run has passed a step `look` */
 
 	const char *source; /* tells one backup from another */
 	uint64_t after_zxid;

@@ -1,5 +1,5 @@
-/* The planner: turns facts into the steps of a procedure, or into a refusal. It is pure, and serves the scripts of a
- * setup directory and of the Helm chart alike. docs/internals/procedures.md says how they call it.
+/* The planner: turns facts into the steps of a procedure, or into a refusal. It is pure, and plans for hosts and
+ * pods alike. docs/internals/procedures.md says how a script calls it.
  *
  * P1. No step lets a second tree be served.
  * P2. No step gives up a serving tree or a quorum unless the administrator has agreed. Unknown counts as serving.

@@ -407,6 +407,12 @@ static void confirm(const struct change *c, const struct member *m)
 {
 	if (!c->f->begun)
 		return;
+	FOR_HOSTS (h, c->f)
+		if (!c->by_reconfig && !is_listed_as_wanted(m) && h->unreachable && h != m->from)
+			plan_addf(c->p, STEP_WAIT, NULL,
+				"%d the change of server %d is not in effect yet, perhaps because %s runs with the old "
+				"lines. Repair it, or stop its pandod",
+				CATCH_UP_S, m->id, h->name);
 	if (!is_listed_as_wanted(m) || id_set_has(&c->now.voters, m->id) != m->wanted.votes)
 		plan_addf(c->p, STEP_WAIT, NULL, "%d the change of server %d is not in effect yet",
 			CATCH_UP_S, m->id);
@@ -553,16 +559,20 @@ static void check_software(const struct change *c)
 static void begin(struct change *c)
 {
 	bool can_edit = c->is_edited && c->has_list;
+	ASSERT(!c->has_list || c->now.witness != NULL);
 	if (c->is_edited && !c->has_list && c->now.witness != NULL)
 		hold(c, "the member list cannot be read: %s. Repair that, or log in as the super user",
 			c->f->error ?: "no member that serves can be reached");
+	/* A list that comes from a new host may be somebody else's, which check_hosts explains better. */
+	if (can_edit && c->now.witness->applied.value == NULL)
+		check_hosts(c);
+	check_other_changes(c);
 	if (can_edit)
 		check_hosts(c);
 	FOR_HOSTS (h, c->f)
 		if (h->wanted.value != NULL && h->state == HOST_SERVING && host_has_other_id(h))
 			hold(c, "%s runs as server %d, and cannot become server %d. Correct its server line",
 				h->name, host_id(h), h->wanted.id);
-	check_other_changes(c);
 	bool has_outage = can_edit && !c->by_reconfig && check_restarts(c);
 	if (c->has_list || (!c->by_reconfig && !is_first_day(c)))
 		ask(c, has_outage);

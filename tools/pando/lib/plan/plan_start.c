@@ -52,6 +52,14 @@ static bool may_restart(const struct survey *s, const struct plan_host *host)
 	return host_id(host) >= 0 && survey_can_spare(s, host_id(host));
 }
 
+/* Whether --restart starts a voter of an ensemble that serves. */
+static bool will_serve(
+	const struct plan_facts *f, const struct survey *s, const struct plan_host *host)
+{
+	return f->restart && host->state == HOST_STOPPED && !host_is_edited(host) &&
+	       id_set_has(&s->voters, host->wanted.id);
+}
+
 void plan_restart(struct plan *p)
 {
 	const struct plan_facts *f = p->facts;
@@ -63,7 +71,7 @@ void plan_restart(struct plan *p)
 		if (!f->begun)
 			plan_addf(p, STEP_INSTALL, h, "%s",
 				f->yes || may_restart(&s, h) ? "--safe" : "--unsafe");
-		if (!f->begun && serves)
+		if (!f->begun && (serves || will_serve(f, &s, h)))
 			plan_add(p, STEP_LOOK, NULL);
 		if (f->begun && !serves)
 			plan_await(p, h, CATCH_UP_S);

@@ -1,5 +1,5 @@
 # Has the planner say whether a member may be restarted, and installs it from afar. A part of install_host.sh.
-# shellcheck shell=sh disable=SC2154,SC2034
+# shellcheck shell=sh disable=SC2154,SC2034,SC2030,SC2031 # it shares variables, and its steps run in a subshell
 
 # ---- On the host, as root ----
 
@@ -96,10 +96,8 @@ await_return() {
 # --check is a dry run that prints only its refusals, for DIR/install.
 check=false
 
-# copy_and_install OPTION PACKAGE...
+# copy_and_install PACKAGE...: it looks only after the copying, which may take long.
 copy_and_install() (
-	options="$1 $options"
-	shift
 	open_stage "$host"
 	# shellcheck disable=SC2029 # the command is meant to be put together here
 	tar -chf - -C "$dir" . | ssh "$host" "tar -xmf - --no-overwrite-dir -C $stage"
@@ -109,9 +107,7 @@ copy_and_install() (
 		stage_file "$package" "$count.$kind"
 		options="$options $stage/$count.$kind"
 	done
-	! $check || options="--dry-run $options >/dev/null"
-	# The keys go even if the connection breaks.
-	as_root "$host" "trap 'rm -rf $stage' EXIT HUP; sh $stage/install --here $options"
+	if $check; then step_install "$host" "--unsafe --dry-run >/dev/null"; else follow_plan; fi
 )
 
 # The others matter to the second look only if the member does not speak for itself.
@@ -119,12 +115,11 @@ gather_facts() {
 	if ! $begun || [ -n "$waiting_for" ]; then look_at_all; else look_at "$host"; fi
 	printf '%s\n' "goal restart" "host $host" target
 	flag yes "$safe"
+	flag restart "$restart"
 }
 
-step_install() {
-	shift
-	copy_and_install "$@"
-}
+# The keys go even if the connection breaks.
+step_install() { as_root "$1" "trap 'rm -rf $stage' EXIT HUP; sh $stage/install --here $options $2"; }
 
 install_remotely() {
 	[ -e "$dir/../../admin.env" ] || die "this is not in a setup directory; on the host itself, use --here"
@@ -140,5 +135,5 @@ install_remotely() {
 		ask_for_password "$host"
 		check_crls "$setup"
 	fi
-	if $check; then copy_and_install --unsafe "$@"; else follow_plan "$@"; fi
+	copy_and_install "$@"
 }

@@ -231,21 +231,24 @@ restore_subtree() {
 	down=$lost
 	for member in $hosts $former; do has "$lost" $member || reach $member; done
 	contact=$(look_at_all | tell contact)
-	[ -n "$contact" ] || die "A subtree can only be loaded into an ensemble that serves, and that ssh reaches."
+	# With pandod here, a direct route does instead of ssh.
+	[ -n "$contact" ] || pando sync / >/dev/null ||
+		die "A subtree can only be loaded into an ensemble that serves."
 	if [ -z "$source_host" ] && PATH=$PATH:$ROOT_PATH && command -v pandod >/dev/null; then
 		dump_subtree "$work/keys" "$source_file" "$subtree" "$work"
 	else
 		opener=${source_host:-$contact}
+		[ -n "$opener" ] || die "No host can be reached with ssh, and pandod is not installed here."
 		ask_for_password $opener
 		send $opener
 		on $opener dump "$source_path" "$upload" "$subtree" $expansion
 	fi
 	if $dry_run; then
-		say "$contact: would load $subtree, and replace the nodes that exist"
+		say "This would load $subtree, and replace the nodes that exist."
 		return
 	fi
 	changes=some
-	via $contact pando load --replace "$work/result"
+	${contact:+via $contact} pando load --replace "$work/result"
 }
 
 # ---- The command line ----
