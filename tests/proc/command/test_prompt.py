@@ -332,8 +332,8 @@ def reads_take_pipes_and_files(t, server, client):
     enter(term, "get /piped >~/never ~/out", "(?i)syntax error")
     enter(term, "ls /piped |", "expected a program after")
     enter(term, "pwd | echo $PANDO_SERVERS", server.hosts + "\n")
-    enter(term, "set /piped |", "\n")
-    t.eq(client.must("get", "/piped")[0], b"|", "a value is stored as typed")
+    enter(term, "set /piped '|'", "\n")
+    t.eq(client.must("get", "/piped")[0], b"|", "a quoted operator is a value")
     enter(term, "set /piped x >~/never", "unexpected argument")
     enter(term, "get /piped '|' cat", "unexpected argument")
     enter(term, "cd /piped", "\n")
@@ -345,6 +345,47 @@ def reads_take_pipes_and_files(t, server, client):
     for line in ("ls /piped | cat", "ls /piped >x"):
         script.write_text(line + "\n")
         expect(t, pando(server, "shell", "--zkcli", script), 2, "unexpected argument")
+
+
+def writes_refuse_operators(t, server, client):
+    names = ["a&b", "conf", "old"]
+    for path in "", *("/" + name for name in names):
+        client.must("create", "/ops" + path)
+    term = shell(server)
+    enter(term, "cd /ops", "\n")
+    for rest in (" && ls /ops", " | grep conf", " || ls conf", " ; ls conf", " > conf", " &", " 2>&1", "; cat conf",
+                 "&&ls conf", " |grep conf", " # not conf", " && ls -l"):
+        enter(term, "rm -rf old" + rest, "\nnot run: delete would take")
+    for line in "create new; ls", "queue put . a && ls", "create new >/dev/null", "lock new -- true && ls":
+        enter(term, line, "\nnot run")
+    paste(term, b"cd old && ls\rrm conf\r")
+    term.expect("rest of the paste was not run")
+    term.prompt()
+    t.eq(sorted(client.must("children", "/ops")), names, "nothing was written")
+    enter(term, "create '&&' a=1; world:anyone:r", "\n/ops/&&\n")
+    enter(term, "rm a&b &\t", "\n")
+    leave(t, term)
+    t.eq(sorted(client.must("children", "/ops")), names[1:], "such names can be deleted, also with Tab")
+    script = pathlib.Path(server.folder, "script")
+    for options, value in ((), "&&"), (("--zkcli",), "|"), ((), f"@{script}"):
+        script.write_text(f"set /ops {value}\n")
+        expect(t, pando(server, "shell", *options, script), 0)
+        t.eq(client.must("get", "/ops")[0].decode(), value, "in a script")
+
+
+def a_file_name_is_not_stored(t, server, client):
+    client.must("create", "/saved", b"value")
+    term = shell(server)
+    enter(term, "get /saved >~/f", "\n")
+    file = os.path.join(server.folder, "f")
+    for line in "set /saved <~/f", "put /saved @" + file, "create /saved/new <$HOME/f":
+        enter(term, line, "\nnot run: .* use -f " + re.escape(file))
+    enter(term, "set /saved < ~/f", "use -f FILE")
+    t.eq((client.must("get", "/saved")[0], client.must("children", "/saved")), (b"value", []), "nothing was written")
+    for typed in "<a>b</a>", "@daily", "@", "@/", "'<~/f'", ">=1.2":
+        enter(term, "set /saved " + typed, "\n")
+        t.eq(client.must("get", "/saved")[0].decode(), typed.strip("'"), "stored as typed")
+    leave(t, term)
 
 
 def a_pipe_does_not_hold_up_the_shell(t, server, client):
@@ -427,7 +468,7 @@ def main():
                      ctrl_arrows_move_by_words, bash_completes_files_and_after_variables, json_needs_no_quotes,
                      text_cannot_be_reversed, an_editor_has_the_terminal, reads_take_pipes_and_files,
                      a_pipe_does_not_hold_up_the_shell, reads_take_wildcards, wildcards_pass_a_closed_directory,
-                     wildcards_match_keys):
+                     wildcards_match_keys, writes_refuse_operators, a_file_name_is_not_stored):
             runner.run(test.__name__, test, server, client)
     runner.finish()
 

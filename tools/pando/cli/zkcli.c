@@ -115,9 +115,21 @@ bool zkcli_differs(const struct words *words, const char *line, size_t len)
 	return differs;
 }
 
+bool prompt_is_operator(struct rt_slice word)
+{
+	static const char *const operators[] = { "&&", "||", "|", "|&", "&", ";", ";;", "<", "<<", "<<<",
+		">", ">>", ">|", ">&", "&>", "&>>", "1>", "1>>", "2>", "2>>", "2>&1", "1>&2", ">&2" };
+	for (size_t i = 0; i < sizeof operators / sizeof operators[0]; i++) {
+		if (rt_slice_is(word, operators[i]))
+			return true;
+	}
+	return false;
+}
+
 const char *prompt_quote(struct rt_buf *out, const char *word, size_t len)
 {
-	bool is_plain = len > 0 && strchr("\"'${[", *word) == NULL;
+	bool is_plain = len > 0 && strchr("\"'${[", *word) == NULL &&
+			!prompt_is_operator(rt_slice_of(word, len));
 	for (size_t i = 0; i < len; i++)
 		is_plain = is_plain && !is_blank(word[i]);
 	const char *quote = memchr(word, '"', len) == NULL ? "\"" : "'";

@@ -17,6 +17,9 @@ bool zkcli_differs(const struct words *words, const char *line, size_t len);
  * way to write a word with a blank and both kinds of quote. Blanks in a JSON object or array do not end a word. */
 void prompt_split(struct words *ret, const char *line, size_t len);
 
+/* Whether the whole word is an operator of a Unix shell, such as && or >. */
+bool prompt_is_operator(struct rt_slice word);
+
 /* Appends the word as prompt_split reads it, except for the closing quote, which it returns ("" for none). */
 const char *prompt_quote(struct rt_buf *out, const char *word, size_t len);
 

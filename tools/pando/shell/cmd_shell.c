@@ -20,6 +20,7 @@
 #include "tools/pando/lib/dispatch.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/watching.h"
+#include "tools/pando/shell/operators.h"
 #include "tools/pando/shell/pipeline.h"
 #include "tools/pando/shell/wildcards.h"
 
@@ -222,6 +223,10 @@ static int run_words(struct app *a, const struct words *w)
 	}
 	if (a->shell->edit == NULL)
 		return app_run(a, &c, w->word + used, end - used);
+	if (end == w->n && operators_check(a, &c, w, used) != OK) {
+		drop_paste(a->shell);
+		return USAGE;
+	}
 	if (end == w->n) {
 		int r = wildcards_run(a, &c, w->word + used, end - used);
 		if (r == USAGE || r == NO_NODE)

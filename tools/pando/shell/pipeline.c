@@ -8,11 +8,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "schema/runtime/rt_mem.h"
-#include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/shell_state.h"
 #include "tools/pando/lib/job/job_helpers.h"
-#include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/shell/operators.h"
 
 enum { TURN_MS = 20 };
 
@@ -25,22 +23,12 @@ static bool is_complete_read(const struct call *globals, char *const *words, int
 	return is_read;
 }
 
-static bool names_node(struct app *a, const char *word)
-{
-	int result = PANDO_NO_NODE;
-	char *path = cwd_resolve(a->cwd, word);
-	if (a->main.up)
-		(void)tree_stat(a, &a->main, path, &result, NULL);
-	rt_free(path);
-	return result == PANDO_OK;
-}
-
 int pipeline_find(struct app *a, const struct call *globals, const struct words *w, int first)
 {
 	for (int i = first + 1; i < w->n; i++) {
 		if ((*w->source[i] == '|' || *w->source[i] == '>') &&
 			is_complete_read(globals, w->word + first, i - first) &&
-			!names_node(a, w->word[i]))
+			!operators_word_is_node(a, w->word[i]))
 			return i;
 	}
 	return w->n;
