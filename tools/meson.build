@@ -54,6 +54,7 @@ pando_sources = files(
   'pando/cli/lines.c',
   'pando/cli/login_options.c',
   'pando/cli/origin.c',
+  'pando/cli/other_tools.c',
   'pando/cli/out.c',
   'pando/cli/progress.c',
   'pando/cli/shell_history.c',

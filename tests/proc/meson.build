@@ -119,6 +119,7 @@ proc_tests = {
   'copy': ['command/test_copy.py', ['big']],
   'hold': ['command/test_hold.py', ['quick']],
   'scheduling': ['command/test_scheduling.py'],
+  'habits': ['command/test_habits.py'],
   'edit-find': ['command/test_edit_find.py', ['quick']],
   'install-here': ['command/test_install_here.py', ['big']],
   'install-here-all': ['command/test_install_here.py', ['long'], ['--all']],

@@ -4,6 +4,7 @@
 #include "config.h"
 #include "tools/pando/cli/complete.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/other_tools.h"
 
 static int help(struct app *a, const struct call *c)
 {
@@ -23,6 +24,9 @@ static int help(struct app *a, const struct call *c)
 	bool is_topic = c->n == 1 && cmd_help_topic(&a->out, c->args[0], a->shell);
 	if (is_topic && (cmd == NULL || (cmd->flags & CMD_SHELL && a->shell == NULL)))
 		return OK;
+	const char *instead = cmd == NULL ? other_tools_command(c->args, c->n) : NULL;
+	if (instead != NULL)
+		return app_fail(a, USAGE, "%s: unknown command; %s", c->args[0], instead);
 	if (cmd == NULL)
 		return app_fail(a, USAGE, "%s%s%s: unknown command; see `%shelp`", c->args[0],
 			c->n > 1 ? " " : "", c->n > 1 ? c->args[1] : "", a->shell ? "" : "pando ");

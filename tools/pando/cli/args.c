@@ -4,6 +4,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cmd.h"
+#include "tools/pando/cli/other_tools.h"
 #include "tools/pando/cli/out.h"
 #include "tools/pando/cli/text.h"
 #include "tools/pando/cli/zkcli.h"
@@ -106,6 +107,9 @@ static const char *help_of(const struct call *c) { return c->shell ? "help" : "p
 
 static int unknown_option(struct call *c, const char *option)
 {
+	const char *instead = c->cmd != NULL ? other_tools_option(c->cmd->name, option) : NULL;
+	if (instead != NULL)
+		return wrong(c, "unknown option %s; %s", option, instead);
 	return wrong(c, "unknown option %.60s; see `%s%s%s`", option, help_of(c),
 		c->cmd != NULL ? " " : "", c->cmd != NULL ? c->cmd->name : "");
 }
@@ -118,6 +122,24 @@ static const struct opt *find_opt(const struct opt *opts, const char *name, size
 			return o;
 	}
 	return NULL;
+}
+
+static const struct opt *find_named(const struct cmd *cmd, const char *name)
+{
+	return find_opt(cmd->opts, name, strlen(name), 0);
+}
+
+/* A command's own option. Where they are free, -r and -R stand for --recursive, and --since for --from POINT. */
+static const struct opt *find_own(const struct cmd *cmd, const char *name, size_t len, int letter)
+{
+	const struct opt *o = find_opt(cmd->opts, name, len, letter);
+	if (o != NULL)
+		return o;
+	if (letter == 'r' || letter == 'R')
+		return find_named(cmd, "recursive");
+	if (letter == 0 && rt_slice_is(rt_slice_of(name, len), "since"))
+		o = find_named(cmd, "from");
+	return o != NULL && strcmp(o->value, POINT) == 0 ? o : NULL;
 }
 
 /* Where an option that is not the command's own belongs. */
@@ -148,7 +170,7 @@ static int long_option(struct call *c, struct source *s, const char *word, bool 
 {
 	const char *name = word + 2, *value = strchr(name, '=');
 	size_t len = value != NULL ? (size_t)(value - name) : strlen(name);
-	const struct opt *o = globals_only ? NULL : find_opt(c->cmd->opts, name, len, 0);
+	const struct opt *o = globals_only ? NULL : find_own(c->cmd, name, len, 0);
 	bool global = o == NULL;
 	if (global)
 		o = find_opt(cmd_globals, name, len, 0);
@@ -172,7 +194,7 @@ static int letters(struct call *c, struct source *s, const char *word, bool glob
 {
 	for (const char *p = word + 1; *p != 0; p++) {
 		const struct opt *o = globals_only ? find_opt(cmd_globals, NULL, 0, *p)
-						   : find_opt(c->cmd->opts, NULL, 0, *p);
+						   : find_own(c->cmd, NULL, 0, *p);
 		bool global = o == NULL || globals_only;
 		if (o == NULL && !globals_only)
 			o = find_global(NULL, 0, *p);
@@ -272,14 +294,12 @@ static int no_command(struct call *c, char *const *words, int n)
 	char list[200];
 	if (n == 0)
 		return wrong(c, "no command given; see `%s`", help_of(c));
-	const char *instead = zkcli_replacement(words, n);
+	const char *instead = other_tools_command(words, n);
 	if (begins_command(words[0], list, sizeof list))
 		return wrong(c, "%s needs a subcommand: %s%s%s", words[0], list,
 			instead != NULL ? "; " : "", instead != NULL ? instead : "");
 	if (instead != NULL)
-		return wrong(c, "%s: %s", words[0], instead);
-	if (strcmp(words[0], "grep") == 0)
-		return wrong(c, "grep: unknown command; use `find PATH --value REGEX`, or --name PATTERN for names");
+		return wrong(c, "%s: unknown command; %s", words[0], instead);
 	const char *near = nearest(words[0]);
 	if (near != NULL)
 		return wrong(c, "%.60s: unknown command; did you mean `%s`?", words[0], near);
@@ -307,13 +327,17 @@ static int check_arity(struct call *c)
 	int min, max;
 	cmd_arity(c->cmd, &min, &max);
 	/* What is too much may be the secret, so the command refuses it without quoting it. */
-	const struct opt *encrypt = find_opt(c->cmd->opts, "encrypt", strlen("encrypt"), 0);
+	const struct opt *encrypt = find_named(c->cmd, "encrypt");
 	if (encrypt != NULL && c->value[encrypt - c->cmd->opts] != NULL)
 		max = -1;
 	if (c->n < min)
 		return wrong(c, "%s; usage: %s %s",
 			c->n == 0 ? "missing argument" : "too few arguments", c->cmd->name,
 			c->cmd->args);
+	if (c->n == 2 && strcmp(c->cmd->name, "diff") == 0)
+		return wrong(c,
+			"it compares one path at two times: `diff --from POINT PATH`; for two nodes, "
+			"run in bash: diff <(pando get A) <(pando get B)");
 	if (max >= 0 && c->n > max && c->rest == NULL && strstr(c->cmd->args, "--") != NULL)
 		return wrong(c,
 			"%.60s: unexpected argument (put -- before the command); usage: %s %s",

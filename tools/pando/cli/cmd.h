@@ -47,6 +47,7 @@ struct opt {
 };
 
 enum { OPT_LONG = 256, OPTS_MAX = 32 };
+#define POINT "ZXID|TIME" /* the value of an option that is a point in the history */
 
 enum {
 	CMD_OFFLINE = 1,  /* needs no session; may open one itself */

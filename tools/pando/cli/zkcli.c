@@ -117,8 +117,9 @@ bool zkcli_differs(const struct words *words, const char *line, size_t len)
 
 bool prompt_is_operator(struct rt_slice word)
 {
-	static const char *const operators[] = { "&&", "||", "|", "|&", "&", ";", ";;", "<", "<<", "<<<",
-		">", ">>", ">|", ">&", "&>", "&>>", "1>", "1>>", "2>", "2>>", "2>&1", "1>&2", ">&2" };
+	static const char *const operators[] = { "&&", "||", "|", "|&", "&", ";", ";;", "<", "<<",
+		"<<<", ">", ">>", ">|", ">&", "&>", "&>>", "1>", "1>>", "2>", "2>>", "2>&1", "1>&2",
+		">&2" };
 	for (size_t i = 0; i < sizeof operators / sizeof operators[0]; i++) {
 		if (rt_slice_is(word, operators[i]))
 			return true;
@@ -171,13 +172,4 @@ void zkcli_old_arguments(struct call *c)
 	int64_t version;
 	if (versioned && !call_has(c, 'v') && text_number(last, -1, INT32_MAX, &version))
 		move_to_option(c, 'v', last);
-}
-
-const char *zkcli_replacement(char *const *words, int n)
-{
-	if (strcmp(words[0], "reconfig") == 0)
-		return "use `members --add`, `--remove` or `--all` (for -members and -file)";
-	if (strcmp(words[0], "config") == 0 && (n == 1 || words[1][0] == '-'))
-		return "to list the ensemble's members, as zkCli's config does, use `members`";
-	return NULL;
 }

@@ -26,7 +26,4 @@ const char *prompt_quote(struct rt_buf *out, const char *word, size_t len);
 /* Turns a trailing positional argument (ls PATH true, set PATH DATA VERSION) into the option that it stands for. */
 void zkcli_old_arguments(struct call *c);
 
-/* For a zkCli command that has another name here: what to type instead. Otherwise NULL. */
-const char *zkcli_replacement(char *const *words, int n);
-
 #endif

@@ -10,7 +10,6 @@
 #include "tools/pando/cli/app.h"
 
 enum { OPT_AT = OPT_LONG + 100, OPT_FROM, OPT_TO, OPT_HISTORY_NEXT };
-#define POINT "ZXID|TIME"
 
 /* The server's current zxid and time. The zxid includes every write acknowledged so far. */
 struct history_clock {

@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+"""What people try without the manual either works, or says what to do."""
+
+import pathlib
+import re
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+
+import pandotest  # noqa: E402
+from command import Tool, expect, pando  # noqa: E402
+
+
+def recursive_has_both_letters(t, tool):
+    tool.must("create", "-p", "/r/a/b")
+    t.ok("/r/a/b" in tool.must("ls", "-r", "/r"), "ls -r")
+    tool.must("cp", "-R", "/r", "/copy")
+    tool.must("rm", "-Rf", "/copy")
+    tool.fails(3, "no such node", "get", "/copy")
+    for command in tool.json("command-table")["commands"]:
+        if any(option["name"] == "recursive" for option in command["options"]):
+            tool.must(*command["name"].split(), "-r", "-R", "--help")
+    tool.fails(2, "unknown option -R", "lock", "-R", "/r", "--", "true")
+
+
+def since_is_from(t, tool):
+    with tool.server.client() as client:
+        point = hex(client.call("create", "/since", b"").zxid)
+        client.must("set", "/since", b"new")
+    for command in "log", "diff":
+        t.eq(tool.must(command, "--since", point, "/since"), tool.must(command, "--from", point, "/since"), command)
+    tool.fails(2, "unknown option --since", "key", "rebind", "--since", "/a", "/b")
+
+
+def other_tools_words(t, tool):
+    for line, advice in {"cat /a": "`get", "du": "`ls -lR", "diff /a /b": "--from", "move-leader 2": "members --leader",
+                         "export /a": "`dump", "kv put a b": "`put", "kv": "/consul/KEY", "user get a": "use `user list",
+                         "get --prefix /a": "ls --data", "help txn": "`multi", "snapshot save f": "`backup"}.items():
+        tool.fails(2, advice, *line.split())
+    source = pathlib.Path(pandotest.ROOT, "tools/pando/cli/other_tools.c").read_text()
+    for advice in set(re.findall("`([a-z].*?)`", source[source.index("hints[]"):])):
+        expect(t, pando(*advice.split(), "--help"), 0, "usage: " + advice.split()[0])
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with runner.server() as server:
+        for case in (recursive_has_both_letters, since_is_from, other_tools_words):
+            runner.run(case.__name__, lambda t, case=case: case(t, Tool(t, server)))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
