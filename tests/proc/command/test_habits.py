@@ -43,10 +43,17 @@ def other_tools_words(t, tool):
         expect(t, pando(*advice.split(), "--help"), 0, "usage: " + advice.split()[0])
 
 
+def a_soft_limit_says_so(t, tool):
+    tool.must("create", "/soft")
+    for name in "nodes", "bytes":
+        tool.fails(0, "use --hard-" + name, "quota", "set", "--" + name, "5", "/soft")
+        tool.must("quota", "set", "--" + name, "5", "--hard-" + name, "9", "/soft")
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server() as server:
-        for case in (recursive_has_both_letters, since_is_from, other_tools_words):
+        for case in (recursive_has_both_letters, since_is_from, other_tools_words, a_soft_limit_says_so):
             runner.run(case.__name__, lambda t, case=case: case(t, Tool(t, server)))
     runner.finish()
 

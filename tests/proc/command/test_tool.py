@@ -313,7 +313,7 @@ def imports(t, server):
         for path, data in (("/old", "1"), ("/old/a", "2"), ("/old/b", "3"), ("/old/b/c", "4")):
             old.must("create", path, data)
         old.must("create", "-e", "/old/gone", "--", "true")
-        old.must("quota", "set", "-n", "100", "/old")
+        old.fails(0, "soft limit", "quota", "set", "-n", "100", "/old")
         out = here.must("import", server.hosts)
         t.ok("match the source" in out, "compared: %s" % out)
         t.eq(here.must("dump", "-p"), old.must("dump", "-p"), "all of it, quotas too")
@@ -476,7 +476,7 @@ def half_a_quota(t, server):
     tool.must("create", "/few")
     tool.must(*limits)
     tool.fails(3, "set it again", "quota", "get", "/few")
-    tool.must("quota", "set", "-n", "7", "/few")
+    tool.fails(0, "soft limit", "quota", "set", "-n", "7", "/few")
     t.ok("soft limit 7" in tool.must("quota", "get", "/few"), "set again")
     tool.must("quota", "delete", "/few")
     tool.must(*limits)

@@ -174,7 +174,7 @@ def errors_name_the_cause(t, _):
             tool.fails(2, "ignore a quota on /", "quota", "set", "-N", "5", path)
         tool.must("create", "/zookeepers")
         tool.must("quota", "set", "-N", "5", "/zookeepers")
-        tool.must("-s", server.hosts + "/wide", "quota", "set", "-n", "5", "/")
+        tool.fails(0, "soft limit", "-s", server.hosts + "/wide", "quota", "set", "-n", "5", "/")
 
 
 def no_sha1(t, server):

@@ -215,7 +215,7 @@ def a_copy_beside_a_writer(t, tool, client):
 
 def checks_before_writing(t, tool, client):
     fill(client, "/db", 0)
-    tool.must("quota", "set", "-n", "9", "/db")
+    tool.fails(0, "soft limit", "quota", "set", "-n", "9", "/db")
     for path in "/zookeeper", "/zookeeper/quota":
         tool.fails(FAILED, "nothing was changed", "delete", "-r", "/db", path)
     t.eq(client.call("exists", "/zookeeper/quota/db").err, 0, "the quota")

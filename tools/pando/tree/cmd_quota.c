@@ -239,6 +239,18 @@ static int read_limits(struct app *a, const struct call *c, struct quota *q, boo
 	return OK;
 }
 
+static void warn_of_soft_limits(struct app *a, const struct call *c, const struct quota *q)
+{
+	for (int i = COUNT; i <= BYTES; i++) {
+		const char *name = i == COUNT ? "nodes" : "bytes";
+		if (call_has(c, letters[i]) && q->limit[i + COUNT_HARD] < 0)
+			app_warn(a,
+				"--%s is only a soft limit, above which the servers log a warning; "
+				"to refuse writes, use --hard-%s",
+				name, name);
+	}
+}
+
 static int quota_set(struct app *a, const struct call *c)
 {
 	struct link *l;
@@ -270,6 +282,8 @@ static int quota_set(struct app *a, const struct call *c)
 				"no limit given; use -n or -b for a soft limit, -N or -B for a hard limit");
 		if (r == OK)
 			r = write_limits(a, l, path, &q, is_new);
+		if (r == OK)
+			warn_of_soft_limits(a, c, &q);
 	}
 	ask_free(old);
 	rt_free(path);
