@@ -50,10 +50,25 @@ def a_soft_limit_says_so(t, tool):
         tool.must("quota", "set", "--" + name, "5", "--hard-" + name, "9", "/soft")
 
 
+def a_new_keyspace_is_confirmed(t, tool):
+    tool.must("create", "/mail")
+    export = pathlib.Path(tool.server.folder, "keys.json")
+    export.write_text('{"header":{"revision":1}}')
+    for words in ("create", "/mail/ks"), ("import", "/mail/ks", export):
+        expect(t, tool.answering("n", "keyspace", *words), 1, "neither can /mail", "nothing was changed")
+    t.eq(tool.must("ls", "/mail"), "", "after a no")
+    expect(t, tool.answering("y", "keyspace", "create", "/mail/ks"), 0)
+    for words in ("create", "-y", "/mail/sure"), ("create", "/consul"), ("import", "/mail/ks", export):
+        expect(t, tool.answering("n", "keyspace", *words), 0)
+    tool.must("keyspace", "create", "/mail/script")
+    t.eq(tool.must("ls", "/mail").split(), ["ks", "script", "sure"], "the keyspaces")
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server() as server:
-        for case in (recursive_has_both_letters, since_is_from, other_tools_words, a_soft_limit_says_so):
+        for case in (recursive_has_both_letters, since_is_from, other_tools_words, a_soft_limit_says_so,
+                     a_new_keyspace_is_confirmed):
             runner.run(case.__name__, lambda t, case=case: case(t, Tool(t, server)))
     runner.finish()
 

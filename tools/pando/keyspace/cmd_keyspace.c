@@ -1,6 +1,7 @@
 /* keyspace: the trees under etcd's and Consul's APIs, as a whole. */
 #include "common/policy/policy.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/confirm.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/keyspace/keyspace_import.h"
 #include "tools/pando/lib/access/shut_out.h"
@@ -133,6 +134,20 @@ static int read_acl(struct app *a, const char *text, struct pando_acl **ret)
 	return OK;
 }
 
+/* Asks before a new keyspace is created. The ports' default roots are no slip of the hand. */
+static int confirm_root(struct app *a, const struct call *c)
+{
+	const char *root = c->args[0];
+	enum pando_dialect dialect;
+	if (call_has(c, 'y') || !confirm_is_possible(a) || keyspace_of(&a->main, root) != NULL ||
+		dialect_parse(root + 1, &dialect))
+		return OK;
+	int parent_len = (int)(strrchr(root, '/') - root);
+	app_warn(a, "the keyspace %s can never be deleted or moved%s%.*s", root,
+		parent_len > 0 ? ", and then neither can " : "", parent_len, root);
+	return confirm(a, "Create it?");
+}
+
 static int create(struct app *a, const struct call *c)
 {
 	const char *root = c->args[0], *name = call_value(c, OPT_DIALECT);
@@ -150,7 +165,7 @@ static int create(struct app *a, const struct call *c)
 		r = app_fail(a, NODE_EXISTS,
 			"%s: the keyspace exists; `keyspace close` changes its ACL", root);
 	if (r == OK)
-		r = keyspace_open(a, root, dialect, 0, &result);
+		r = confirm_root(a, c) ?: keyspace_open(a, root, dialect, 0, &result);
 	if (result != PANDO_OK)
 		r = keyspace_fail_open(a, root, dialect, result);
 	uint64_t count;
@@ -257,7 +272,10 @@ static int close_(struct app *a, const struct call *c)
 	return r;
 }
 
-static int import(struct app *a, const struct call *c) { return begin(a) ?: keyspace_import(a, c); }
+static int import(struct app *a, const struct call *c)
+{
+	return begin(a) ?: confirm_root(a, c) ?: keyspace_import(a, c);
+}
 
 /* ---- The table ---- */
 
@@ -265,6 +283,7 @@ static const struct opt create_opts[] = {
 	{ OPT_ACL, "acl", "ACL", "who may use it (its parent's ACL)" },
 	{ OPT_DIALECT, "dialect", "etcd|consul",
 		"whose API serves it (consul for /consul, otherwise etcd)" },
+	{ 'y', "yes", NULL, "do not ask" },
 	{ 0 },
 };
 static const struct opt close_opts[] = {
@@ -275,6 +294,7 @@ static const struct opt import_opts[] = {
 	{ OPT_KEEP_LEASED, "keep-leased", NULL, "import leased keys too, as permanent ones" },
 	{ OPT_MIN_REVISION, "min-revision", "N", "begin above this revision too" },
 	{ 'r', "resume", NULL, "finish an import: overwrite the keys that exist" },
+	{ 'y', "yes", NULL, "do not ask before creating the keyspace" },
 	{ 0 },
 };
 
