@@ -86,6 +86,32 @@ def commands_that_send_no_password(t):
         s.run("ls /", status=7, who=None)
 
 
+def listing_and_deleting(t):
+    s = Site(t)
+    with s.server:
+        t.eq(s.run("team list"), "", "at first")
+        a, b = s.team("a"), s.team("b")
+        advice = re.findall("^  pando (?!undo)(.*)", s.run("undo -y /b", status=2), re.M)
+        t.eq(advice, ["team delete b"], "what reverses team add")
+        for line in ("user add -g ann", "access grant ann r /a", "access bind ann user:a", "access grant b r /a",
+                     "access limit a sessions 9", "access close --force"):
+            s.run(line)
+        s.run("create /a/kept value", who=a)
+        t.eq([line.split()[:2] for line in s.run("team list").splitlines()], [["a", "/a"], ["b", "/b"]], "teams")
+        s.run("team delete ann", "no team ann", status=3)
+        s.run("team delete a", status=7, who=b)
+        s.run("team delete a")
+        s.run("team delete a", status=3)
+        s.run("whoami", status=7, who=a)
+        t.eq(re.findall(r".*[ :]a\b.*", s.run("get /zookeeper/access")), [], "rules about it")
+        listed = json.loads(s.run("-o json team list"))
+        t.eq((listed["team"], sorted(listed["paths"])), ("b", ["/b", "/consul/b", "/etcd/b", "/etcd/~/b"]), "JSON")
+        s.run("get /a/kept", "value", who=s.team("a"))
+        s.run("user delete a")
+        s.run("team delete a")  # as after an interruption
+        s.run("get /a/kept", "value", who=s.team("a"))
+
+
 def true_answers(t):
     s = Site(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
     with s.server:
@@ -232,7 +258,8 @@ def main():
     runner.run("with required logins", confinement,
                {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "etcdRoot": "/kv"})
     for case in (closing, true_answers, first_keys_and_their_undo, a_key_before_the_switch, half_a_move,
-                 the_guide_twice, http_sessions, commands_that_send_no_password, the_thousandth):
+                 the_guide_twice, http_sessions, commands_that_send_no_password, the_thousandth,
+                 listing_and_deleting):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

@@ -615,6 +615,10 @@ static const struct opt import_opts[] = {
 static const struct cmd cmds[] = {
 	{ "team add", "NAME [PREFIX]", "add an account that owns a prefix; print its password",
 		NULL, team_add, 0 },
+	{ "team list", "", "print the teams and the paths that they own", NULL, team_list,
+		CMD_READS },
+	{ "team delete", "NAME", "delete a team's account and role, but not its data", NULL,
+		team_delete, 0 },
 	{ "user list", "", "print the accounts and their tokens' labels", NULL, user_list,
 		CMD_READS },
 	{ "user add", "NAME", "add an account, and print its identity", add_opts, user_add, 0 },

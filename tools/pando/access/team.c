@@ -3,6 +3,7 @@
 #include "common/text/path.h"
 #include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/cross_check.h"
+#include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/keyspace/ports.h"
 #include "tools/pando/lib/tree/tree.h"
 
@@ -217,3 +218,103 @@ int team_establish(struct app *a, struct team *team, const char *identity)
 }
 
 void team_done(struct team *team) { rt_buf_done(&team->paths); }
+
+/* ---- Existing teams ---- */
+
+static bool is_team(const struct policy_draft *roles, const struct account_entry *account)
+{
+	struct rt_buf text;
+	const char *identity = users_identity(account, &text);
+	bool is_bound = false;
+	for (uint32_t i = 0; !is_bound && i < roles->count; i++)
+		is_bound = rt_slice_eq(roles->rules[i].role, account->key) &&
+			   roles_binding_is(&roles->rules[i], identity);
+	rt_buf_done(&text);
+	return is_bound;
+}
+
+static void show_team(struct out *o, const struct policy_draft *roles, struct rt_slice name)
+{
+	if (o->json) {
+		js_open(o, '{');
+		js_key(o, "team");
+		js_text(o, (const char *)name.p, name.len);
+		js_key(o, "paths");
+		js_open(o, '[');
+	} else {
+		out_shown(o, (const char *)name.p, name.len);
+	}
+	for (const struct policy_rule *r = roles->rules; r < roles->rules + roles->count; r++) {
+		if (!rt_slice_eq(r->role, name) || policy_is_range(r) ||
+			(r->rights & POLICY_NODE_RIGHTS) != POLICY_NODE_RIGHTS)
+			continue;
+		if (o->json) {
+			js_text(o, (const char *)r->target.p, r->target.len);
+		} else {
+			out_str(o, "  ");
+			roles_show_target(o, r);
+		}
+	}
+	if (o->json) {
+		js_close(o, ']');
+		js_close(o, '}');
+	}
+	js_end(o);
+}
+
+int team_list(struct app *a, const struct call *c)
+{
+	struct policy_draft roles;
+	struct accounts_draft users = { 0 };
+	int r = roles_read(a, &roles) ?: users_read(a, &users);
+	for (uint32_t i = 0; r == OK && i < users.count; i++)
+		if (users.entries[i].kind == ACCOUNT_USER && is_team(&roles, &users.entries[i]))
+			show_team(&a->out, &roles, users.entries[i].key);
+	accounts_draft_done(&users);
+	policy_draft_done(&roles);
+	return r;
+}
+
+struct deletion {
+	const char *name;
+	struct policy_draft roles; /* before it */
+	struct rt_buf identity;
+};
+
+static int delete_account(struct app *a, struct accounts_draft *users, void *arg)
+{
+	struct deletion *d = arg;
+	const struct account_entry *account =
+		accounts_find(users->accounts, ACCOUNT_USER, rt_slice_str(d->name));
+	if (account == NULL || !is_team(&d->roles, account))
+		return app_fail(a, NO_NODE, "there is no team %s; see pando team list", d->name);
+	rt_buf_done(&d->identity);
+	(void)users_identity(account, &d->identity);
+	if (account->kind == ACCOUNT_USER)
+		accounts_draft_delete(users, account);
+	return OK;
+}
+
+static int delete_role(struct app *a, struct policy_draft *roles, const void *arg)
+{
+	const struct deletion *d = arg;
+	policy_draft_delete_role(roles, rt_slice_str(d->name));
+	for (uint32_t i = roles->count; i-- > 0;)
+		if (roles_binding_is(&roles->rules[i], (const char *)d->identity.p))
+			policy_draft_remove(roles, i);
+	return OK;
+}
+
+/* The account goes first. A deleted one keeps its identity, so an interrupted command can be repeated. */
+int team_delete(struct app *a, const struct call *c)
+{
+	struct deletion d = { .name = c->args[0] };
+	rt_buf_init(&d.identity, SIZE_MAX);
+	int r = roles_read(a, &d.roles) ?: users_change(a, delete_account, &d);
+	if (r == OK && (r = roles_change(a, delete_role, &d, NULL)) != OK)
+		app_warn(a,
+			"the account is deleted, but its role may remain; run this command again");
+	rt_buf_done(&d.identity);
+	policy_draft_done(&d.roles);
+	return r;
+}

@@ -276,6 +276,19 @@ static void reverse(struct rt_buf *out, const struct pando_change *change)
 	statements_done(&new);
 }
 
+/* One command takes back both writes of `team add`. */
+static void reverse_team(struct rt_buf *out, const struct pando_change *change)
+{
+	if (past_system_of(change) != PAST_ACCOUNTS ||
+		(change->before != NULL && change->before->unknown != 0))
+		return;
+	struct statements new = only_in(change->after, change->before);
+	for (size_t i = 0; i < new.count; i++)
+		if (is(&new.all[i], "user"))
+			put(out, "team delete", new.all[i].account, NULL);
+	statements_done(&new);
+}
+
 /* ---- The refusal ---- */
 
 static int find_commands(struct app *a, const struct past_extent *e, struct rt_buf *out)
@@ -287,10 +300,12 @@ static int find_commands(struct app *a, const struct past_extent *e, struct rt_b
 					     .to = position_after(e->parts.whole.last_zxid) },
 		.optional = true };
 	const struct pando_change *change;
+	bool adds_team = strcmp(e->changeset.verb ?: "", "team add") == 0 &&
+			 e->parts.whole.system & PAST_ROLES;
 	int r;
 	while ((r = history_next(a, &scan, &change)) == OK && change != NULL)
 		if (past_match_who(&e->changeset.who, change) != PAST_BY_OTHER)
-			reverse(out, change);
+			(adds_team ? reverse_team : reverse)(out, change);
 	history_scan_done(&scan);
 	if (e->region_count > 0)
 		put(out, "undo", past_id_format(e->id).text, "/", NULL);
