@@ -167,6 +167,7 @@ pando_sources = files(
   'pando/setup/script_plan.c',
   'pando/setup/script_relay.c',
   'pando/shell/cmd_shell.c',
+  'pando/shell/home.c',
   'pando/shell/operators.c',
   'pando/shell/pipeline.c',
   'pando/shell/wildcards.c',

@@ -16,6 +16,7 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 import pandotest  # noqa: E402
 from command import TOOL, environment, expect, pando  # noqa: E402
 from pandotest import wait_until  # noqa: E402
+from teams import Site  # noqa: E402
 from terminal import Terminal  # noqa: E402
 from zkwire import NONODE  # noqa: E402
 
@@ -458,6 +459,26 @@ def wildcards_match_keys(t, server, client):
     leave(t, term)
 
 
+def a_team_starts_in_its_subtree(t):
+    s = Site(t)
+    with s.server:
+        shop = s.team("shop")
+        for line in "create /common", "access grant shop r /common", "access close":
+            s.run(line)
+        for path in "/shop/cart", "/etcd/shop/key", "/consul/shop/key":
+            s.run(f"put {path} value", who=shop)
+        term = start(s.server, [TOOL, "--auth", "digest:" + shop, "--timeout", "15m", "shell"])
+        term.prompt()
+        enter(term, "ls", "\ncart\n")
+        for keys in "\t", "/s\t\t", "/e\t\t", "../cons\t\t":
+            enter(term, "get " + keys, "\nvalue\n")
+        for line in "cd", "connect " + s.server.hosts:
+            enter(term, "cd /common", "\n")
+            enter(term, line, "\n")
+            enter(term, "pwd", "\n/shop\n")
+        leave(t, term)
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
@@ -470,6 +491,7 @@ def main():
                      a_pipe_does_not_hold_up_the_shell, reads_take_wildcards, wildcards_pass_a_closed_directory,
                      wildcards_match_keys, writes_refuse_operators, a_file_name_is_not_stored):
             runner.run(test.__name__, test, server, client)
+    runner.run("a_team_starts_in_its_subtree", a_team_starts_in_its_subtree)
     runner.finish()
 
 

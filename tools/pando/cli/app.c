@@ -84,7 +84,7 @@ static void resolve_paths(struct call *c, const char *cwd)
 int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 {
 	int r = call_parse(c, words, n);
-	if (r == 0 && (cwd != NULL || c->cmd->run == cwd_change))
+	if (r == 0 && (cwd != NULL || strcmp(c->cmd->name, "cd") == 0))
 		resolve_paths(c, cwd != NULL ? cwd : "/");
 	for (int i = 0; r == 0 && i < c->n; i++) {
 		char *path = c->args[i];

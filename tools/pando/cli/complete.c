@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/policy/policy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
 
@@ -89,15 +90,10 @@ static void options(const struct opt *opts, const char *word, struct candidates 
 	}
 }
 
-/* One request, without a word about its failure: for a page of children, or without one for the Stat. */
-static struct ask *look(struct app *a, const char *path, const struct pando_page *page)
+/* Waits for a request that was made with the result e. Frees it and returns NULL if it fails, without a word. */
+static struct ask *await(struct app *a, struct ask *k, int e)
 {
-	int wait_ms = patience_ms(a);
-	int64_t end = app_now() + wait_ms;
-	struct ask *k = ask_new();
-	int e = page != NULL ? pando_children_page_async(
-				       a->main.client, path, page, NULL, wait_ms, ask_done, k)
-			     : pando_exists_async(a->main.client, path, NULL, wait_ms, ask_done, k);
+	int64_t end = app_now() + patience_ms(a);
 	k->answered = e != PANDO_OK;
 	k->result = e;
 	while (!k->answered && app_now() < end && app_turn(a, (int)(end - app_now() + 1), -1) == OK)
@@ -108,18 +104,54 @@ static struct ask *look(struct app *a, const char *path, const struct pando_page
 	return NULL;
 }
 
+/* Asks for a page of children, or without one for the Stat. */
+static struct ask *look(struct app *a, const char *path, const struct pando_page *page)
+{
+	struct pando *c = a->main.client;
+	struct ask *k = ask_new();
+	return await(a, k,
+		page != NULL ? pando_children_page_async(c, path, page, NULL, patience_ms(a), ask_done, k)
+			     : pando_exists_async(c, path, NULL, patience_ms(a), ask_done, k));
+}
+
+/* Whatever is offered is typed, so control characters are not. */
+static bool can_be_typed(const char *name)
+{
+	return text_printable(name, strlen(name)) && text_deceptive(name, strlen(name)) == 0 &&
+	       strpbrk(name, "\t\r\n") == NULL;
+}
+
+/* Below a node that cannot be listed, offers the subtrees that the caller's roles may read. */
+static void add_subtrees(
+	struct app *a, const char *path, const char *prefix, const char *word, struct candidates *ret)
+{
+	if (!link_is_pandod(&a->main) || *link_chroot(&a->main) != 0)
+		return;
+	struct ask *k = ask_new();
+	k = await(a, k, pando_my_subtrees_async(a->main.client, patience_ms(a), ask_done, k));
+	size_t len = path[1] != 0 ? strlen(path) : 0;
+	for (size_t i = 0; k != NULL && i < k->reply->acl_count; i++) {
+		const char *subtree = k->reply->acl[i].id;
+		if (strcmp(k->reply->acl[i].scheme, POLICY_SUBTREE) == 0 && can_be_typed(subtree) &&
+			strncmp(subtree, path, len) == 0 && subtree[len] == '/' &&
+			strncmp(subtree + len + 1, prefix, strlen(prefix)) == 0)
+			add(ret, word, (size_t)(prefix - word), subtree + len + 1);
+	}
+	ask_free(k);
+}
+
 /* Offers a page of children, whose prefix is the end of the word. Returns whether there are more. */
 static bool add_children(struct app *a, const char *path, const struct pando_page *page,
 	const char *word, struct candidates *ret)
 {
 	struct ask *k = look(a, path, page);
-	if (k == NULL)
+	if (k == NULL) {
+		add_subtrees(a, path, page->prefix, word, ret);
 		return false;
+	}
 	for (size_t i = 0; i < k->reply->names_count; i++) {
 		const char *name = k->reply->names[i];
-		/* whatever is offered is typed, so control characters are not */
-		if (text_printable(name, strlen(name)) && text_deceptive(name, strlen(name)) == 0 &&
-			strpbrk(name, "\t\r\n") == NULL)
+		if (can_be_typed(name))
 			add(ret, word, (size_t)(page->prefix - word), name);
 	}
 	bool more = k->reply->path != NULL;

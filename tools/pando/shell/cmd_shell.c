@@ -20,6 +20,7 @@
 #include "tools/pando/lib/dispatch.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/watching.h"
+#include "tools/pando/shell/home.h"
 #include "tools/pando/shell/operators.h"
 #include "tools/pando/shell/pipeline.h"
 #include "tools/pando/shell/wildcards.h"
@@ -429,9 +430,11 @@ static int shell(struct app *a, const struct call *c)
 		cwd_set(a, "/");
 		app_catch();
 		a->doing = NULL;
-		if (app_open(a, &a->main, a->servers) == OK)
+		if (app_open(a, &a->main, a->servers) == OK) {
+			home_enter(a);
 			out_in(&a->out, DIM,
 				"Type help for commands, Tab to complete, Ctrl-D to exit.\n");
+		}
 		out_flush(&a->out);
 		from_terminal(&sh);
 	}
@@ -443,6 +446,16 @@ static int shell(struct app *a, const struct call *c)
 }
 
 /* ---- The shell's own commands ---- */
+
+static bool is_at_prompt(const struct app *a) { return a->shell != NULL && a->shell->edit != NULL; }
+
+static int cd(struct app *a, const struct call *c)
+{
+	if (c->n > 0 || !is_at_prompt(a))
+		return cwd_change(a, c);
+	home_enter(a);
+	return OK;
+}
 
 static int clear(struct app *a, const struct call *c)
 {
@@ -481,7 +494,10 @@ static int connect_(struct app *a, const struct call *c)
 	a->servers = a->own_servers = own;
 	if (c->n > 0 && a->cwd != NULL)
 		cwd_set(a, "/"); /* it may be another tree */
-	return app_open(a, &a->main, a->servers);
+	r = app_open(a, &a->main, a->servers);
+	if (r == OK && c->n > 0 && is_at_prompt(a))
+		home_enter(a);
+	return r;
 }
 
 static int add_watch(struct app *a, const struct call *c)
@@ -561,7 +577,7 @@ static const struct opt add_watch_opts[] = {
 static const struct cmd cmds[] = {
 	{ "shell", "[FILE]", "run commands in one session, interactively or from a script",
 		shell_opts, shell, CMD_OFFLINE | CMD_NO_SHELL },
-	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cwd_change,
+	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cd,
 		CMD_SHELL | CMD_SUBTREE },
 	{ "pwd", "", "print that node's path", NULL, cwd_print,
 		CMD_SHELL | CMD_OFFLINE | CMD_READS },
