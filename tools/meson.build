@@ -151,6 +151,7 @@ pando_sources = files(
   'pando/lib/tree/walk.c',
   'pando/lib/tree/watching.c',
   'pando/lib/tree/write_rules.c',
+  'pando/lib/wire/raw_login.c',
   'pando/locks/census.c',
   'pando/locks/cmd_grant.c',
   'pando/locks/cmd_together.c',
@@ -191,6 +192,8 @@ pando_sources = files(
   'pando/tree/upsert.c',
   'pando/tree/watch_history.c',
 )
+# For the logins on the command's own sockets. libpando does not export its SASL mechanisms.
+pando_sources += files('../libclient/loop' / (with_sasl ? 'lp_cyrus.c' : 'lp_cyrus_none.c'))
 setup_scripts = []
 setup_script_parts = files('pando/setup/scripts/act.sh', 'pando/setup/scripts/merge_files.sh',
   'pando/setup/scripts/change_files.sh', 'pando/setup/scripts/install_software.sh',
@@ -207,6 +210,7 @@ pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
   dependencies: [config_file_dep, static_dep,
     audit_verify_dep, plan_dep,
+    client_core_dep, client_system_deps,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
     secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),

@@ -5,6 +5,10 @@
 
 #include "libclient/core/cl.h"
 
+/* ZooKeeper's servers have these two built in; DIGEST-MD5 hashes them with the password. */
+#define LP_SERVICE "zookeeper"
+#define LP_DIGEST_HOST "zk-sasl-md5"
+
 struct lp_exchange;
 
 /* One block of memory. With a password the mechanism is DIGEST-MD5, and otherwise GSSAPI. */
@@ -44,7 +48,7 @@ struct lp_outcome {
 /* True once for each step, when it is done. */
 bool lp_exchange_take(struct lp_exchange *exchange, struct lp_outcome *ret);
 
-/* For lp_sasl.c: the mechanism itself (lp_cyrus.c, or lp_cyrus_none.c). Every call may block. */
+/* The mechanism itself (lp_cyrus.c, or lp_cyrus_none.c). Every call may block. */
 struct lp_mechanism;
 enum { LP_ERROR_BYTES = 240 };
 /* One step; the first has *inout NULL and no challenge. The token lives until the next call. False

@@ -4,10 +4,6 @@
 #include "libclient/loop/lp_sasl.h"
 #include "libclient/sync/sy_int.h"
 
-/* ZooKeeper's servers have these two built in; DIGEST-MD5 hashes them with the password. */
-#define SERVICE "zookeeper"
-#define DIGEST_HOST "zk-sasl-md5"
-
 enum { NAME_BYTES_MAX = 255, PASSWORD_BYTES_MAX = 4096 };
 
 static bool fits(const char *text, size_t most)
@@ -43,7 +39,7 @@ int pando_set_sasl_password(struct pando *c, const char *user, const char *passw
 	int err = check_sasl(c, fits(user, NAME_BYTES_MAX) && fits(password, PASSWORD_BYTES_MAX));
 	if (err != 0)
 		return err;
-	return use_credentials(c, lp_credentials_new(user, password, SERVICE, DIGEST_HOST));
+	return use_credentials(c, lp_credentials_new(user, password, LP_SERVICE, LP_DIGEST_HOST));
 }
 
 static bool is_principal_part(const char *text)
@@ -57,7 +53,7 @@ int pando_set_sasl_kerberos(struct pando *c, const char *service, const char *ho
 	if (err != 0)
 		return err;
 	return use_credentials(
-		c, lp_credentials_new(NULL, NULL, service != NULL ? service : SERVICE, host));
+		c, lp_credentials_new(NULL, NULL, service != NULL ? service : LP_SERVICE, host));
 }
 
 static int open_secret(

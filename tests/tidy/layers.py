@@ -129,6 +129,7 @@ LAYERS = {
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/pando/cli/": (FRAME, ANY_SYSTEM),
     "tools/pando/lib/plan/": (RUNTIME, PURE_HEADERS),
+    "tools/pando/lib/wire/": (FRAME + [WIRE, "libclient/loop/lp_sasl.h"], ANY_SYSTEM),
     "tools/": (LIBRARY + ["tools/setup_scripts.h"], ANY_SYSTEM),
 }
 

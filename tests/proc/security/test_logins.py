@@ -199,9 +199,8 @@ def with_command(t):
                 (("--sasl-user", "admin", *login[2:], "lock", "/lock", "--", "true"), 7, "refused the user name"),
                 ((*login, "create", "/other", "", "sasl:admin:r"), 0, "/other"),
                 ((*login, "get", "/other"), 7, "pando access test"),
-                ((*login, "bench", "get"), 2, "--sasl-user is not supported"),
-                (("bench", "get"), 7, "requires a login, and benchmarks"),
-                (("--auth", "digest:bob:b", "bench", "get"), 7, "the password is ignored"),
+                ((*login, "bench", "get", "--count", "9", "--nodes", "9"), 0, "0 errors"),
+                (("bench", "get"), 7, "requires a login"),
                 (("--sasl-user", "ann", "ls", "/"), 2, "go together"),
                 (("--kerberos", *login, "ls", "/"), 2, "not both"),
                 (("--auth-file", "gone", "ls", "/"), 2, "--auth-file: cannot read gone")):

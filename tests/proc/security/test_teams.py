@@ -78,7 +78,7 @@ def commands_that_send_no_password(t):
     s = Site(t)
     with s.server:
         s.run("access close")
-        s.run("bench probe", "only with a certificate", status=1)
+        s.run("bench probe", "--root", status=1, who=None)
         s.run("top -n 1 -d 100ms", "needs the right m")
         for line in re.findall("`pando (.*?)`", s.run("sessions", status=8)):
             s.run(line.replace("ADDRESS", "127.0.0.1"))

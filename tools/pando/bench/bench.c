@@ -198,8 +198,8 @@ static void read_options(struct options *o, struct app *a, const struct call *c)
 	};
 	size_t len = strlen(o->root);
 	if (o->root[0] != '/' || len < 2 || len > 200 || o->root[len - 1] == '/' ||
-		strchr(o->root, '#') != NULL || strchr(o->root + 1, '/') != NULL) {
-		fprintf(stderr, "pando bench: --root %s: expected one name, such as /bench\n",
+		strchr(o->root, '#') != NULL || strstr(o->root, "//") != NULL) {
+		fprintf(stderr, "pando bench: --root %s: expected a path such as /bench\n",
 			o->root);
 		exit(USAGE);
 	}
@@ -651,20 +651,6 @@ static void make_room_for_files(uint32_t files)
 		close(fd);
 }
 
-/* The load generator has no logins. --auth has always been accepted, so it only gets a warning. */
-static int check_logins(struct app *a, const struct call *c)
-{
-	static const int sasl[] = { CMD_GLOBAL_SASL_USER, CMD_GLOBAL_SASL_PASSWORD_FILE,
-		CMD_GLOBAL_KERBEROS, CMD_GLOBAL_KERBEROS_SERVICE };
-	for (size_t i = 0; i < sizeof sasl / sizeof sasl[0]; i++)
-		if (c->global[sasl[i]] != NULL)
-			return app_fail(a, USAGE, "--%s is not supported: " BENCH_NO_LOGIN,
-				cmd_globals[sasl[i]].name);
-	if (c->global[CMD_GLOBAL_AUTH] != NULL || c->global[CMD_GLOBAL_AUTH_FILE] != NULL)
-		app_warn(a, "the password is ignored: " BENCH_NO_LOGIN);
-	return OK;
-}
-
 static int bench(struct app *a, const struct call *c)
 {
 	struct options o;
@@ -684,7 +670,7 @@ static int bench(struct app *a, const struct call *c)
 					   o.count != 0 || o.conf.rate != 0 || o.pids_n != 0))
 		return app_fail(a, USAGE,
 			"probe takes no --connections, --in-flight, --count, --rate or --pid; set does");
-	if (check_logins(a, c) != OK || tls_options_load(a, &o.conf.tls) != OK)
+	if (raw_credentials_load(a, &o.conf.credentials) != OK || tls_options_load(a, &o.conf.tls) != OK)
 		return USAGE;
 	if (o.conf.size == UINT32_MAX)
 		o.conf.size = m->size;

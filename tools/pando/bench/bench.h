@@ -21,8 +21,9 @@
 #include "libclient/tls/tls_connect.h"
 #include "schema/runtime/rt_codec.h"
 #include "tools/pando/cli/cmd.h"
+#include "tools/pando/lib/wire/raw_login.h"
 
-#define BENCH_NO_LOGIN "benchmarks can log in only with a certificate (--cert)"
+#define BENCH_DENIED "permission denied; log in, and name a node that you may write with --root"
 
 enum {
 	SERVERS_MAX = 16,
@@ -94,6 +95,7 @@ enum value_kind { VALUES_LETTERS, VALUES_RANDOM, VALUES_JSON };
 #define JSON_BYTES_MIN 32
 
 struct conf {
+	struct raw_credentials credentials;
 	struct tls_config *tls;            /* NULL: plain connections */
 	struct server server[SERVERS_MAX]; /* connection i goes to i % servers */
 	unsigned servers;
@@ -115,7 +117,8 @@ struct slot {
 struct conn {
 	int fd;
 	struct tls_stream *tls; /* of fd, or NULL */
-	bool up; /* the handshake is answered */
+	struct raw_login login;
+	bool up; /* the handshake is answered, and the login accepted */
 	bool closing;
 	bool blocked; /* the kernel takes no more: `keep_out` or TLS's backlog waits for EPOLLOUT */
 	uint32_t xid_sent;

@@ -193,6 +193,7 @@ static void conn_block(struct worker *w, struct conn *c)
 
 static void conn_close(struct conn *c)
 {
+	raw_login_done(&c->login);
 	tls_stream_free(c->tls);
 	c->tls = NULL;
 	if (c->fd >= 0)
@@ -400,6 +401,27 @@ static void conn_error(struct worker *w, const struct conn *c, const char *what,
 			(unsigned)(c - w->conns), w->index, c->xid_got, what, (long long)v);
 }
 
+static void handle_login(struct worker *w, struct conn *c, struct rt_slice reply)
+{
+	char error[RAW_ERROR_BYTES];
+	struct rt_buf request;
+	const char *host = server_of(w, c)->host;
+	rt_buf_init(&request, SIZE_MAX);
+	if (!raw_login_step(&c->login, &w->conf->credentials, host, reply, &request, error))
+		die_with(NOT_ALLOWED, "%s: %s", host, error);
+	if (request.len > 0) { /* the last one was answered, so keep_out is free */
+		keep(&c->keep_out, &c->keep_out_len, &c->keep_out_cap, request.p, request.len);
+		conn_block(w, c);
+	} else {
+		raw_login_done(&c->login);
+		c->up = true;
+		w->ups++;
+		w->done++;
+		hist_add(&w->hist, w->now - c->opened_ns);
+	}
+	rt_buf_done(&request);
+}
+
 static void handle_handshake(struct worker *w, struct conn *c, const uint8_t *p, uint32_t len)
 {
 	struct rt_reader r = rt_reader_of(p, len);
@@ -418,10 +440,7 @@ static void handle_handshake(struct worker *w, struct conn *c, const uint8_t *p,
 	w->granted_ms = timeout_ms < w->granted_ms ? timeout_ms : w->granted_ms;
 	c->session_id = session;
 	memcpy(c->password, password.p, sizeof c->password);
-	c->up = true;
-	w->ups++;
-	w->done++;
-	hist_add(&w->hist, w->now - c->opened_ns);
+	handle_login(w, c, rt_slice_of(p, len));
 }
 
 static void handle_unasked(struct worker *w, struct conn *c, uint32_t xid)
@@ -437,9 +456,8 @@ static void handle_unasked(struct worker *w, struct conn *c, uint32_t xid)
 static void handle_error(struct worker *w, const struct conn *c, int32_t err)
 {
 	if (err == ERR_LOGIN_REQUIRED)
-		die_with(NOT_ALLOWED, "the server requires a login, and " BENCH_NO_LOGIN);
-	const char *refused = "refused by an ACL or by roles, and " BENCH_NO_LOGIN ": error";
-	conn_error(w, c, err == ERR_NO_AUTH ? refused : "error", err);
+		die_with(NOT_ALLOWED, "the server requires a login; see `pando help options`");
+	conn_error(w, c, err == ERR_NO_AUTH ? BENCH_DENIED ": error" : "error", err);
 }
 
 static inline void handle_reply(struct worker *w, struct conn *c, const uint8_t *p, uint32_t len)
@@ -488,6 +506,8 @@ static size_t conn_parse(struct worker *w, struct conn *c, const uint8_t *p, siz
 			break;
 		if (c->up)
 			handle_reply(w, c, at + 4, len);
+		else if (c->login.awaits != RAW_NEW)
+			handle_login(w, c, rt_slice_of(at + 4, len));
 		else
 			handle_handshake(w, c, at + 4, len);
 		at += 4 + len;

@@ -16,6 +16,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/app.h"
+#include "tools/pando/cli/login_options.h"
 
 enum {
 	HANDSHAKES = 32, /* at once: more would overflow ZooKeeper's listen queue */
@@ -56,10 +57,8 @@ struct lock_run {
 __attribute__((noreturn)) static void fail(const struct lock_run *run, int result, const char *path)
 {
 	char text[1000];
-	if (result == PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH)
-		die_with(NOT_ALLOWED, "the server requires a login: " BENCH_NO_LOGIN);
 	text_of_result(run->load->app, result, path, text, sizeof text);
-	die_with(status_of(result), "%s", result == PANDO_NO_AUTH ? BENCH_NO_LOGIN : text);
+	die_with(status_of(result), "%s", result == PANDO_NO_AUTH ? BENCH_DENIED : text);
 }
 
 static void check(const struct lock_run *run, int result)
@@ -88,8 +87,13 @@ static void serve(struct lock_run *run, int timeout_ms)
 	int count = epoll_wait(run->epoll_fd, events, EVENTS, timeout_ms);
 	if (count < 0 && errno != EINTR)
 		die("epoll_wait: %s", strerror(errno));
-	for (int i = 0; i < count; i++)
-		check(run, pando_process(events[i].data.ptr));
+	for (int i = 0; i < count; i++) {
+		struct pando *client = events[i].data.ptr;
+		int result = pando_process(client);
+		if (run->connected < run->opened && login_failed(login_options(), client))
+			_exit(login_options_explain(run->load->app, client));
+		check(run, result);
+	}
 	check_progress(run);
 }
 
@@ -104,6 +108,12 @@ static void on_state(struct pando *client, enum pando_state state, void *arg)
 	}
 }
 
+static void on_login(struct pando *client, const struct pando_reply *reply, void *run)
+{
+	if (reply->result == PANDO_AUTH_FAILED)
+		fail(run, reply->result, "--auth");
+}
+
 static void open_session(struct lock_run *run)
 {
 	const struct conf *conf = run->report->conf;
@@ -111,11 +121,16 @@ static void open_session(struct lock_run *run)
 	char address[sizeof server->host + 8];
 	snprintf(address, sizeof address, "%s:%u", server->host, ntohs(server->address.sin_port));
 	struct pando *client;
-	int status = app_client(run->load->app, address, &client);
+	char scheme[SCHEME_SIZE];
+	const char *id = NULL;
+	int status = app_client(run->load->app, address, &client)
+			     ?: app_identity(run->load->app, scheme, &id);
 	if (status != OK)
 		die_with(status, "cannot open session %u", run->opened + 1);
 	check(run, pando_set_session_timeout(client, conf->timeout_ms));
 	check(run, pando_set_state_callback(client, on_state, run));
+	if (id != NULL)
+		check(run, pando_add_auth_async(client, scheme, id, strlen(id), 0, on_login, run));
 	check(run, pando_start(client));
 	struct epoll_event event = { .events = EPOLLIN, .data.ptr = client };
 	if (epoll_ctl(run->epoll_fd, EPOLL_CTL_ADD, pando_fd(client), &event) != 0)

@@ -207,6 +207,8 @@ int login_apply(struct app *a, struct login *login, const char **auth, struct pa
 	if (password)
 		status = login_read(a, login, CMD_GLOBAL_SASL_PASSWORD_FILE, &login->password);
 	login->uses_sasl = kerberos || password;
+	login->sasl_user = password ? user : NULL;
+	login->service = service;
 	if (status != OK || !login->uses_sasl)
 		return status;
 	int result = kerberos ? set_kerberos(client, service)

@@ -11,6 +11,8 @@ struct login {
 	bool of_source;              /* they are --source-* options, which have no variables */
 	bool uses_sasl;              /* known after login_apply */
 	bool client_reads_auth;      /* the last client of login_apply needs no pando_add_auth */
+	const char *sasl_user;       /* with uses_sasl; NULL for Kerberos */
+	const char *service;         /* with Kerberos: SERVICE[/HOST], or NULL */
 	struct secret auth, password;
 };
 
