@@ -152,6 +152,7 @@ pando_sources = files(
   'pando/lib/tree/watching.c',
   'pando/lib/tree/write_rules.c',
   'pando/lib/wire/raw_login.c',
+  'pando/lib/wire/word_session.c',
   'pando/locks/census.c',
   'pando/locks/cmd_grant.c',
   'pando/locks/cmd_together.c',

@@ -95,6 +95,8 @@ if with_sasl
   test('sasl', debian_python, args: [files('test_sasl.py')], depends: [pandod_exe, pando_exe, slow_exit],
     env: tool_env + {'PANDO_SLOW_EXIT': slow_exit.full_path()},
     suite: ['fast', 'interop', 'jars'], timeout: 600)
+  test('every-login', debian_python, args: [files('test_every_login.py')], env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
   test('refused', debian_python, args: [files('test_refused.py')], env: tool_env, depends: [pandod_exe],
     suite: ['fast', 'interop'], timeout: 900)
   test('confined', debian_python, args: [files('test_confined.py')], env: tool_env, depends: [pandod_exe, pando_exe],

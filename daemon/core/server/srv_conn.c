@@ -552,34 +552,6 @@ void conn_served(struct srv *s, struct srv_conn *c, const struct wire_request_he
 	conn_mark_ready(s, c);
 }
 
-/* The words that are answered before any handshake: four bytes that would be a frame of over a gigabyte. */
-static bool word_frame(struct srv *s, struct srv_conn *c)
-{
-	if (input_waiting(c) < 4)
-		return false;
-	const uint8_t *p = c->in.p + c->in_at;
-	for (int i = 0; i < 4; i++)
-		if (p[i] < 'a' || p[i] > 'z')
-			return false;
-	struct srv_word *word = &message_add(s, SRV_WORD)->word;
-	word->conn = conn_token(c);
-	memcpy(word->word, p, 4);
-	c->phase = CONN_WORD;
-	return true;
-}
-
-void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text)
-{
-	struct srv_conn *c = conn_by_token(s, conn);
-	if (c == NULL || c->phase != CONN_WORD)
-		return;
-	out_reserve_buffer(s, &c->out);
-	rt_buf_slice(&c->out, text);
-	c->memory.event_bytes = text.len;
-	conn_weigh(s, c);
-	conn_finish(s, c);
-}
-
 static bool turn_is_full(const struct srv *s)
 {
 	return s->turn_reads >= LIMIT_TURN_READS || s->turn_bytes >= LIMIT_TURN_REPLY_BYTES;
@@ -630,7 +602,8 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		}
 		if (must_drain(s, c))
 			return;
-		if (c->phase == CONN_NEW && word_frame(s, c))
+		if (c->phase == CONN_NEW && input_waiting(c) >= 4 &&
+			word_begin(s, c, rt_slice_of(c->in.p + c->in_at, 4)))
 			return;
 		if (c->phase != CONN_NEW && c->phase != CONN_OPEN)
 			return; /* what it waits for makes it ready again */

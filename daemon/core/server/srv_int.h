@@ -243,6 +243,8 @@ struct srv_conn {
 	struct conn_fair fair;
 	struct conn_limits limits;
 	struct conn_backup backup;
+	bool awaits_word; /* its request with word_xid waits for the text of a four-letter command */
+	int32_t word_xid;
 	struct conn_history history;
 	struct conn_keys *keys;   /* NULL until it uses a keyspace */
 };
@@ -720,6 +722,11 @@ bool reconfig_is_answered(const struct srv_conn *c);
 enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body, size_t frame_bytes);
 void backup_conn_closed(struct srv *s, const struct srv_conn *c);
+
+/* srv_word.c. word_begin takes a connection's first four bytes, and returns false if they are no command. */
+bool word_begin(struct srv *s, struct srv_conn *c, struct rt_slice bytes);
+enum served word_serve(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_reader *body);
 
 /* srv_history.c */
 enum served history_request_serve(struct srv *s, struct srv_conn *c,

@@ -151,6 +151,8 @@ static enum served serve_here(struct srv *s, struct srv_conn *c, const struct wi
 		return auth_serve(s, c, h, body);
 	if (route == OP_ROUTE_BACKUP && s->config.backup_access != SRV_BACKUP_UNIMPLEMENTED)
 		return backup_serve(s, c, h, body, frame_bytes);
+	if (route == OP_ROUTE_WORD && !c->internal)
+		return word_serve(s, c, h, body);
 	if (route == OP_ROUTE_HISTORY)
 		return history_request_serve(s, c, h, body, view);
 	if (route == OP_ROUTE_RENEW)

@@ -35,6 +35,7 @@ enum op_route {
 	OP_ROUTE_LOGIN,
 	OP_ROUTE_RECONFIG,
 	OP_ROUTE_BACKUP,
+	OP_ROUTE_WORD,
 	OP_ROUTE_HISTORY,
 	OP_ROUTE_KEYS, /* from a keyspace and its past revisions */
 };

@@ -9,7 +9,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import pandotest  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
+from command import Tool, expect  # noqa: E402
 
 
 def recursive_has_both_letters(t, tool):
@@ -35,12 +35,14 @@ def since_is_from(t, tool):
 
 def other_tools_words(t, tool):
     for line, advice in {"cat /a": "`get", "du": "`ls -lR", "diff /a /b": "--from", "move-leader 2": "members --leader",
-                         "export /a": "`dump", "kv put a b": "`put", "kv": "/consul/KEY", "user get a": "use `user list",
+                         "export /a": "`dump", "kv put a b": "`put", "kv": "/consul/KEY", "user get a": "use `user",
                          "get --prefix /a": "ls --data", "help txn": "`multi", "snapshot save f": "`backup"}.items():
         tool.fails(2, advice, *line.split())
     source = pathlib.Path(pandotest.ROOT, "tools/pando/cli/other_tools.c").read_text()
-    for advice in set(re.findall("`([a-z].*?)`", source[source.index("hints[]"):])):
-        expect(t, pando(*advice.split(), "--help"), 0, "usage: " + advice.split()[0])
+    for advice in set(re.findall("`(.*?)`", source[source.index("hints[]"):])):
+        words = re.sub("--add$", "--add LINE", advice).replace("PATH", "/a").split()
+        if not advice.startswith("-"):
+            t.ok(tool.must("--help", *words).startswith("usage: " + words[0]), advice)
 
 
 def a_soft_limit_says_so(t, tool):

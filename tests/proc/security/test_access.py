@@ -167,7 +167,7 @@ def four_letters(t, server):
         t.eq(revealing(), [], "nothing without the right")
         t.ok("Mode: standalone" in server.word("stat"), "stat still serves health checks")
         t.ok("zk_pando_access_mode\t2" in server.word("mntr"), "and so does mntr")
-        t.ok("right m" in run_as(t, server.hosts, "sessions", 8), "the command says why")
+        t.ok("right m" in run_as(t, server.hosts, "sessions", 8, None), "the command says why")
         run_as(t, server.hosts, "access grant mon m /")
         run_as(t, server.hosts, "access bind mon ip:10.0.0.0/8")
         t.eq(revealing(), [], "nor from another address")

@@ -17,7 +17,7 @@ from consul_cluster import b64  # noqa: E402
 from grpc_wire import Connection, framed  # noqa: E402
 from roles import ANN_HASH  # noqa: E402
 from teams import Site  # noqa: E402
-from zkwire import NOAUTH, OK  # noqa: E402
+from zkwire import BADARGUMENTS, NOAUTH, OK, i32  # noqa: E402
 
 
 def confinement(t, more):
@@ -74,16 +74,35 @@ def closing(t):
         s.run("team add sub /a/b/c", "shared with the role a")
 
 
-def commands_that_send_no_password(t):
+def monitoring_without_a_login(t):
     s = Site(t)
     with s.server:
         s.run("access close")
         s.run("bench probe", "--root", status=1, who=None)
-        s.run("top -n 1 -d 100ms", "needs the right m")
-        for line in re.findall("`pando (.*?)`", s.run("sessions", status=8)):
+        s.run("top -n 1 -d 100ms", "needs the right m", who=None)
+        for line in re.findall("`pando (.*?)`", s.run("sessions", status=8, who=None)):
             s.run(line.replace("ADDRESS", "127.0.0.1"))
-        s.run("sessions")
+        s.run("sessions", who=None)
         s.run("ls /", status=7, who=None)
+
+
+def words_in_a_session(t):
+    s = Site(t, {"4lw.commands.whitelist": "cons,conf,mntr,srvr,ruok"})
+    with s.server:
+        a = s.team("a")
+        s.run("access close")
+        with client(s.server, "root:secret") as root:
+            listed = [json.loads(line)["session"] for line in s.run("-o json sessions").splitlines()]
+            t.eq(listed, [hex(root.session.id)], "the sessions, without the command's own")
+            for word, err, text in ((b"cons", OK, b"sid="), (b"ruok", OK, b"imok"), (b"dump", OK, b"whitelist"),
+                                    (b"none", OK, b""), (b"CONS", BADARGUMENTS, b""), (b"", BADARGUMENTS, b"")):
+                root.send_frame(i32(7) + i32(1091) + i32(len(word)) + word)
+                reply = root.recv_frame()
+                t.ok(reply[12:16] == i32(err) and text in reply, f"{word}: {reply}")
+        for line in re.findall("`pando (.*?)`", s.run("sessions", "this login needs", status=8, who=a)):
+            s.run(line.replace("ID", "user:a"))
+        s.run("sessions", who=a)
+        s.run("sessions", "authentication failed", status=8, who="a:wrong")
 
 
 def listing_and_deleting(t):
@@ -258,7 +277,7 @@ def main():
     runner.run("with required logins", confinement,
                {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "etcdRoot": "/kv"})
     for case in (closing, true_answers, first_keys_and_their_undo, a_key_before_the_switch, half_a_move,
-                 the_guide_twice, http_sessions, commands_that_send_no_password, the_thousandth,
+                 the_guide_twice, http_sessions, monitoring_without_a_login, words_in_a_session, the_thousandth,
                  listing_and_deleting):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()

@@ -49,7 +49,8 @@ bool cons_next(const struct four *reply, size_t *inout_offset, struct cons_line 
 		char line[1024];
 		(void)snprintf(line, sizeof line, "%.*s", (int)len, text);
 		*inout_offset += len + 1;
-		if (parse(line, ret))
+		if (parse(line, ret) &&
+			(reply->session_id == 0 || ret->session_id != reply->session_id))
 			return true;
 	}
 	return false;

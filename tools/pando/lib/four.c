@@ -12,9 +12,12 @@
 #include "libclient/tls/tls_connect.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/tls_options.h"
+#include "tools/pando/lib/wire/word_session.h"
 
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
+#define NO_RIGHT "is not executed because no role"
+#define GRANT_RIGHT "as the super user, run `pando access grant monitor m /` and `pando access bind monitor "
 #define TLS_ALERT "\x15\x03" /* how such a record begins */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
 
@@ -158,7 +161,7 @@ static bool send_word(struct four *f, struct tls_config *tls, const char *word)
 	f->reached = true;
 	if (!tls_stream_open(tls, f->fd, f->to.host, &f->tls, &error))
 		fail(f, error.text);
-	else if (tls_send(f->tls, f->fd, word, 4) != 4)
+	else if (f->session == NULL && tls_send(f->tls, f->fd, word, 4) != 4)
 		fail(f, tls_failure(f->tls, strerror(errno)));
 	return f->fd >= 0;
 }
@@ -183,13 +186,25 @@ static void receive(struct four *f)
 		fail(f, tls_failure(f->tls, n < 0 ? strerror(errno) : closed));
 	else if (strncmp((char *)f->answer.p, TLS_ALERT, 2) == 0)
 		fail(f, "this is a secure port; use --tls");
-	else if (strstr((char *)f->answer.p, "is not executed because no role") != NULL)
-		fail(f, "this address or certificate needs the right m, and no password counts; as the super user, "
-			"run `pando access grant monitor m /` and `pando access bind monitor ip:ADDRESS`");
+	else if ((f->lacks_right = strstr((char *)f->answer.p, NO_RIGHT) != NULL))
+		fail(f, "this address or certificate needs the right m; log in, or " GRANT_RIGHT "ip:ADDRESS`");
 	else if ((f->not_allowed = strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
 				   strstr((char *)f->answer.p, "is not executed because") != NULL))
 		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
 	else
+		fail(f, "");
+}
+
+static void continue_session(struct four *f)
+{
+	struct rt_buf *out = &f->session->out;
+	word_session_receive(f->session, &f->answer);
+	ssize_t n = f->fd >= 0 && out->len > 0 ? tls_send(f->tls, f->fd, out->p, out->len) : 0;
+	if (n > 0)
+		rt_buf_drop(out, (size_t)n);
+	else if (n < 0 && errno != EAGAIN && errno != EINTR)
+		fail(f, tls_failure(f->tls, strerror(errno)));
+	else if (f->session->stage == WORD_OVER)
 		fail(f, "");
 }
 
@@ -202,30 +217,22 @@ static void go_on(struct four *f, struct tls_config *tls, const char *word, bool
 	do
 		receive(f);
 	while (tls_stream_buffered(f->tls));
+	if (f->session != NULL)
+		continue_session(f);
 }
 
 static short events_of(const struct four *f, bool sent)
 {
-	return (short)(!sent ? POLLOUT : tls_has_backlog(f->tls) ? POLLIN | POLLOUT : POLLIN);
+	bool has_output = tls_has_backlog(f->tls) || (f->session != NULL && f->session->out.len > 0);
+	return (short)(!sent ? POLLOUT : has_output ? POLLIN | POLLOUT : POLLIN);
 }
 
-int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
-	int *ret_n)
+/* Serves the connections that have been begun, until all have ended or the time is up. */
+static void converse(struct app *a, struct four *fs, int n, struct tls_config *tls, const char *word)
 {
-	int n = before != NULL ? rows_like(before, ret_servers) : rows_of_list(a->servers, ret_servers);
-	int open = 0;
-	struct four *fs = *ret_servers;
+	int open;
 	bool *sent = rt_calloc((size_t)n, sizeof *sent);
 	struct pollfd *fds = rt_calloc((size_t)n, sizeof *fds);
-	struct tls_config *tls = NULL;
-	int r = tls_options_load(a, &tls);
-	app_catch();
-	for (int i = 0; i < n; i++) {
-		fs[i].fd = -1;
-		rt_buf_init(&fs[i].answer, ANSWER_MAX);
-		if (!fs[i].silent && r == OK)
-			begin(&fs[i]);
-	}
 	int64_t wait = a->timeout_ms < PATIENCE_MS ? a->timeout_ms : PATIENCE_MS;
 	int64_t end = app_now() + wait;
 	do {
@@ -252,10 +259,83 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 		if (*fs[i].trouble != 0)
 			rt_buf_clear(&fs[i].answer);
 	}
-	*ret_n = before != NULL ? n : keep_one_family(fs, n);
-	fs[*ret_n - 1].last = true;
 	rt_free(sent);
 	rt_free(fds);
+}
+
+static void end_session(struct four *f)
+{
+	struct word_session *s = f->session;
+	rt_buf_clear(&f->answer);
+	f->session_id = s->id;
+	if (*s->error != 0) {
+		fail(f, s->error);
+	} else if (s->stage < WORD_CLOSING) {
+		fail(f, f->silent ? "no response to the login"
+				  : "it closed the connection during the login; see its log");
+	} else if (s->text.len == 0) {
+		fail(f, "this address needs the right m, since the server does not accept the login for that; "
+			GRANT_RIGHT "ip:ADDRESS`");
+	} else if (strstr((char *)s->text.p, NO_RIGHT) != NULL) {
+		fail(f, "this login needs the right m; " GRANT_RIGHT "ID`, with an ID from `whoami`");
+	} else {
+		struct rt_buf empty = f->answer;
+		f->answer = s->text;
+		s->text = empty;
+		f->lacks_right = f->silent = false;
+		*f->trouble = 0;
+	}
+	word_session_done(s);
+	rt_free(s);
+	f->session = NULL;
+}
+
+/* Only the second try, because a session needs a quorum and costs two writes. */
+static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_config *tls, const char *word)
+{
+	struct raw_credentials credentials = { 0 };
+	bool is_needed = false;
+	for (int i = 0; i < n; i++)
+		is_needed |= fs[i].lacks_right;
+	int r = is_needed ? raw_credentials_load(a, &credentials) : OK;
+	if (credentials.auth == NULL && !credentials.uses_sasl)
+		return r;
+	/* A client that reconnects logs in on a thread of its own, and Cyrus SASL is not thread-safe. */
+	while (credentials.uses_sasl && a->main.client != NULL && !a->main.up)
+		if ((r = app_turn(a, -1, -1)) != OK)
+			return r == INTERRUPTED ? r : app_stopped(a, r);
+	for (struct four *f = fs; f < fs + n; f++) {
+		if (!f->lacks_right)
+			continue;
+		f->session = rt_alloc(sizeof *f->session);
+		word_session_init(f->session, &credentials, f->to.host, word);
+		begin(f);
+	}
+	converse(a, fs, n, tls, word);
+	for (struct four *f = fs; f < fs + n; f++)
+		if (f->session != NULL)
+			end_session(f);
+	return OK;
+}
+
+int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
+	int *ret_n)
+{
+	int n = before != NULL ? rows_like(before, ret_servers) : rows_of_list(a->servers, ret_servers);
+	struct four *fs = *ret_servers;
+	struct tls_config *tls = NULL;
+	int r = tls_options_load(a, &tls);
+	app_catch();
+	for (int i = 0; i < n; i++) {
+		fs[i].fd = -1;
+		rt_buf_init(&fs[i].answer, ANSWER_MAX);
+		if (!fs[i].silent && r == OK)
+			begin(&fs[i]);
+	}
+	converse(a, fs, n, tls, word);
+	*ret_n = before != NULL ? n : keep_one_family(fs, n);
+	fs[*ret_n - 1].last = true;
+	r = r ?: ask_with_login(a, fs, *ret_n, tls, word);
 	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
 }
 

@@ -13,6 +13,9 @@ struct four {
 	char trouble[200];
 	bool silent;      /* it was waited for in vain */
 	bool not_allowed; /* by its whitelist */
+	bool lacks_right; /* roles keep the answer from this caller */
+	struct word_session *session; /* while it is asked again with a login, or NULL */
+	int64_t session_id;           /* of that; 0: none */
 	int fd;
 	struct tls_stream *tls; /* of fd, or NULL */
 	bool reached;           /* it accepted the connection */
@@ -28,6 +31,7 @@ struct four {
 
 /* Asks each address of a->servers. before: the answers to another word, or NULL; then the same servers are asked, in
  * the same order, and who was silent is not waited for again.
+ * A server whose roles refuse the word is asked again with the command's login, if there is one.
  * OK, or a status after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);

@@ -1,0 +1,75 @@
+/* Four-letter commands, on their way to the driver and back. One comes instead of a handshake, where it would be the
+ * length of a frame of over a gigabyte, or as a request, which stays at the head of the input until it is answered. */
+#include "daemon/core/server/srv_int.h"
+
+/* False if the bytes are not four letters. */
+static bool ask(struct srv *s, const struct srv_conn *c, struct rt_slice bytes)
+{
+	if (bytes.len != 4)
+		return false;
+	for (uint32_t i = 0; i < bytes.len; i++)
+		if (bytes.p[i] < 'a' || bytes.p[i] > 'z')
+			return false;
+	struct srv_word *word = &message_add(s, SRV_WORD)->word;
+	word->conn = conn_token(c);
+	memcpy(word->word, bytes.p, bytes.len);
+	return true;
+}
+
+bool word_begin(struct srv *s, struct srv_conn *c, struct rt_slice bytes)
+{
+	if (!ask(s, c, bytes))
+		return false;
+	c->phase = CONN_WORD;
+	return true;
+}
+
+enum served word_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body)
+{
+	struct wire_word_request request;
+	if (c->awaits_word)
+		return WAIT_ANSWER;
+	if (wire_word_request_decode(body, &request) != 0) {
+		request_note_undecodable(s, c, h->op);
+		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
+		return SERVED;
+	}
+	if (!ask(s, c, request.word)) {
+		reply_error(s, c, h->xid, h->op, ZK_BAD_ARGUMENTS);
+		return SERVED;
+	}
+	c->awaits_word = true;
+	c->word_xid = h->xid;
+	return WAIT_ANSWER;
+}
+
+static void answer_request(struct srv *s, struct srv_conn *c, struct rt_slice text)
+{
+	struct wire_request_header h = { .xid = c->word_xid, .op = WIRE_OP_PANDO_WORD };
+	struct wire_word_response response = { text.len > 0 ? text : rt_slice_str("") };
+	struct rt_writer w =
+		reply_begin(s, c, h.xid, s->zxid, ZK_OK, wire_word_response_size(&response));
+	if (c->phase == CONN_FINISHED)
+		return;
+	wire_word_response_encode(&w, &response);
+	c->memory.event_bytes += text.len;
+	conn_weigh(s, c);
+	c->awaits_word = false;
+	conn_served(s, c, &h);
+	conn_mark_dirty(s, c); /* the driver may have stopped reading it */
+}
+
+void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text)
+{
+	struct srv_conn *c = conn_by_token(s, conn);
+	if (c != NULL && c->phase == CONN_OPEN && c->awaits_word) {
+		answer_request(s, c, text);
+	} else if (c != NULL && c->phase == CONN_WORD) {
+		out_reserve_buffer(s, &c->out);
+		rt_buf_slice(&c->out, text);
+		c->memory.event_bytes = text.len;
+		conn_weigh(s, c);
+		conn_finish(s, c);
+	}
+}
