@@ -2,6 +2,8 @@
 """What pandod prints about a configuration, and where it listens."""
 
 import os
+import pathlib
+import re
 import socket
 import subprocess
 import sys
@@ -54,6 +56,16 @@ def has_ipv6():
     return True
 
 
+def sample_marks_keys_that_act_by_presence(t):
+    """test_conf.c compares the configuration that each line gives. It cannot see what the server makes of that."""
+    daemon = pathlib.Path(pandotest.ROOT, "daemon")
+    asked = {key for path in daemon.rglob("*.c") if path.parent.name != "conf"
+             for key in re.findall(r'run_conf_given_at\([^,]+,\s*"(.*?)"\)\s*[!=]=', path.read_text())}
+    marked = re.findall(r"^# Unless set.*\n#(.*?)=", (daemon / "conf/pando.conf.sample").read_text(), re.M)
+    t.ok("stateIntervalMs" in asked, "the search finds such keys")
+    t.eq(asked - set(marked), set(), "keys that the sample presents as defaults")
+
+
 def main():
     ensemble.enter()  # listening on all addresses must not expose a server
     options, server_class = pandotest.arguments(__doc__)
@@ -62,6 +74,7 @@ def main():
     runner = pandotest.Runner(options, server_class)
     runner.run("unknown keys are logged at warning level", warnings)
     runner.run("--check lists all problems", all_problems)
+    runner.run("the sample marks keys that act by their presence", sample_marks_keys_that_act_by_presence)
     if ensemble.uncuttable is None and has_ipv6():
         runner.run("either wildcard address serves IPv4 and IPv6", wildcards)
     else:

@@ -487,12 +487,18 @@ TEST(test_sample_is_good_and_complete)
 		run_conf_defaults(&own);
 		run_conf_defaults(&fresh);
 		ck_assert_msg(run_conf_set(&own, line, NULL, &err) == 0, "%s", err.text);
+		const char *above = memrchr(text, '\n', (size_t)(at - text));
+		bool is_default = rows[i].def[0] != '\0' && strstr(above, "\n# Unless set") != above;
+		if (is_default) { /* giving one key can change another */
+			ck_assert_msg(run_conf_finish(&own, &notices, &err) == 0, "%s", err.text);
+			ck_assert_int_eq(run_conf_finish(&fresh, &notices, &err), 0);
+		}
 		struct rt_buf a, b;
 		rt_buf_init(&a, 1 << 16);
 		rt_buf_init(&b, 1 << 16);
 		run_conf_print(&own, true, &a);
 		run_conf_print(&fresh, true, &b);
-		if (rows[i].def[0] != '\0') /* else the line is an example */
+		if (is_default) /* else the line is an example */
 			ck_assert_msg(a.len == b.len && memcmp(a.p, b.p, a.len) == 0,
 				"%s is not the default", line);
 		rt_buf_done(&a);
