@@ -34,6 +34,7 @@ static int read_lock(struct app *a, const char *path, struct lock_view *ret, boo
 static void explain(struct app *a, const char *path, const struct lock_view *view)
 {
 	const char *guess = lock_guess_text(view->guess);
+	ASSERT(view->guess != LOCK_GUESS_CONTENT || view->stat != NULL);
 	if (view->guess == LOCK_GUESS_OWNER)
 		app_warn(a, "%s: %s; `why %s` says whose session 0x%llx is", path, guess, path,
 			(unsigned long long)view->owner.session);
