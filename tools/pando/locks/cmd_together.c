@@ -145,10 +145,10 @@ static int warn_of_namesake(struct app *a, const char *path, const char *id)
 /* `lost` is -1 beside a participant that does not track. */
 static int report_round(struct app *a, const char *path, int result, int lost)
 {
-	if (result == PANDO_NO_NODE)
+	if (result == PANDO_NO_NODE || result == PANDO_SESSION_EXPIRED)
 		return app_fail(a, NO_SERVER,
 			"%s: this participant's session expired or its node was deleted, so the others "
-			"count it as lost; repeat the round",
+			"may count it as lost; repeat the round",
 			path);
 	if (result == PANDO_OK && lost > 0)
 		return app_fail(a, FAILED,
