@@ -24,6 +24,7 @@ struct semaphore {
 	struct pando_grant grant;
 	int fixed; /* leases; 0: those of the node */
 	char limit_text[LIMIT_BYTES]; /* for rc_limit_of; empty unless the limit is fixed */
+	bool has_warned;              /* of another limit */
 	char gate_infix[LIMIT_BYTES + sizeof "lock-"];
 	char *count_path;
 	struct pando_watch *count_watch;
@@ -67,6 +68,21 @@ static void forget_requests(struct semaphore *s)
 	s->probe.running = false;
 }
 
+/* Goes by names that were read anyway. The log's callback may drop or free the semaphore. */
+static void warn_of_other_limit(struct semaphore *s, const char *const *names, size_t count)
+{
+	int other = s->fixed > 0 && !s->has_warned ? lock_other_limit(names, count, s->fixed) : 0;
+	if (other == 0)
+		return;
+	char text[400];
+	snprintf(text, sizeof text,
+		"%.200s: this semaphore allows %d at once, but another contender allows %d, so some may "
+		"wait although there is room; give all the same number",
+		s->grant.path, s->fixed, other);
+	s->has_warned = true;
+	pando_guard_log(s->grant.client, PANDO_LOG_WARNING, text);
+}
+
 /* --- a try that finds the gate taken ---------------------------------------------------------- */
 
 /* While leases are free, those ahead only pass through the gate, so a try waits for them. Going round the gate would
@@ -101,11 +117,13 @@ static void probe_leases(struct semaphore *s)
 static void gate_waits(struct rc_claim *k)
 {
 	struct semaphore *s = k->owner;
-	if (!s->lease.only_now || s->probe.running)
-		return;
-	s->probe.running = true;
-	s->probe.unchanged_ms = 0;
-	pando_timer_start(s->probe.timer, 0);
+	if (s->lease.only_now && !s->probe.running) {
+		s->probe.running = true;
+		s->probe.unchanged_ms = 0;
+		pando_timer_start(s->probe.timer, 0);
+	}
+	const char *ahead[RC_AHEAD] = { k->ahead[0].name ?: "", k->ahead[1].name ?: "" };
+	warn_of_other_limit(s, ahead, RC_AHEAD);
 }
 
 /* --- picking a slot --------------------------------------------------------------------------- */
@@ -143,6 +161,10 @@ static void slots_seen(struct pando *c, const struct pando_reply *reply, void *a
 {
 	struct semaphore *s = answered(arg, reply);
 	if (s == NULL || !is_picking(s))
+		return;
+	RC_HOLD(&s->grant.refs);
+	warn_of_other_limit(s, reply->names, reply->names_count);
+	if (!is_picking(s))
 		return;
 	if (reply->result == PANDO_OK || reply->result == PANDO_NO_NODE)
 		pick_slot(s, reply);

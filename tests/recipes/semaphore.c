@@ -58,6 +58,31 @@ static void try_behind_a_stalled_contender(struct pando *c)
 	pando_close(brief);
 }
 
+static void count_warning(struct pando *c, enum pando_log_level level, const char *text, void *arg)
+{
+	if (strstr(text, "allows 2 at once, but another contender allows 1") != NULL)
+		count_kind(arg, 0);
+}
+
+/* First beside a holder, and then behind a standby. */
+static void other_limits_are_logged(struct pando *c)
+{
+	struct count warnings = COUNT_INIT;
+	struct pando_grant *grants[4];
+	pando_set_log_callback(c, count_warning, &warnings);
+	for (int i = 0; i < 4; i++)
+		grants[i] = pando_slot_new(c, "/disputed", 1 + i % 2, NULL);
+	CHECK_IS(pando_grant_take(grants[0], PATIENCE), PANDO_OK);
+	CHECK_IS(pando_grant_take(grants[1], PATIENCE), PANDO_OK);
+	CHECK(warnings.kinds[0] == 1);
+	CHECK_IS(pando_grant_ask(grants[2]), PANDO_OK);
+	CHECK_IS(pando_grant_try(grants[3]), PANDO_TIMED_OUT);
+	CHECK(warnings.kinds[0] == 2);
+	for (int i = 0; i < 4; i++)
+		pando_grant_free(grants[i]);
+	pando_set_log_callback(c, NULL, NULL);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 2) {
@@ -71,6 +96,7 @@ int main(int argc, char **argv)
 	CHECK_IS(pando_semaphore_resize(c, "/counted", 4, 0), PANDO_OK);
 	simultaneous_tries(c, "/counted", 0, 4);
 	try_behind_a_waiter(c);
+	other_limits_are_logged(c);
 	try_behind_a_stalled_contender(c);
 	pando_close(c);
 	return check_sum();

@@ -70,8 +70,8 @@ struct pando_grant *pando_write_lock_new(
  * again. */
 int pando_write_lock_to_read(struct pando_grant *grant);
 
-/* A semaphore with at most `leases` holders. All users must pass the same number. With 0, the limit is the one set by
- * pando_semaphore_resize, and follows later changes. */
+/* A semaphore with at most `leases` holders. All users must pass the same number; one that notices another logs a
+ * warning. With 0, the limit is the one set by pando_semaphore_resize, and follows later changes. */
 struct pando_grant *pando_semaphore_new(
 	struct pando *c, const char *path, int leases, const struct pando_grant_options *options);
 /* Stores that limit, from 1, in the node `path/count`. Lowering it takes no lease away from a holder. The result is
