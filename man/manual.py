@@ -7,6 +7,7 @@ import pathlib
 
 import from_headers
 import from_metrics
+import from_schema
 
 
 @functools.cache
@@ -15,4 +16,4 @@ def pages() -> dict[str, str]:
     texts = {path.name: path.read_text(encoding="utf-8") for path in sorted(pathlib.Path(__file__).parent.glob("*.md"))}
     texts.update(from_headers.expand({name: text for name, text in texts.items() if name.endswith(".3.md")}))
     texts["pando-metrics.7.md"] = from_metrics.expand(texts["pando-metrics.7.md"])
-    return texts
+    return {name: from_schema.expand(text) for name, text in texts.items()}

@@ -33,6 +33,7 @@ foreach name : man_names
   endif
 endforeach
 generator_inputs = files('manual.py', 'from_headers.py', 'from_metrics.py', '../daemon/admin/admin_metrics.c',
+  'from_schema.py', '../schema/gen.py', '../schema/keys.def', '../schema/wire.def',
   '../schema/errors.def', run_command('sh', '-c', 'cd "$0" && echo ../*/include/pando/*.h', meson.current_source_dir(),
     check: true).stdout().split())
 man_pages = custom_target('pages', input: man_sources, output: man_outputs, install: true, install_dir: man_dirs,
