@@ -122,7 +122,8 @@ static void reason(const struct metric_input *in, struct metric_value *ret)
 		standing_put_reason(in->status, ret->text);
 }
 
-/* In brackets, so that a collector never takes a single id for a number. */
+/* The letter keeps a collector from taking a single id for a number. Telegraf drops the whole reply if a value begins
+ * with a bracket, and the command of release 0.7.0 skips exactly one character. */
 static void voter_ids(const struct metric_input *in, struct metric_value *ret)
 {
 	ret->absent = true;
@@ -130,11 +131,9 @@ static void voter_ids(const struct metric_input *in, struct metric_value *ret)
 		const struct node_member *m = &in->status->members[i];
 		if (!m->votes || in->status->role == NODE_ALONE)
 			continue;
-		rt_buf_fmt(ret->text, "%s%u", ret->absent ? "[" : ",", m->server_id);
+		rt_buf_fmt(ret->text, "%s%u", ret->absent ? "v" : ",", m->server_id);
 		ret->absent = false;
 	}
-	if (!ret->absent)
-		rt_buf_char(ret->text, ']');
 }
 
 static void lines_wait(const struct metric_input *in, struct metric_value *ret)
@@ -333,7 +332,7 @@ static const struct metric metrics[] = {
 		"server's own addresses are compared.", 0, FN(lines_differ) },
 	{ "zk_pando_member_N_lines_differ", NULL,
 		"A member's zk_pando_lines_differ; 0 while it is away.", EACH, FN(member_lines_differ) },
-	{ "zk_pando_voters", NULL, "The ids of the members that vote now, as in [1,2,3].", METRIC_TEXT, FN(voter_ids) },
+	{ "zk_pando_voters", NULL, "The ids of the members that vote now, as in v1,2,3.", METRIC_TEXT, FN(voter_ids) },
 	{ "zk_pando_lines_wait", NULL,
 		"Why edited server lines have not changed the membership yet, if there is a reason.",
 		METRIC_TEXT, FN(lines_wait) },

@@ -113,9 +113,13 @@ class Member(Server):
     def words(self, word, patience=2.0):
         """The answer to a word, empty when there is none in time."""
         try:
-            return zkwire.four_letters(self.address, word, patience=patience)
+            text = zkwire.four_letters(self.address, word, patience=patience)
         except OSError:
             return ""
+        # Checked here, so that it covers every role and state that any test brings about. Release 0.7.0 fails it.
+        if word == "mntr" and text.startswith("zk_") and not self.real and "0.7.0" not in text.split("\n")[0]:
+            assert not zkwire.unparsable_metrics(text), zkwire.unparsable_metrics(text)
+        return text
 
     def metric(self, name):
         """A number of mntr, None when there is none."""

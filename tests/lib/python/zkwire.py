@@ -7,6 +7,7 @@ in order of arrival in `log`.
 """
 
 import collections
+import re
 import socket
 import struct
 import time
@@ -607,6 +608,11 @@ class Client:
     def drop(self):
         """Closes the socket only: the session lives on."""
         self.sock.close()
+
+
+def unparsable_metrics(text):
+    """The complete lines of a reply to mntr for which Telegraf would drop all of it."""
+    return [line for line in text.split("\n")[:-1] if line and not re.match(r"zk_\w[\w.-]*\t[\w.-]", line, re.ASCII)]
 
 
 def four_letters(address, word, tail=b"\n", patience=PATIENCE):

@@ -115,7 +115,7 @@ TEST(test_a_leader_tells_of_its_members)
 			       "zk_pando_member_3_lines_differ\t0\n"
 			       "zk_pando_member_4_lines_differ\t0\n"
 			       "zk_pando_member_5_lines_differ\t0\n"
-			       "zk_pando_voters\t[1,2,3,4]\n"
+			       "zk_pando_voters\tv1,2,3,4\n"
 			       "zk_pando_member_1_state\tsynced\n"
 			       "zk_pando_member_1_state_code\t0\n"
 			       "zk_pando_member_1_lag\t0\n"

@@ -73,9 +73,7 @@ def mntr(t, s):
         c.must("create", root + "/d", b"x" * 1000)
         c.must("get", root, True)
         text = s.word("mntr")
-        for line in text.splitlines():
-            # Telegraf gives up at the first line that begins with anything else
-            t.ok(re.match(r"zk_\S+\t[\w.-]", line) or not line, "a key, a tab, a value: %r" % line)
+        t.eq(zkwire.unparsable_metrics(text), [], "lines that are not a key, a tab and a value")
         value = fields(text, "\t")
         wanted = ("version server_state avg_latency min_latency max_latency packets_received "
                   "packets_sent num_alive_connections outstanding_requests znode_count watch_count "
