@@ -87,6 +87,7 @@ struct srv_ring {
 	uint64_t bytes;
 	uint64_t counted; /* at least as many */
 	int64_t floor;
+	bool replays;
 	uint64_t first;
 	uint64_t count;
 	uint64_t cap; /* of chunks, a power of two */
@@ -106,6 +107,7 @@ struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zx
 {
 	struct srv_ring *r = rt_alloc(sizeof *r);
 	*r = (struct srv_ring){ .max_bytes = max_bytes, .hash_seed = hash_seed, .floor = zxid };
+	r->replays = max_bytes > 0;
 	r->bucket_count = 64;
 	while (r->bucket_count < BUCKETS_MAX && r->bucket_count < max_bytes / BYTES_PER_BUCKET)
 		r->bucket_count *= 2;
@@ -130,6 +132,7 @@ void srv_ring_free(struct srv_ring *r)
 void srv_ring_resize(struct srv_ring *r, uint64_t max_bytes) { r->max_bytes = max_bytes; }
 
 int64_t srv_ring_floor(const struct srv_ring *r) { return r->floor; }
+bool srv_ring_replays(const struct srv_ring *r) { return r->replays; }
 uint64_t srv_ring_hash_seed(const struct srv_ring *r) { return r->hash_seed; }
 uint64_t srv_ring_bytes(const struct srv_ring *r) { return r->bytes; }
 

@@ -24,6 +24,9 @@ void srv_ring_add(struct srv_ring *r, const struct feed_batch *batch);
 
 /* Everything above this zxid is in it. */
 int64_t srv_ring_floor(const struct srv_ring *r);
+/* Whether a client that reconnects is told what it has missed. A ring that was created with a size of 0 only keeps the
+ * latest changes, for the time that it takes to register watches. */
+bool srv_ring_replays(const struct srv_ring *r);
 uint64_t srv_ring_hash_seed(const struct srv_ring *r);
 uint64_t srv_ring_bytes(const struct srv_ring *r); /* of memory */
 /* The entries of an ACL that a reader of the path's past must pass, for those that have ended there from the zxid on.

@@ -479,7 +479,8 @@ static bool begin(struct slice *q, int32_t op, struct rt_reader *body)
 	r->lists[LIST_RECURSIVE] = span_of(q->body, m.persistent_recursive_watches);
 	int64_t from = m.relative_zxid < q->s->zxid ? m.relative_zxid : q->s->zxid;
 	q->r = r;
-	judge_all(q, ARM, from, from >= srv_ring_floor(q->s->config.ring));
+	bool may_replay = from == q->s->zxid || srv_ring_replays(q->s->config.ring);
+	judge_all(q, ARM, from, may_replay && from >= srv_ring_floor(q->s->config.ring));
 	r->filter = r->exact ? srv_ring_filter_new(q->s->config.ring, from) : NULL;
 	return true;
 }

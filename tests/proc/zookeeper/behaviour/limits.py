@@ -166,7 +166,7 @@ def watches_by_budget(t):
 
 @limit("what is remembered for those who come back")
 def history(t):
-    with start(t, watchHistoryBytes=0) as s, s.client() as c:
+    with start(t, watchHistoryBytes=1) as s, s.client() as c:
         zxid = c.call("create", "/a").zxid
         for _ in range(4000):  # more than the one chunk that there always is
             c.send("set", "/a")
@@ -174,6 +174,19 @@ def history(t):
             c.recv()
         c.must("set_watches", zxid, data=["/a"])
         met(t, s, "zk_pando_watch_replays_short")
+
+
+@limit("nothing is replayed with watchHistoryBytes=0")
+def no_history(t):
+    for size, paths in (1, ["/jobs/a", "/jobs/a"]), (0, ["/jobs"]):
+        with start(t, watchHistoryBytes=size) as s, s.client() as c:
+            c.must("create", "/jobs")
+            zxid = c.call("create", "/jobs/a").zxid
+            c.must("delete", "/jobs/a")
+            c.must("create", "/jobs/a")
+            c.must("set_watches2", zxid, recursive=["/jobs"])
+            c.must("create", "/jobs/b")
+            t.eq([path for _, path in c.take_events()], paths + ["/jobs/b"], "the events with %d" % size)
 
 
 @limit("identities of a connection")
