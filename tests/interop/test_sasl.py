@@ -4,6 +4,7 @@ command, which is libpando, against ZooKeeper."""
 
 import logging
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
@@ -140,15 +141,37 @@ def short_names(t, realm):
 
 
 def bad_keytabs(t, realm):
-    """MIT Kerberos leaks a principal on these paths, so a sanitizer must not look for leaks."""
     module = realm.login_module(SERVICE)
     for what, wrong in (("missing", module.replace(".keytab", ".gone")),
                         ("of another principal", module.replace(realm.keytab(SERVICE), realm.keytab(USER)))):
         jaas = write(realm, "bad.conf", "Server { %s };" % wrong)
         done = subprocess.run([pandotest.Pandod.path, "--check", "-D%s=%s" % (JAAS, jaas)], capture_output=True,
-                              text=True, check=False, env=dict(os.environ, LSAN_OPTIONS="detect_leaks=0"))
+                              text=True, check=False)
         t.ok(done.returncode == 1 and "cannot use principal " + SERVICE in done.stderr,
              "a keytab that is %s: %s" % (what, done.stderr))
+
+
+def key_versions(t, realm):
+    service, tickets = "coord/typed.test", realm.kinit(USER)
+    realm.run("kadmin.local", text="addprinc -pw right -kvno 3 %s\n" % service)
+
+    def write_keytab(password):
+        pathlib.Path(realm.keytab(service)).unlink(missing_ok=True)
+        realm.run("ktutil", text="rkt %s\naddent -password -p %s -k 1 -e aes256-cts-hmac-sha1-96\n%s\nwkt %s\n"
+                  % (realm.keytab(OTHER_SERVICE), service, password, realm.keytab(service)))
+
+    def statuses():
+        return [pando(server, "--kerberos-service", name, "whoami", KRB5CCNAME=tickets)[0]
+                for name in (service, OTHER_SERVICE)]
+
+    write_keytab("right")
+    module = "Server { %s };" % realm.login_module(service)
+    with t.server({JAAS: write(realm, "typed.conf", module)}) as server:
+        t.eq(statuses(), [0, 7], "its own principal, and another of the keytab")
+        write_keytab("wrong")
+        t.eq(statuses(), [7, 7], "with a wrong key")
+        write(realm, "typed.conf", module.replace("%s@%s" % (service, kdc.REALM), "*"))
+        t.eq(statuses(), [7, 0], "with any principal")
 
 
 def zookeeper_with(realm, module):
@@ -187,6 +210,7 @@ def main():
         runner.run("short names and a superuser", short_names, realm)
         runner.run("the replay cache needs only the data directory", replay_cache, realm)
         runner.run("an unusable keytab stops the start", bad_keytabs, realm)
+        runner.run("a key with another version number than the KDC's", key_versions, realm)
         runner.run("libpando against ZooKeeper", against_zookeeper, realm)
     runner.finish()
 

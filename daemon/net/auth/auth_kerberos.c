@@ -3,6 +3,7 @@
 #include <gssapi/gssapi_ext.h>
 #include <gssapi/gssapi_krb5.h>
 #include <krb5.h>
+#include <stdio.h>
 
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
@@ -15,43 +16,101 @@ static char *copy_text(struct rt_slice text)
 	return copy;
 }
 
-static int explain(OM_uint32 major, OM_uint32 minor, const char *principal, const char *keytab,
-	struct rt_err *ret_err)
+/* One call of kerberos_acquire. */
+struct acquisition {
+	char *principal, *keytab;
+	gss_cred_id_t credential;
+	struct rt_err *err;
+};
+
+static int explain(const struct acquisition *a, struct rt_slice cause)
 {
-	OM_uint32 ignored, more = 0;
+	return rt_err_set(a->err, PANDO_EINVAL,
+		"cannot use principal %s from %s: %.*s; check that pandod's user can read the keytab, "
+		"and that klist -k lists the principal",
+		a->principal, *a->keytab != '\0' ? a->keytab : "the default keytab", (int)cause.len,
+		(const char *)cause.p);
+}
+
+/* Accepts tickets for every key in a keytab, or with "" in the default one. */
+static int acquire_all(struct acquisition *a, const char *keytab)
+{
+	gss_key_value_element_desc element = { "keytab", keytab };
+	gss_key_value_set_desc store = { 1, &element };
+	OM_uint32 minor = 0, ignored, more = 0;
+	OM_uint32 major = gss_acquire_cred_from(&minor, GSS_C_NO_NAME, GSS_C_INDEFINITE,
+		gss_mech_set_krb5, GSS_C_ACCEPT, *keytab != '\0' ? &store : GSS_C_NO_CRED_STORE,
+		&a->credential, NULL, NULL);
+	if (major == GSS_S_COMPLETE)
+		return 0;
 	gss_buffer_desc text = GSS_C_EMPTY_BUFFER;
 	bool known = gss_display_status(&ignored, minor != 0 ? minor : major,
 			     minor != 0 ? GSS_C_MECH_CODE : GSS_C_GSS_CODE, GSS_C_NO_OID, &more,
 			     &text) == GSS_S_COMPLETE;
-	rt_err_set(ret_err, PANDO_EINVAL,
-		"cannot use principal %s from %s: %.*s; check that pandod's user can read the keytab, "
-		"and that klist -k lists the principal",
-		principal, *keytab != '\0' ? keytab : "the default keytab", (int)text.length,
-		known ? (const char *)text.value : "");
+	int result = explain(a, known ? rt_slice_of(text.value, text.length) : rt_slice_str(""));
 	gss_release_buffer(&ignored, &text);
-	return PANDO_EINVAL;
+	return result;
+}
+
+static krb5_error_code copy_keys(
+	krb5_context context, krb5_const_principal principal, krb5_keytab from, krb5_keytab to)
+{
+	krb5_kt_cursor cursor;
+	krb5_keytab_entry entry;
+	bool has_any = false;
+	krb5_error_code code = krb5_kt_start_seq_get(context, from, &cursor);
+	if (code != 0)
+		return code;
+	while (code == 0 && (code = krb5_kt_next_entry(context, from, &entry, &cursor)) == 0) {
+		if (krb5_principal_compare(context, entry.principal, principal)) {
+			code = krb5_kt_add_entry(context, to, &entry);
+			has_any = true;
+		}
+		krb5_free_keytab_entry_contents(context, &entry);
+	}
+	krb5_kt_end_seq_get(context, from, &cursor);
+	return code != KRB5_KT_END ? code : has_any ? 0 : KRB5_KT_NOTFOUND;
+}
+
+/* Given a name, MIT Kerberos tries only the key with the ticket's version number, which a keytab from ktutil often has
+ * wrong. Java accepts such a keytab. Without a name MIT tries every key, so it gets a keytab in memory that has only
+ * this principal's. That lives until the credential is released. */
+static int acquire_one(struct acquisition *a)
+{
+	static unsigned long long serial;
+	char name[40];
+	(void)snprintf(name, sizeof name, "MEMORY:pandod-%llu", serial++);
+	krb5_context context = NULL;
+	krb5_principal principal = NULL;
+	krb5_keytab all = NULL, own = NULL;
+	krb5_error_code code = krb5_init_context(&context);
+	code = code ?: krb5_parse_name(context, a->principal, &principal);
+	if (code == 0)
+		code = *a->keytab != '\0' ? krb5_kt_resolve(context, a->keytab, &all)
+					  : krb5_kt_default(context, &all);
+	code = code ?: krb5_kt_resolve(context, name, &own);
+	code = code ?: copy_keys(context, principal, all, own);
+	const char *cause = krb5_get_error_message(context, code);
+	int result = code == 0 ? acquire_all(a, name) : explain(a, rt_slice_str(cause));
+	krb5_free_error_message(context, cause);
+	if (own != NULL)
+		krb5_kt_close(context, own);
+	if (all != NULL)
+		krb5_kt_close(context, all);
+	krb5_free_principal(context, principal);
+	krb5_free_context(context);
+	return result;
 }
 
 int kerberos_acquire(struct rt_slice principal, struct rt_slice keytab, gss_cred_id_t *ret,
 	struct rt_err *ret_err)
 {
-	char *name_text = copy_text(principal), *path = copy_text(keytab);
-	gss_buffer_desc name_buffer = { principal.len, name_text };
-	gss_key_value_element_desc element = { "keytab", path };
-	gss_key_value_set_desc store = { 1, &element };
-	gss_name_t name = GSS_C_NO_NAME;
-	OM_uint32 major = GSS_S_COMPLETE, minor = 0, ignored;
-	*ret = GSS_C_NO_CREDENTIAL;
-	if (!rt_slice_is(principal, "*"))
-		major = gss_import_name(&minor, &name_buffer, GSS_KRB5_NT_PRINCIPAL_NAME, &name);
-	if (major == GSS_S_COMPLETE)
-		major = gss_acquire_cred_from(&minor, name, GSS_C_INDEFINITE, gss_mech_set_krb5,
-			GSS_C_ACCEPT, keytab.len > 0 ? &store : GSS_C_NO_CRED_STORE, ret, NULL,
-			NULL);
-	int result = major == GSS_S_COMPLETE ? 0 : explain(major, minor, name_text, path, ret_err);
-	gss_release_name(&ignored, &name);
-	rt_free(name_text);
-	rt_free(path);
+	struct acquisition a = { copy_text(principal), copy_text(keytab), GSS_C_NO_CREDENTIAL,
+		ret_err };
+	int result = rt_slice_is(principal, "*") ? acquire_all(&a, a.keytab) : acquire_one(&a);
+	*ret = a.credential;
+	rt_free(a.principal);
+	rt_free(a.keytab);
 	return result;
 }
 
