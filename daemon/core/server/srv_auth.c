@@ -31,6 +31,13 @@ bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes)
 
 bool srv_conn_is_super(const struct srv_conn *c) { return caller_of(conn_identities(c)).is_super; }
 
+/* Whether a port acts in the server's name. A caller who is the super user has a third identity besides that and its
+ * address: the login that made it so. */
+static bool is_server_itself(const struct srv_conn *c)
+{
+	return c->for_caller && srv_conn_is_super(c) && conn_identities(c).count == 2;
+}
+
 bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 {
 	const char *required = s->config.auth.required_schemes;
@@ -38,7 +45,7 @@ bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 		return false;
 	/* An account's login is a digest login too, and the super user needs no account. */
 	c->auth.logged_in =
-		conn_has_scheme_among(c, required) ||
+		conn_has_scheme_among(c, required) || is_server_itself(c) ||
 		(list_contains(required, rt_slice_str("digest")) &&
 			conn_has_scheme_among(c, ACCOUNT_SCHEME)) ||
 		(list_contains(required, rt_slice_str(ACCOUNT_SCHEME)) && srv_conn_is_super(c));

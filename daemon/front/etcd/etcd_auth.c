@@ -73,11 +73,13 @@ static void on_written(struct port_request *request, struct port_reply *reply)
 		succeed(call);
 }
 
-static void write_node(struct rpc *call, struct arena *arena, const char *path,
-	const struct etcd_super_node *old, struct rt_slice text)
+struct port_frame auth_write_frame(
+	const char *path, const struct etcd_super_node *old, struct rt_slice text)
 {
 	struct port_frame frame = port_frame_new(text.len);
-	struct rt_slice acl = ARENA_ENCODE(arena, wire_acl, POLICY_NODE_RIGHTS,
+	struct arena arena;
+	arena_init(&arena);
+	struct rt_slice acl = ARENA_ENCODE(&arena, wire_acl, POLICY_NODE_RIGHTS,
 		{ rt_slice_str(POLICY_SUPER), rt_slice_str("") });
 	RT_PUT(&frame.bytes, wire_delegation, .if_mzxid = -1,
 		.op = old->exists ? WIRE_OP_SET_DATA : WIRE_OP_CREATE);
@@ -86,8 +88,8 @@ static void write_node(struct rpc *call, struct arena *arena, const char *path,
 	else
 		RT_PUT(&frame.bytes, wire_create_request, .path = rt_slice_str(path), .data = text,
 			.acl = { acl.p, acl.len, 1 });
-	call->writing = true;
-	port_send_frame(call->login, WIRE_OP_PANDO_DELEGATED, frame, &call->request, on_written);
+	arena_done(&arena);
+	return frame;
 }
 
 static void write_change(struct rpc *call, struct auth_edit *e, const struct etcd_access *old)
@@ -109,9 +111,13 @@ static void write_change(struct rpc *call, struct auth_edit *e, const struct etc
 		rt_buf_fmt(&text, "pando: %s%c", error.what, '\0');
 		rpc_finish(call, ETCD_STATUS(FAILED_PRECONDITION, (const char *)text.p));
 	} else {
-		write_node(call, e->arena, e->changes_roles ? POLICY_PATH : ACCOUNTS_PATH,
-			e->changes_roles ? &old->policy : &old->accounts,
-			rt_slice_of(text.p, text.len));
+		struct port_frame frame =
+			auth_write_frame(e->changes_roles ? POLICY_PATH : ACCOUNTS_PATH,
+				e->changes_roles ? &old->policy : &old->accounts,
+				rt_slice_of(text.p, text.len));
+		call->writing = true;
+		port_send_frame(
+			call->login, WIRE_OP_PANDO_DELEGATED, frame, &call->request, on_written);
 	}
 	rt_buf_done(&text);
 }

@@ -53,12 +53,9 @@ static struct rt_slice token_of(
 	return counts ? metadata->authorization : metadata->token;
 }
 
-static struct etcd_status log_in(struct rpc *call, const struct rpc_metadata *metadata)
+static struct etcd_status log_in(
+	struct rpc *call, struct rt_slice token, struct rt_slice credential)
 {
-	if (call->method->ignores_token)
-		return ETCD_OK;
-	struct rt_slice credential = metadata->credential;
-	struct rt_slice token = token_of(&call->etcd->options, metadata);
 	struct rt_buf decoded;
 	rt_buf_init(&decoded, token.len);
 	bool valid = token.len == 0 || read_token(&call->etcd->options, token, &decoded);
@@ -72,6 +69,43 @@ static struct etcd_status log_in(struct rpc *call, const struct rpc_metadata *me
 		explicit_bzero(decoded.p, decoded.len);
 	rt_buf_done(&decoded);
 	return !valid ? ETCD_INVALID_TOKEN : call->login == NULL ? ETCD_TOO_MANY_REQUESTS : ETCD_OK;
+}
+
+static void clean_token(struct rpc *call)
+{
+	rt_blob_unref(call->state);
+	call->state = NULL;
+	call->clean = NULL;
+}
+
+static void log_in_again(struct rpc *call)
+{
+	struct etcd_status status =
+		log_in(call, rt_blob_slice(call->state), (struct rt_slice){ 0 });
+	clean_token(call);
+	if (status.code == GRPC_OK)
+		rpc_set_busy(call, false);
+	else
+		rpc_finish(call, status);
+}
+
+static struct etcd_status begin_login(struct rpc *call, const struct rpc_metadata *metadata)
+{
+	struct rt_slice token = token_of(&call->etcd->options, metadata), none = { 0 };
+	/* Another member may have created the key a moment ago. */
+	if (etcd_token_is_sealed(token) && !call->method->login_is_optional &&
+		!token_key_is_known(call->etcd)) {
+		call->state = rt_blob_new(token);
+		call->clean = clean_token;
+		call->kept_bytes += token.len;
+		call->busy = true;
+		token_key_await(call, false, log_in_again);
+		return ETCD_OK;
+	}
+	struct etcd_status status = log_in(call, token, metadata->credential);
+	if (status.code == GRPC_UNAUTHENTICATED && call->method->login_is_optional)
+		return log_in(call, none, none);
+	return status;
 }
 
 static struct etcd_status admit(struct rpc *call, const struct rpc_metadata *metadata)
@@ -92,10 +126,8 @@ static struct etcd_status admit(struct rpc *call, const struct rpc_metadata *met
 		call->kept_bytes = metadata->authority.len;
 	}
 	struct etcd_status status = set_deadline(call, metadata->timeout);
-	if (status.code == GRPC_OK)
-		status = log_in(call, metadata);
-	if (status.code == GRPC_UNAUTHENTICATED && call->method->login_is_optional)
-		return log_in(call, &(struct rpc_metadata){ 0 });
+	if (status.code == GRPC_OK && !call->method->ignores_token)
+		status = begin_login(call, metadata);
 	return status;
 }
 
@@ -169,6 +201,7 @@ static void release(struct rpc *call, enum grpc_code code)
 	evtimer_del(&call->deadline);
 	if (call->clean != NULL)
 		call->clean(call);
+	token_key_cancel(call);
 	port_cancel(&call->request);
 	port_watcher_free(call->watcher);
 	port_login_put(call->login);

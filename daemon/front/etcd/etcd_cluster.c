@@ -231,14 +231,8 @@ static bool put_token(const struct rpc *call, struct rt_buf *out)
 	return good;
 }
 
-static void on_logged_in(struct rpc *call, struct arena *arena, struct port_reply *reply)
+static void answer_with_token(struct rpc *call)
 {
-	if (port_refuses_caller(reply->err)) {
-		rpc_finish(call, ETCD_LOGIN_FAILED);
-		return;
-	}
-	if (reply->err == ZK_CONNECTION_LOSS && !rpc_expect_ok(call, reply))
-		return;
 	struct rt_buf token;
 	rt_buf_init(&token, SIZE_MAX);
 	if (!put_token(call, &token)) {
@@ -247,12 +241,29 @@ static void on_logged_in(struct rpc *call, struct arena *arena, struct port_repl
 				"pando: OpenSSL cannot encrypt the token; check its configuration"));
 		return;
 	}
+	struct arena arena;
+	arena_init(&arena);
 	Etcdserverpb__AuthenticateResponse *out =
-		ARENA_NEW(arena, etcdserverpb__authenticate_response);
-	out->header = rpc_header(call, arena, call->etcd->revision);
-	out->token = arena_text(arena, rt_slice_of(token.p, token.len));
+		ARENA_NEW(&arena, etcdserverpb__authenticate_response);
+	out->header = rpc_header(call, &arena, call->etcd->revision);
+	out->token = arena_text(&arena, rt_slice_of(token.p, token.len));
 	wipe(&token);
 	rpc_answer(call, &out->base);
+	arena_done(&arena);
+}
+
+static void on_logged_in(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (port_refuses_caller(reply->err)) {
+		rpc_finish(call, ETCD_LOGIN_FAILED);
+		return;
+	}
+	if (reply->err == ZK_CONNECTION_LOSS && !rpc_expect_ok(call, reply))
+		return;
+	if (*port_login_token(call->login) != '\0' || token_key_is_known(call->etcd))
+		answer_with_token(call);
+	else
+		token_key_await(call, true, answer_with_token);
 }
 
 void handle_cluster_authenticate(struct rpc *call, struct arena *arena, const void *request)

@@ -87,6 +87,7 @@ struct rpc {
 	const struct method *method;
 	struct port_client *client;
 	struct port_login *login;
+	struct token_key_wait *key_wait;
 	char *authority; /* if the method needs it */
 	struct rt_list link;
 	struct event deadline;
@@ -221,6 +222,22 @@ void kv_txn_require_created(
 void kv_txn_then(struct arena *arena, Etcdserverpb__TxnRequest *txn, const void *request);
 /* A deletion of one key. */
 Etcdserverpb__DeleteRangeRequest *kv_txn_delete(struct arena *arena, struct rt_slice key);
+
+/* ---- etcd_auth.c ---- */
+
+/* A PANDO_DELEGATED request that replaces the accounts or the policy, provided that they are still `old`. */
+struct port_frame auth_write_frame(
+	const char *path, const struct etcd_super_node *old, struct rt_slice text);
+
+/* ---- etcd_token_key.c ---- */
+
+/* Whether this member has the key that encrypts tokens. */
+bool token_key_is_known(const struct etcd *etcd);
+/* Waits until this member has the key, if the ensemble has one. With `creates`, the ensemble gets one unless its
+ * feature version is too low. Then it calls `next`, or ends the call with an error. */
+void token_key_await(struct rpc *call, bool creates, rpc_step_fn *next);
+/* Stops waiting, if the call does. */
+void token_key_cancel(struct rpc *call);
 
 /* ---- etcd_lock.c ---- */
 

@@ -22,6 +22,7 @@ if with_etcd
     'etcd_grpc_stream.c', 'etcd_json.c', 'etcd_kv.c', 'etcd_lease.c', 'etcd_lock.c', 'etcd_metadata.c',
     'etcd_methods.c', 'etcd_protobuf.c', 'etcd_reply.c', 'etcd_status.c', 'etcd_txn.c', 'etcd_watch.c',
     'etcd_bridge.c', 'etcd_hash.c', 'etcd_probes.c', 'etcd_snapshot.c', 'etcd_token.c', 'etcd_auth.c',
+    'etcd_token_key.c',
     'etcd_auth_edit.c', 'etcd_hasher.c', 'etcd_permission.c', 'etcd_range_stream.c',
     include_directories: root_inc, dependencies: etcd_deps)
 else

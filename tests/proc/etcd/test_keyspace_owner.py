@@ -2,6 +2,7 @@
 """Who gets a new keyspace, and what strangers and readers cannot do to one."""
 
 import base64
+import concurrent.futures
 import json
 import pathlib
 import subprocess
@@ -167,13 +168,13 @@ def no_quota_lies_in_wait(t):
 
 
 def tokens_hide_passwords(t):
-    """Those of logins that are no accounts; the table of callers has the rest."""
+    """Those of logins that are no accounts, which race to create the key. The table of callers has the rest."""
     with etcd_cluster.PandoCluster({logins.SUPER_DIGEST: logins.digest_id(SUPER), **OWNED}) as cluster:
         first, *others = cluster
 
-        def token_of(login):
+        def token_of(member, login):
             body = json.dumps(dict(zip(("name", "password"), login.split(":"))))
-            return first.gateway.request("POST", "/v3/auth/authenticate", body=body).json["token"]
+            return member.gateway.request("POST", "/v3/auth/authenticate", body=body).json["token"]
 
         def put(member, token):
             return member.gateway.request("POST", "/v3/kv/put", {"Authorization": token}, '{"key": "L2s="}').status
@@ -183,9 +184,10 @@ def tokens_hide_passwords(t):
             for member in others:
                 expect(t, pando(member, "sync"), 0)
 
-        old = token_of(OWNER)
-        set_mode("optional")
-        tokens = {login: token_of(login) for login in (SUPER, OWNER, TYPO)}
+        old = "pando." + b64(OWNER.encode())
+        t.eq(put(first, "pando_sealed.AAAA"), 401, "while there is no key")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            tokens = dict(zip((SUPER, OWNER, TYPO), pool.map(token_of, cluster, (SUPER, OWNER, TYPO))))
         t.eq([login for login, token in tokens.items() if login.encode() in base64.b64decode(token.split(".")[1])], [],
              "passwords in tokens")
         sealed = tokens[SUPER]
