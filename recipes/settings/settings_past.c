@@ -10,10 +10,11 @@
 #include <string.h>
 
 #include "common/policy/acl_list.h"
+#include "common/settings/settings_acl.h"
+#include "common/settings/settings_record.h"
 #include "common/settings/spring_root.h"
 #include "recipes/rc_int.h"
-#include "recipes/settings/settings_acl.h"
-#include "recipes/settings/settings_record.h"
+#include "recipes/settings/settings_prune.h"
 
 /* --- writing a change ------------------------------------------------------------------------- */
 
@@ -149,7 +150,7 @@ static bool has_change(const struct work *w, int64_t number)
 
 static int changes_listed(struct work *w, const struct pando_reply *reply)
 {
-	w->changes = record_numbers(reply, w->newest, &w->count);
+	w->changes = record_numbers(reply->names, reply->names_count, w->newest, &w->count);
 	if (w->changes == NULL)
 		return PANDO_NO_MEMORY;
 	w->phase = READ_CHANGES;

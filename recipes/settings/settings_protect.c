@@ -1,11 +1,12 @@
 /* Closing the records of a history to those who may not read their layers: for layers that were closed after a change,
  * and for records of libraries that made them all open. A record never gains a reader. */
+#include <pando/settings.h>
 #include <stdlib.h>
 
 #include "common/policy/acl_list.h"
+#include "common/settings/settings_acl.h"
+#include "common/settings/settings_record.h"
 #include "recipes/rc_int.h"
-#include "recipes/settings/settings_acl.h"
-#include "recipes/settings/settings_record.h"
 
 struct protect {
 	struct rc_op op;
@@ -60,7 +61,7 @@ static bool take_answer(struct protect *p, const struct pando_reply *reply)
 {
 	bool good = true, exists = reply->result == PANDO_OK;
 	if (p->phase == LIST) {
-		p->changes = record_numbers(reply, INT64_MAX, &p->count);
+		p->changes = record_numbers(reply->names, reply->names_count, INT64_MAX, &p->count);
 		p->phase = READ;
 		return p->changes != NULL;
 	}

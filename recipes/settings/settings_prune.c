@@ -15,9 +15,10 @@
 #include <time.h>
 
 #include "common/policy/acl_list.h"
+#include "common/settings/settings_acl.h"
+#include "common/settings/settings_record.h"
 #include "recipes/rc_int.h"
-#include "recipes/settings/settings_acl.h"
-#include "recipes/settings/settings_record.h"
+#include "recipes/settings/settings_prune.h"
 
 /* Every client can read a record of this size with the default jute.maxbuffer. */
 #define CUTOFF_BYTES_MAX ((size_t)900 * 1024)
@@ -116,7 +117,7 @@ static bool over_count(const struct prune *p, size_t index)
 
 static int records_listed(struct prune *p, const struct pando_reply *reply)
 {
-	p->changes = record_numbers(reply, INT64_MAX, &p->count);
+	p->changes = record_numbers(reply->names, reply->names_count, INT64_MAX, &p->count);
 	p->versions = calloc(p->count + 1, sizeof *p->versions);
 	p->bases = calloc(p->count + 1, sizeof *p->bases);
 	if (p->changes == NULL || p->versions == NULL || p->bases == NULL)

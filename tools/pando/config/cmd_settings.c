@@ -14,10 +14,10 @@
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/threaded.h"
-#include "tools/pando/config/config_author.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
 #include "tools/pando/config/spring_import.h"
+#include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/secrets/clear_copies.h"
 #include "tools/pando/lib/secrets/secrets.h"
 

@@ -6,7 +6,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"
-#include "tools/pando/config/config_author.h"
+#include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/node.h"

@@ -1,5 +1,5 @@
 /* The format of the history's records. Released libraries read it, so it can only be added to. */
-#include "recipes/settings/settings_record.h"
+#include "common/settings/settings_record.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -151,15 +151,16 @@ static int by_number(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
-int64_t *record_numbers(const struct pando_reply *listing, int64_t newest, size_t *ret_count)
+int64_t *record_numbers(
+	const char *const *names, size_t name_count, int64_t newest, size_t *ret_count)
 {
-	int64_t *changes = malloc((listing->names_count + 1) * sizeof *changes);
+	int64_t *changes = malloc((name_count + 1) * sizeof *changes);
 	if (changes == NULL)
 		return NULL;
 	size_t count = 0;
-	for (size_t i = 0; i < listing->names_count; i++) {
-		int64_t number = number_of(listing->names[i]);
-		if (strncmp(listing->names[i], "change-", 7) == 0 && number > 0 && number <= newest)
+	for (size_t i = 0; i < name_count; i++) {
+		int64_t number = number_of(names[i]);
+		if (strncmp(names[i], "change-", 7) == 0 && number > 0 && number <= newest)
 			changes[count++] = number;
 	}
 	qsort(changes, count, sizeof *changes, by_number);

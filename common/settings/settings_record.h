@@ -4,7 +4,7 @@
 #ifndef PANDO_SETTINGS_RECORD_H
 #define PANDO_SETTINGS_RECORD_H
 
-#include <pando/settings.h>
+#include <stdint.h>
 
 #include "common/settings/settings_layers.h"
 
@@ -47,10 +47,7 @@ int64_t number_of(const char *path);
 /* For free(). NULL without memory. */
 char *record_path(const char *root, int64_t change);
 /* The changes up to `newest` in a listing of ROOT/history, in ascending order, for free(). NULL without memory. */
-int64_t *record_numbers(const struct pando_reply *listing, int64_t newest, size_t *ret_count);
-
-/* Prunes by the limits stored under root, if there are any (settings_prune.c). As pando_settings_prune_async. */
-int settings_prune_by_stored_limits(struct pando *c, const char *root, int timeout_ms,
-	pando_settings_number_fn *done, void *arg);
+int64_t *record_numbers(
+	const char *const *names, size_t name_count, int64_t newest, size_t *ret_count);
 
 #endif

@@ -2,7 +2,7 @@
 #ifndef PANDO_SETTINGS_ACL_H
 #define PANDO_SETTINGS_ACL_H
 
-#include <pando/pando.h>
+#include <pando/types.h>
 
 /* What several ACLs have in common. Zeroed, it restricts nobody. */
 struct common_acl {

@@ -1,4 +1,4 @@
-#include "recipes/settings/settings_acl.h"
+#include "common/settings/settings_acl.h"
 
 #include <stdlib.h>
 
