@@ -9,7 +9,7 @@ const TONES = {
   'created': 'good', 'deleted': 'bad', 'changed': 'info', 'acl': 'warn', 'session-terminated': 'warn',
   'session-ended': 'bad',
 };
-const UNFOLDED_MAX = 100;
+export const UNFOLDED_MAX = 100;
 
 export const historyLink = path => h('a.name', { href: historyHref(path) }, unmasked(path));
 export const when = ({ time, zxid }) => h('span.nowrap', { title: `zxid ${hex(zxid)}` }, dateTime(time));
@@ -52,8 +52,9 @@ async function showValues(oldest, newest) {
 }
 
 /**
- * `rows` are [{key, changes}], where several changes, newest first, share a row. `actions` gives the buttons for the
- * oldest change of a row. `unfolded` has the keys of the rows that also show their changes, and toggle(key) changes it.
+ * `rows` are [{key, changes, total}], where `total` changes share a row: `changes` has the newest of them, and the
+ * oldest. `actions` gives the buttons for the oldest change of a row. `unfolded` has the keys of the rows that also
+ * show their changes, and toggle(key) changes it.
  */
 export function changesTable(rows, { actions = () => [], unfolded, toggle } = {}) {
   const cells = (changes, repeats) => {
@@ -64,10 +65,10 @@ export function changesTable(rows, { actions = () => [], unfolded, toggle } = {}
     [newest.path && button('Values', () => showValues(oldest, newest), { kind: 'quiet' }), actions(oldest)]];
   };
   const inner = change => cells([change]).with(2, h('span.dim', '↳'));
-  const linesOf = ({ key, changes }) => {
+  const linesOf = ({ key, changes, total }) => {
     if (changes.length === 1) return [cells(changes)];
-    const isOpen = unfolded.has(key), rest = changes.length - UNFOLDED_MAX;
-    const repeats = h('div', button(`${count(changes.length)} times since ${dateTime(changes.at(-1).time)}`,
+    const isOpen = unfolded.has(key), rest = total - UNFOLDED_MAX;
+    const repeats = h('div', button(`${count(total)} times since ${dateTime(changes.at(-1).time)}`,
       () => toggle(key), { kind: 'repeats', 'aria-expanded': String(isOpen) }));
     return [cells(changes, repeats), ...isOpen ? changes.slice(0, UNFOLDED_MAX).map(inner) : [],
       ...isOpen && rest > 0 ? [['', '', '', h('span.dim', `… and ${count(rest)} more; turn folding off`), '']] : []];

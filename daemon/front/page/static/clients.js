@@ -2,10 +2,10 @@
 // writes of all sessions, with their addresses and identities.
 import { attempt, get, mapRequests, urlOf } from './api.js';
 import { hex, identitiesOf } from './format.js';
+import { freshUntil } from './live.js';
 
 const FRESH_MS = 15000;
 const NEWEST = { order: 'newest', data: false, limit: 10 };
-const PAGES_MAX = 3;
 
 export class Clients {
   #signal;
@@ -31,22 +31,22 @@ export class Clients {
   // The session's own latest changes. It does not look beyond a gap, in which the client may have moved.
   async #changesOf(id, scope) {
     let page;
-    for (let i = 0; i < PAGES_MAX && (i === 0 || (page?.next && page.changes.length === 0)); i++) {
+    do {
       page = await this.historyOf(id, { scope, after: page?.next });
-    }
+    } while (page?.next && page.changes.length === 0);
     return page?.changes;
   }
 
   // A team may not see a session's events, but it sees who wrote the nodes in its own subtrees.
   async #read({ id, ephemerals: [node] }) {
-    const events = await this.#changesOf(id, 'session');
+    const began = performance.now(), events = await this.#changesOf(id, 'session');
     const changes = events ? await this.#changesOf(id, 'all')
       : node && (await attempt(get(urlOf('history/changes', node), NEWEST, this.#signal))).value?.changes;
     const own = [...events ?? [], ...changes ?? []]
       .filter(change => change.session === id && change.event !== 'session-terminated');
     return {
-      address: own.find(change => change.address)?.address, member: own[0]?.member, readAt: performance.now(),
-      logins: own.flatMap(identitiesOf),
+      address: own.find(change => change.address)?.address, member: own[0]?.member,
+      logins: own.flatMap(identitiesOf), dueAt: Math.max(performance.now() + FRESH_MS, freshUntil(began)),
     };
   }
 
@@ -57,7 +57,7 @@ export class Clients {
       .map(each => [hex(each.session_id), each]));
     this.#recorded = new Map(await mapRequests(sessions, async session => {
       const known = this.#recorded.get(session.id);
-      return [session.id, known?.readAt > performance.now() - FRESH_MS ? known : await this.#read(session)];
+      return [session.id, known?.dueAt > performance.now() ? known : await this.#read(session)];
     }));
     return sessions.map(session => {
       const connection = connections.get(session.id), { address, member, logins } = this.#recorded.get(session.id);

@@ -1,10 +1,10 @@
 // The past of a path: its commands, its changes, who held it as a lock, and the subtree as it was.
-import { attempt, get, isLeased, subtreesAt, urlOf } from './api.js';
+import { attempt, get, isLeased, request, subtreesAt, urlOf } from './api.js';
 import { ChangeList } from './changelist.js';
 import { changesTable, historyLink, omissions, showVersions, when, withSessionLink } from './changes.js';
 import { badge, button, card, field, h, note, patch, problem, sentence, sessionLink, table, whileBusy } from './dom.js';
 import { dateTime, hex, plural, unmasked } from './format.js';
-import { repeat } from './live.js';
+import { freshUntil, repeat, sleep } from './live.js';
 import { NUMBERED, holdsBadge } from './locks.js';
 import { historyHref, isWithin, parentOf, treeHref } from './paths.js';
 import { askToRestore, askToUndo } from './undo.js';
@@ -12,7 +12,8 @@ import { askToRestore, askToUndo } from './undo.js';
 const PERIOD_MS = 3000;
 const PAGE_ROWS = 50;
 const ROWS_SHOWN = 200;
-const COMMANDS_SHOWN = 8;
+const COMMANDS_TIMEOUT_MS = 300000;
+const TENURE_CHANGES = 10000; // as many as `pando why` reads
 const TENURES_SHOWN = 20;
 const KINDS = { '': 'Any', created: 'Created', changed: 'Data changed', acl: 'ACL changed', deleted: 'Deleted' };
 
@@ -31,9 +32,16 @@ function mayShowLock(lock, { path, before, after }) {
   return parentOf(path) === lock && isNumbered && owners.some(owner => owner !== '0x0');
 }
 
+const hasHeld = ({ state }) => state === 'holding' || state === 'ended';
+
+// Contenders that gave up can fill the first answer.
+async function readTenures(path, signal) {
+  const read = limit => get(urlOf('history/locks', path), { limit }, signal), first = await read();
+  return first.more && first.tenures.filter(hasHeld).length < TENURES_SHOWN ? read(TENURE_CHANGES) : first;
+}
+
 function tenuresCard({ tenures, hidden }) {
-  const held = tenures.filter(({ state }) => state === 'holding' || state === 'ended')
-    .slice(-TENURES_SHOWN).reverse();
+  const held = tenures.filter(hasHeld).slice(-TENURES_SHOWN).reverse();
   const row = tenure => [[h('span.name', unmasked(tenure.id.slice(0, 200)) || '(unnamed)'), ' ',
     tenure.shared && badge('shared')],
   isLeased(tenure.node, tenure.session) ? historyLink(tenure.node) : sessionLink(tenure.session),
@@ -88,7 +96,7 @@ export function historyView(root, signal) {
     onchange: () => { location.hash = historyHref(`/${input.value.trim().replace(/^\/+|\/+$/g, '')}`); },
   });
   const filter = filterForm(restart), unfolded = new Set();
-  let path, list, rowCount, searchOn, lock, commands, commandsZxid;
+  let path, list, rowCount, lock, commands, commandsZxid, commandsDue;
   root.append(h('div.page.stack', h('div.heading', h('h1', 'History'), head, input), choices, filter.element,
     comparison, body));
 
@@ -99,7 +107,7 @@ export function historyView(root, signal) {
     if (asked !== path) return;
     const restored = () => {
       close();
-      refresh();
+      onWritten();
     };
     patch(comparison, card([h('h2.grow', `Before ${dateTime(change.time)} (zxid ${hex(change.zxid)}) and now`),
       value?.differences.length > 0 && button('Restore…', () => askToRestore(asked, at, restored)),
@@ -108,7 +116,7 @@ export function historyView(root, signal) {
   }
 
   const undoButton = id =>
-    button('Undo', whileBusy(() => askToUndo(path, id, refresh)), { kind: 'quiet', title: `Undo ${id}` });
+    button('Undo', whileBusy(() => askToUndo(path, id, onWritten)), { kind: 'quiet', title: `Undo ${id}` });
 
   function changesCard() {
     const { rows } = list;
@@ -120,7 +128,7 @@ export function historyView(root, signal) {
       render();
     };
     const older = () => {
-      [rowCount, searchOn] = [Math.min(rowCount, rows.length) + PAGE_ROWS, true];
+      [rowCount, list.isSearching] = [Math.min(rowCount, rows.length) + PAGE_ROWS, true];
       refresh();
     };
     const searched = list.reached && `${plural(list.searched, 'change')} read, back to ${dateTime(list.reached)}`;
@@ -130,32 +138,51 @@ export function historyView(root, signal) {
         : note(!isComplete ? 'None found in what was read.'
           : list.searched > 0 ? 'None passes the filter.' : 'None recorded.'),
       omissions(list), list.isFull && note('The list is full. Set To in order to see older changes.'),
-      (list.hasOlder || rows.length > rowCount) && note(button('Show older', older)));
+      list.isSearching ? note('Searching older changes… ', button('Stop', () => { list.isSearching = false; }))
+        : (list.hasOlder || rows.length > rowCount) && note(button('Show older', older)));
   }
 
   const render = () => patch(body, lock && tenuresCard(lock), commands && commandsCard(commands, undoButton),
     changesCard());
 
+  // On a busy subtree the server reads hours of changes for this, so the rest of the view does not wait long for it.
+  async function readCommands(asked) {
+    const newest = asked.newestZxid, began = performance.now();
+    if (newest === commandsZxid || began < commandsDue) return;
+    commandsDue = Infinity;
+    const options = { signal, timeoutMs: COMMANDS_TIMEOUT_MS };
+    const { value } = await attempt(request(urlOf('history/commands', path), options));
+    if (asked !== list) return;
+    commandsDue &&= freshUntil(began);
+    if (value) [commands, commandsZxid] = [value.body, newest];
+  }
+
   const refresh = repeat(signal, PERIOD_MS, async () => {
     if (!list) return;
-    const asked = list, goesOn = searchOn;
-    searchOn = false;
-    const { failure } = await attempt(asked.update(rowCount, goesOn));
-    const isLock = asked.changes.some(change => mayShowLock(path, change));
-    const tenures = isLock && await attempt(get(urlOf('history/locks', path), {}, signal));
-    const newest = asked.changes[0]?.zxid;
-    const listed = newest !== commandsZxid
-      && await attempt(get(urlOf('history/commands', path), { limit: COMMANDS_SHOWN }, signal));
+    const asked = list;
+    let { failure } = await attempt(asked.update(rowCount));
+    const isLock = asked.rows.some(row => row.changes.some(change => mayShowLock(path, change)));
+    const tenures = isLock && await attempt(readTenures(path, signal));
+    if (asked === list && !failure) await Promise.race([readCommands(asked), sleep(PERIOD_MS)]);
     if (asked !== list) return;
-    if (listed.value) [commands, commandsZxid] = [listed.value, newest];
     lock = tenures.value;
+    while (asked === list && asked.isSearching && !failure) {
+      render();
+      ({ failure } = await attempt(asked.update(rowCount)));
+    }
+    if (asked !== list) return;
     if (failure) patch(body, problem(failure));
     else render();
   });
 
+  function onWritten() {
+    commandsDue = 0;
+    refresh();
+  }
+
   function restart() {
     [list, rowCount] = [new ChangeList(path, filter.read(), signal), PAGE_ROWS];
-    commands = commandsZxid = undefined;
+    commands = commandsZxid = commandsDue = undefined;
     unfolded.clear();
     patch(body);
     refresh();

@@ -9,6 +9,9 @@ const SILENCE_MS = 45000; // three of the server's heartbeats
 
 export const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
 
+/** When a search of the history that has just ended may be repeated, so that it costs the server little. */
+export const freshUntil = began => performance.now() + 20 * (performance.now() - began);
+
 async function untilVisible() {
   while (document.hidden) {
     await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }));
