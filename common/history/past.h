@@ -184,6 +184,9 @@ bool past_is_masked(const struct pando_past_node *node);
 /* How two versions of a node differ; one may be NULL. Versions and times do not count. */
 unsigned past_compare(const struct pando_past_node *from, const struct pando_past_node *to);
 
+/* Whether both are the same node, not deleted in between, and only its ACL may differ. Either may be NULL. */
+bool past_differs_only_in_acl(const struct pando_past_node *from, const struct pando_past_node *to);
+
 /* "created", "deleted", "changed" or "unknown", for bits that are not 0. Static. */
 const char *past_difference_name(unsigned what);
 
@@ -209,6 +212,7 @@ enum past_action {
 	PAST_KEEP_LEASED,    /* it is a key with a lease that it did not have then */
 	PAST_SKIP_CONTENDER, /* it was a key that contended for a lock */
 	PAST_KEEP_VERSION, /* it was created again with its old value, and its version stays lower */
+	PAST_KEEP_ACL, /* in an undo: it is newer than its parent's ACL, and has inherited that */
 	/* A conflict: a session has locked the key. The plan runs only if the user says to skip it. */
 	PAST_SKIP_HELD,
 	PAST_ACTIONS
@@ -219,6 +223,7 @@ struct past_step {
 	const char *path;
 	const struct pando_past_node *then, *now; /* one may be NULL */
 	bool follows_interim; /* an earlier step has given the node a temporary ACL */
+	bool is_recorded;     /* it writes a layer of a configuration; see past_config.h */
 	/* For a create or a set. Clients fence with versions, so a deleted node must not start again at 0. */
 	bool can_amend;
 	bool persists;             /* it is a container now, and was persistent */
@@ -287,14 +292,16 @@ static inline bool past_amends(const struct past_step *step)
 	return step->can_amend && past_needs_amend(step);
 }
 
-/* Plans the writes that turn `now` into `then`. Both need data and ACLs. Ephemeral nodes are never written, nor are
- * the leases and lock delays of a keyspace, whose nodes need their key_role. */
+/* Plans the writes that turn `now` into `then`. Both need data and ACLs. Of an ephemeral node, a contender, a lease
+ * or a lock delay, only the ACL is ever written. The nodes of a keyspace need their key_role. */
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
 	const struct past_state *now, unsigned flags);
 void past_plan_done(struct past_plan *plan);
 /* Adds the steps and counters of a plan for a separate subtree. `sum` starts zeroed, and `part` must outlive it. */
 void past_plan_append(struct past_plan *sum, const struct past_plan *part);
 
+/* Whether the step deletes a key that the next one creates again. One transaction must have both. */
+bool past_replaces_key(const struct past_step *step);
 /* Whether the step creates or sets a key, or creates a directory of a keyspace. It then also gives a key
  * past_key_owner and the flags of `then`, and creates the directories above that are missing. */
 bool past_is_key_write(const struct past_step *step);

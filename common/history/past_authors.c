@@ -150,9 +150,10 @@ void past_authors_add(struct past_authors *authors, const struct pando_change *c
 	const struct pando_fold *fold = change->fold;
 	const struct pando_past_node *node = change->after != NULL ? change->after : change->before;
 	bool is_key = node != NULL && node->key_role == PANDO_ROLE_KEY;
-	bool is_written = (is_key || past_interferes(change, false)) &&
-			  bsearch(&change->path, authors->paths, authors->path_count,
-				  sizeof *authors->paths, by_text) != NULL;
+	bool is_written =
+		(is_key || change->kind == PANDO_CHANGE_ACL || past_interferes(change, false)) &&
+		bsearch(&change->path, authors->paths, authors->path_count, sizeof *authors->paths,
+			by_text) != NULL;
 	/* Which nodes a fold of siblings has changed is unknown. */
 	if (fold != NULL)
 		authors->incomplete |= is_written ? fold->has_other_authors : fold->of_siblings;

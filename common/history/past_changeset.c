@@ -12,23 +12,6 @@ enum { CREATES = 1, DELETES = 2, CHANGES = 4, SYSTEM = 8 };
 
 /* ---- One changeset ---- */
 
-bool past_is_lasting(const struct pando_change *c)
-{
-	const struct pando_past_node *node = c->after != NULL ? c->after : c->before;
-	if (c->cause != PANDO_CAUSE_REQUEST || node == NULL || past_is_config_record(c))
-		return false;
-	enum node_class before = node_class_of(c->before), after = node_class_of(c->after);
-	if (node->key_role == PANDO_ROLE_DIRECTORY)
-		return c->kind == PANDO_CHANGE_ACL;
-	if (c->kind == PANDO_CHANGE_DELETED)
-		return node_is_durable(before) || before == NODE_LEASED;
-	if (node->stat->container && c->kind == PANDO_CHANGE_CREATED)
-		return past_names_its_nodes(c);
-	/* A leased key's heartbeats come through etcd's port, whose callers have no session. */
-	return before == after &&
-	       (node_is_durable(after) || (after == NODE_LEASED && c->session_id != 0));
-}
-
 void past_changeset_init(
 	struct past_changeset *changeset, struct past_id id, const struct pando_change *change)
 {
@@ -184,7 +167,7 @@ bool past_changeset_is_candidate(
 {
 	bool has_same_author = changeset->who.session_id != 0 &&
 			       changeset->who.session_id == newest->who.session_id;
-	return changeset->stands_apart &&
+	return (changeset->stands_apart || past_is_split_undo(newest->verb)) &&
 	       (changeset->system == 0 || changeset->system == PAST_QUOTA) &&
 	       (!has_same_author || changeset->verb != NULL ||
 		       past_changeset_kinds(changeset) == past_changeset_kinds(newest));
@@ -192,11 +175,10 @@ bool past_changeset_is_candidate(
 
 /* ---- The parents that clients make for themselves ---- */
 
-/* kazoo makes the parents of a lock as persistent nodes. */
 static bool is_parent_of_ephemeral(
 	const struct past_changesets *changesets, const struct pando_change *c)
 {
-	return past_is_bare_create(c) &&
+	return past_may_be_for_ephemeral(c) &&
 	       past_places_has(&changesets->parents, c->session_id, rt_slice_str(c->path));
 }
 
@@ -338,8 +320,7 @@ void past_changesets_end(struct past_changesets *changesets)
 void past_changesets_add(struct past_changesets *changesets, const struct pando_change *change)
 {
 	note_parents(changesets, change);
-	if (!past_is_lasting(change) || past_is_of_lock(change) ||
-		is_parent_of_ephemeral(changesets, change))
+	if (!past_is_lasting(change) || is_parent_of_ephemeral(changesets, change))
 		return;
 	bool is_system = !changesets->has_chroot && past_is_system_node(change->path);
 	if (is_system && past_system_of(change) == 0)

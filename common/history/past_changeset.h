@@ -33,9 +33,6 @@ struct past_changeset {
 	struct past_places paths; /* private: by whether it deleted them */
 };
 
-/* Whether a request has changed data. Locks and heartbeats do not count: they would hide every changeset. */
-bool past_is_lasting(const struct pando_change *change);
-
 /* Begins the changeset of this id and of the change's author. It does not count the change. */
 void past_changeset_init(
 	struct past_changeset *changeset, struct past_id id, const struct pando_change *change);

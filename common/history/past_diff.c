@@ -84,6 +84,15 @@ unsigned past_compare(const struct pando_past_node *from, const struct pando_pas
 	return what;
 }
 
+bool past_differs_only_in_acl(const struct pando_past_node *from, const struct pando_past_node *to)
+{
+	if (from == NULL || to == NULL || from->unreadable || to->unreadable ||
+		from->stat->czxid != to->stat->czxid)
+		return false;
+	unsigned what = past_compare(from, to);
+	return what == PAST_DIFF_ACL || what == PAST_DIFF_HIDDEN;
+}
+
 unsigned past_unknown(const struct past_difference *d)
 {
 	return (d->from != NULL ? d->from->unknown : 0) | (d->to != NULL ? d->to->unknown : 0);

@@ -208,7 +208,7 @@ bool past_extent_take(struct past_extent *e, const struct pando_change *change)
 		return false;
 	}
 	if (past_match_who(&e->changeset.who, change) != PAST_BY_OTHER &&
-		(change->after ?: change->before)->key_role != PANDO_ROLE_RESERVED)
+		past_class_of(change) != PAST_BOOKKEEPING)
 		take_own(e, change);
 	return true;
 }

@@ -13,6 +13,9 @@ enum {
 	CHANGESET_BYTES = 600,
 };
 
+/* How many changes are read beyond the newest changeset, and beyond the last changeset that is wanted. */
+enum { SEARCHED_MAX = 100000, TRAILING_MAX = 1000 };
+
 /* Groups nest: a client has a group for each kind of changeset, which has one for each session or terminal. */
 struct past_group {
 	size_t parent; /* its number, or 0 */
@@ -127,6 +130,22 @@ static void take(void *listing, const struct past_changeset *c)
 	group_add(l, source ?: alike, c, 1, c->first_ms);
 	l->total++;
 	rt_buf_done(&name);
+}
+
+bool past_listing_wants(struct past_listing *l, const struct pando_change *change, size_t bytes_max)
+{
+	const struct past_changesets *found = &l->changesets;
+	if (found->count == 0 || ++l->read % TRAILING_MAX != 0)
+		return true;
+	/* The changesets that are wanted may still grow, so their own changes cost nothing. */
+	size_t size = 0;
+	for (size_t i = 0; i < found->count && i < (l->is_ungrouped ? l->wanted : 1); i++)
+		size += past_changeset_size(found->all[i]);
+	bool is_recent = l->has_start || change->time_ms >= found->all[0]->last_ms - PAST_RECENT_MS;
+	size_t most = l->is_thorough && is_recent ? PAST_THOROUGH_MAX : SEARCHED_MAX;
+	bool is_spent = l->read > 2 * size + most || past_listing_bytes(l) > bytes_max;
+	l->has_given_up = is_spent && (is_recent || !l->is_thorough);
+	return !is_spent && (!l->is_ungrouped || found->count < l->wanted + TRAILING_MAX);
 }
 
 void past_listing_add(struct past_listing *l, const struct pando_change *change)

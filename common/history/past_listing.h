@@ -9,6 +9,8 @@
 
 /* How long before the newest changeset a mistake is looked for. */
 #define PAST_RECENT_MS INT64_C(7200000)
+/* How many changes a thorough search reads: hours of a busy ensemble. */
+#define PAST_THOROUGH_MAX 2000000
 
 /* Starts zeroed. */
 struct past_listing {
@@ -16,21 +18,28 @@ struct past_listing {
 	size_t wanted;        /* lines */
 	bool is_ungrouped;    /* the newest changesets, one by one */
 	bool only_candidates; /* see past_changeset_is_candidate */
+	bool is_thorough;
+	bool has_start; /* the changes are those since some point, and all count as recent */
 
 	struct past_changesets changesets; /* the newest, and those that are not grouped yet */
 
 	/* The result. */
 	struct past_changeset *lines; /* newest first */
 	size_t count;
-	size_t total; /* of the changesets, with those that have no line of their own */
+	size_t total;      /* of the changesets, with those that have no line of their own */
+	bool has_given_up; /* there were too many changes to read them all */
 
 	/* Private. */
 	void *index;
 	struct past_group **groups;
 	size_t group_count, group_bytes;
+	size_t read; /* changes beyond the newest changeset */
 	size_t kept; /* changesets, when they were last grouped */
 };
 
+/* Whether the search should go on to this change, given a bound on past_listing_bytes. Call it once for each. */
+bool past_listing_wants(
+	struct past_listing *listing, const struct pando_change *change, size_t bytes_max);
 /* Takes the changes newest first. After the last one, past_listing_end sets the result. */
 void past_listing_add(struct past_listing *listing, const struct pando_change *change);
 void past_listing_end(struct past_listing *listing);

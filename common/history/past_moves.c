@@ -37,7 +37,7 @@ static int by_id(const void *a, const void *b)
 void past_moves_add(struct past_moves *moves, const struct pando_change *change, bool is_moved_back)
 {
 	struct rt_slice path = rt_slice_str(change->path);
-	if ((change->before == NULL || change->after == NULL) && past_has_verb(change, "undo") &&
+	if ((change->before == NULL || change->after == NULL) && past_is_of_undo(change) &&
 		!past_places_has(&moves->undone, change->kind, path))
 		(void)past_places_add(&moves->undone,
 			change->after == NULL ? PANDO_CHANGE_CREATED : PANDO_CHANGE_DELETED, path);

@@ -1,6 +1,7 @@
 /* Planning a restore. The order of the writes is: deletes, children first; then creates and updates, parents first;
  * then the ACLs that would have forbidden those, or that admit new readers. Any prefix of that leaves a valid tree, in
- * which no value has more readers than it had then or has now, so a plan can be split. */
+ * which no value has more readers than it had then or has now, so a plan can be split. A key that is replaced is
+ * deleted just before it is created, so that it is never missing between two transactions. */
 #include <string.h>
 
 #include "common/history/past.h"
@@ -22,8 +23,9 @@ struct past_interim {
 /* What is known about one path of the diff. */
 struct entry {
 	size_t parent;
-	bool ignored; /* a system node, a lease or a lock delay */
-	bool left;    /* a key that is not written, or a directory that only such keys need */
+	bool ignored;    /* a system node, a lease or a lock delay */
+	bool left;       /* a key that is not written, or a directory that only such keys need */
+	bool resets_acl; /* although nothing else of it may be written */
 	bool has_left_child, has_wanted_child;
 	bool pinned;             /* it is ephemeral now, or has an ephemeral descendant */
 	bool blocked;            /* it is ephemeral now, or has an ephemeral ancestor */
@@ -110,6 +112,25 @@ static void prefer_amend(unsigned flags, struct past_difference *d)
 		d->what |= PAST_DIFF_DATA;
 }
 
+static bool are_keys(const struct pando_past_node *then, const struct pando_past_node *now)
+{
+	return has_role(then, PANDO_ROLE_KEY) && has_role(now, PANDO_ROLE_KEY);
+}
+
+/* To etcd's watchers, a key that was deleted and created again is another object. If they saw an update, Kubernetes
+ * would keep the dependants of the newer one. With the same value it is left, so that a restore can be repeated. */
+static void prefer_replacement(struct past_difference *d)
+{
+	if (are_keys(d->from, d->to) && !d->to->is_consul && d->what & PAST_DIFF_DATA &&
+		d->from->stat->czxid != d->to->stat->czxid)
+		d->what |= PAST_DIFF_TYPE;
+}
+
+bool past_replaces_key(const struct past_step *step)
+{
+	return step->action == PAST_DELETE && are_keys(step->then, step->now);
+}
+
 /* Why a key is not written; PAST_ACTIONS if it may be. */
 static enum past_action reason_to_leave(const struct past_difference *d)
 {
@@ -163,7 +184,11 @@ static void link_keyspace_entry(struct planner *p, size_t i)
 	struct entry *e = &p->entries[i];
 	e->ignored |= has_role(d->from, PANDO_ROLE_RESERVED) ||
 		      has_role(d->to, PANDO_ROLE_RESERVED);
+	e->resets_acl = !node_is_durable(node_class_of(d->to)) && !e->frozen &&
+			past_differs_only_in_acl(d->from, d->to) && !past_is_masked(d->from) &&
+			(!d->to->redacted || has_role(d->to, PANDO_ROLE_RESERVED));
 	disregard_lock(&p->diff[i]);
+	prefer_replacement(&p->diff[i]);
 	e->left = reason_to_leave(d) != PAST_ACTIONS ||
 		  (has_role(d->from, PANDO_ROLE_DIRECTORY) && d->to == NULL && e->has_left_child &&
 			  !e->has_wanted_child);
@@ -320,6 +345,8 @@ static void add_step(struct planner *p, enum past_action action, size_t i)
 static bool is_updated(const struct planner *p, size_t i, unsigned what)
 {
 	const struct entry *e = &p->entries[i];
+	if (e->resets_acl)
+		return p->diff[i].what & what;
 	return p->diff[i].what & what && is_wanted(&p->diff[i]) && !e->ignored && !e->blocked &&
 	       !e->deleted && !e->frozen;
 }
@@ -370,12 +397,20 @@ static void add_interim(struct planner *p, size_t i)
 	p->plan->steps[p->plan->step_count - 1].then = &m->node;
 }
 
+static bool is_deleted_late(const struct planner *p, size_t i)
+{
+	const struct entry *e = &p->entries[i];
+	return e->deleted && e->created && are_keys(p->diff[i].from, p->diff[i].to);
+}
+
 static void add_writes(struct planner *p)
 {
 	for (size_t i = p->count; i-- > 0;)
-		if (p->entries[i].deleted)
+		if (p->entries[i].deleted && !is_deleted_late(p, i))
 			add_step(p, PAST_DELETE, i);
 	for (size_t i = 0; i < p->count; i++) {
+		if (is_deleted_late(p, i))
+			add_step(p, PAST_DELETE, i);
 		if (p->entries[i].created)
 			add_step(p, PAST_CREATE, i);
 		if (is_updated(p, i, MAY_DIFFER_IN_ACL) && !is_acl_late(&p->diff[i]))
@@ -399,7 +434,7 @@ static void add_note(struct planner *p, size_t i)
 	const struct past_difference *d = &p->diff[i];
 	const struct entry *e = &p->entries[i];
 	bool is_below_unknown = e->parent != NO_PARENT && p->entries[e->parent].unknown;
-	if (is_below_unknown)
+	if (is_below_unknown || e->resets_acl)
 		return;
 	if (e->frozen || past_unknown(d) & PANDO_UNKNOWN_CHILDREN) {
 		add_step(p, PAST_SKIP_UNKNOWN, i);
@@ -503,6 +538,8 @@ const char *past_step_reason(const struct past_step *step)
 		[PAST_SKIP_CHANGED] = "somebody else has changed it since, or deleted its parent",
 		[PAST_KEEP_VERSION] =
 			"it has its old value, but its version stays lower than it was",
+		[PAST_KEEP_ACL] =
+			"it was created since, and keeps the ACL that it inherited; see `acl set -R`",
 		[PAST_SKIP_HELD] = "conflict: a session has locked it",
 	};
 	if (past_is_consumed(step))
@@ -542,6 +579,7 @@ const char *past_action_name(enum past_action action)
 		[PAST_KEEP_LEASED] = "keep-leased",
 		[PAST_SKIP_CONTENDER] = "skip-contender",
 		[PAST_KEEP_VERSION] = "keep-version",
+		[PAST_KEEP_ACL] = "keep-acl",
 		[PAST_SKIP_HELD] = "skip-held",
 	};
 	return names[action];

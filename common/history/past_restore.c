@@ -8,6 +8,8 @@
  * Each step below ends by stating a need and the step that follows it, or an outcome. */
 #include "common/history/past_restore.h"
 
+#include <stdio.h>
+
 #include "schema/runtime/rt_mem.h"
 
 enum { ATTEMPTS_MAX = 8 };
@@ -95,6 +97,7 @@ static size_t count_lost_versions(struct past_restore *x)
 static void drop_plan(struct past_restore *x)
 {
 	past_survey_done(&x->survey);
+	past_config_done(&x->config);
 	past_moves_done(&x->moves);
 	past_trial_done(&x->trial);
 	x->half_move = NULL;
@@ -163,6 +166,11 @@ size_t past_restore_transactions(const struct past_restore *x)
 	return count;
 }
 
+bool past_restore_begins_split(const struct past_restore *x)
+{
+	return x->options.is_undo && x->transactions == 0 && past_restore_transactions(x) > 1;
+}
+
 static bool has_met_writer(const struct past_restore *x)
 {
 	return x->result == PANDO_BAD_VERSION || x->result == PANDO_NODE_EXISTS ||
@@ -177,11 +185,12 @@ static bool shrink(struct past_restore *x)
 		x->is_subtree_too_large = true;
 	else
 		x->budget = x->txn.bytes / 2;
-	return x->txn.subtree != NULL || x->txn.step_count > 1;
+	return x->txn.subtree != NULL || txn_at(x, x->done).step_count < x->txn.step_count;
 }
 
 static void on_written(struct past_restore *x)
 {
+	bool is_about_record = x->txn.record_count > 0 && x->failed_step == NULL;
 	if (x->result == PANDO_OK) {
 		x->done += x->txn.step_count;
 		x->raised += x->txn.counter != NULL;
@@ -196,6 +205,11 @@ static void on_written(struct past_restore *x)
 		   (x->result == PANDO_MARSHALLING_ERROR || x->result == PANDO_UNIMPLEMENTED)) {
 		x->options.can_amend = false;
 		plan_again(x);
+	} else if (is_about_record && x->result == PANDO_INVALID_ACL && !x->has_no_login) {
+		x->has_no_login = true;
+		write_next(x);
+	} else if (is_about_record && x->result == PANDO_NO_AUTH) {
+		object(x, PAST_REFUSED, x->txn.records->path);
 	} else if (!has_met_writer(x)) {
 		object(x, PAST_REFUSED, (x->failed_step ?: x->txn.steps)->path);
 	} else if (allows_writers(x)) {
@@ -217,10 +231,26 @@ static void raise_next(struct past_restore *x)
 	need(x, PAST_NEED_WRITE, raise_next);
 }
 
+static void add_records(struct past_restore *x)
+{
+	const struct past_restore_options *o = &x->options;
+	char why[80];
+	if (o->extent != NULL)
+		(void)snprintf(why, sizeof why, "undo %s", past_id_format(o->extent->id).text);
+	else
+		(void)snprintf(why, sizeof why, "%s 0x%llx",
+			o->is_undo ? "undo --since" : "restore --at", (unsigned long long)o->at);
+	past_config_record(&x->config, x->txn.steps, x->txn.step_count,
+		&(struct past_record_notes){ o->author, why, !x->has_no_login });
+	x->txn.records = x->config.records;
+	x->txn.record_count = x->config.record_count;
+}
+
 static void write_next(struct past_restore *x)
 {
 	const struct past_state *now = &x->subtrees[0].now;
 	x->txn = txn_at(x, x->done);
+	add_records(x);
 	x->failed_step = NULL;
 	bool is_last = x->done + x->txn.step_count == x->plan.write_count;
 	/* The last transaction raises a counter too, so that a queue's producers never see it too low. */
@@ -298,7 +328,7 @@ static bool is_conflict(const struct past_restore *x, const struct past_step *st
 {
 	if (step->action >= PAST_SKIP_HELD)
 		return true;
-	if (!x->options.is_undo || past_is_exception(step) ||
+	if (!x->options.is_undo || past_is_exception(step) || step->action == PAST_KEEP_ACL ||
 		!(node_is_durable(node_class_of(step->then)) || past_is_overwritten_key(step)) ||
 		(x->options.extent == NULL && is_incidental(step)))
 		return false;
@@ -379,8 +409,26 @@ static void review(struct past_restore *x)
 		object(x, PAST_LOSES_MOVED_NODES, x->half_move_step->path);
 	else if (o->atomic && past_restore_transactions(x) > 1)
 		object(x, PAST_NOT_ATOMIC, o->paths[0]);
-	bool needs_trial = o->is_undo && x->transactions == 0 && past_restore_transactions(x) > 1;
+	bool needs_trial = past_restore_begins_split(x);
 	need(x, PAST_NEED_REVIEW, o->dry_run ? NULL : needs_trial ? try_next : write_next);
+}
+
+static void take_record(struct past_restore *x, const struct pando_change *change)
+{
+	past_config_take(&x->config, change);
+}
+
+static void read_records(struct past_restore *x)
+{
+	const char *history = past_config_next(&x->config, &x->plan);
+	if (history == NULL) {
+		review(x);
+		return;
+	}
+	x->read = (struct past_read){ history, x->options.at, x->base, .with_values = true,
+		.is_survey = true };
+	x->take = take_record;
+	need(x, PAST_NEED_CHANGES, read_records);
 }
 
 static void take_surveyed(struct past_restore *x, const struct pando_change *change)
@@ -414,7 +462,7 @@ static void survey(struct past_restore *x)
 			 (x->plan.write_count > 0 &&
 				 (o->dry_run || o->is_undo || past_plan_deletes(&x->plan) > 0));
 	if (x->at == o->path_count || !is_needed) {
-		review(x);
+		read_records(x);
 		return;
 	}
 	x->read = read_of(x, x->base, false);
@@ -506,7 +554,6 @@ static void plan_subtree(struct past_restore *x)
 		past_plan_init(&s->plan, &s->then, &s->now, plan_flags(x));
 	x->change_count += s->undo.change_count;
 	bool creates_root = s->now.count == 0 && s->plan.write_count > 0;
-	x->keeps_records |= s->undo.keeps_records;
 	if (s->then.count + s->now.count + s->undo.change_count == 0 && !x->options.is_undo)
 		object(x, PAST_NEVER_EXISTED, path);
 	else if (s->plan.hidden != NULL)
@@ -611,7 +658,7 @@ bool past_restore_take(struct past_restore *x, const struct pando_change *change
 size_t past_restore_bytes(const struct past_restore *x)
 {
 	size_t bytes = x->survey.replaced.bytes + x->moves.paths.bytes + x->moves.undone.bytes +
-		       x->skipped.bytes;
+		       x->skipped.bytes + x->config.places.bytes;
 	for (size_t i = 0; i < x->options.path_count; i++)
 		bytes += x->subtrees[i].undo.bytes;
 	return bytes;

@@ -27,6 +27,7 @@ struct past_restore_options {
 	struct past_extent *extent; /* of an undo by id; see past_restore_aim */
 	bool dry_run, force, atomic, skips_conflicts;
 	int64_t session_id; /* that makes the writes */
+	const char *author; /* for a configuration's history */
 	bool can_amend;     /* as far as the caller knows */
 	size_t chroot_len;
 	size_t transaction_bytes; /* the size to try first */
@@ -98,7 +99,7 @@ struct past_restore {
 	/* Without an extent: a move of which the plan takes back one half, and one of its writes; or NULL. */
 	const struct past_move *half_move;
 	const struct past_step *half_move_step;
-	bool keeps_records;   /* of a configuration */
+	struct past_config config;
 	size_t lost_counters; /* that could not be raised */
 	int64_t first_zxid;   /* of the first transaction that had steps */
 	size_t lost_versions; /* nodes that come back with a lower version, by this plan or an earlier one */
@@ -122,6 +123,7 @@ struct past_restore {
 	int64_t checked_zxid, previous_zxid;
 	/* The survey has found a recorded move or the deletion of a purged value, or could not see every change. */
 	bool may_span_move;
+	bool has_no_login;         /* the server has refused the scheme auth in a record's ACL */
 	bool is_subtree_too_large; /* for a transaction to compare all of it */
 };
 
@@ -134,6 +136,8 @@ void past_restore_continue(struct past_restore *x);
 bool past_restore_take(struct past_restore *x, const struct pando_change *change);
 /* The number of transactions, counting both those done and those still to do. */
 size_t past_restore_transactions(const struct past_restore *x);
+/* Whether the next write begins an undo of several transactions, to be recorded as PAST_SPLIT_UNDO. */
+bool past_restore_begins_split(const struct past_restore *x);
 /* Whether an undo leaves nothing but the exceptions of past_rule.h. */
 bool past_restore_is_complete(const struct past_restore *x);
 /* Roughly how much memory the stored changes take. */

@@ -31,7 +31,7 @@ static size_t write_bytes(const struct past_step *step, size_t chroot_len)
 
 static size_t step_bytes(const struct past_step *step, size_t chroot_len)
 {
-	return write_bytes(step, chroot_len) +
+	return write_bytes(step, chroot_len) * (step->is_recorded ? 2 : 1) +
 	       (step->action != PAST_CREATE ? guard_bytes(step->path, chroot_len) : 0);
 }
 
@@ -39,11 +39,15 @@ struct past_txn past_txn_at(
 	const struct past_plan *plan, size_t first, size_t budget, size_t chroot_len)
 {
 	struct past_txn txn = { .steps = plan->steps + first, .chroot_len = chroot_len };
-	for (; first + txn.step_count < plan->write_count; txn.step_count++) {
-		size_t bytes = step_bytes(&txn.steps[txn.step_count], chroot_len);
+	while (first + txn.step_count < plan->write_count) {
+		size_t count = 1, bytes = step_bytes(&txn.steps[txn.step_count], chroot_len);
+		if (past_replaces_key(&txn.steps[txn.step_count]) &&
+			first + txn.step_count + 1 < plan->write_count)
+			bytes += step_bytes(&txn.steps[txn.step_count + count++], chroot_len);
 		if (txn.bytes + bytes > budget && txn.step_count > 0)
 			break;
 		txn.bytes += bytes;
+		txn.step_count += count;
 	}
 	return txn;
 }
@@ -154,9 +158,10 @@ void past_txn_guards(const struct past_txn *txn, past_guard_fn *guard, void *arg
 {
 	if (txn->subtree != NULL)
 		guard_subtree(txn, guard, arg);
-	/* guard_subtree skips leased keys, as it does ephemeral nodes. */
+	/* guard_subtree skips leases, leased keys and ephemeral nodes. */
 	for (const struct past_step *step = txn->steps; step < txn->steps + txn->step_count; step++)
 		if (txn->subtree == NULL ||
-			(step->now != NULL && step->now->stat->ephemeral_owner != 0))
+			(step->now != NULL && (step->now->stat->ephemeral_owner != 0 ||
+						      step->now->key_role == PANDO_ROLE_RESERVED)))
 			guard_step(step, guard, arg);
 }

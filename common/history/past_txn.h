@@ -2,13 +2,15 @@
 #ifndef PANDO_PAST_TXN_H
 #define PANDO_PAST_TXN_H
 
-#include "common/history/past.h"
+#include "common/history/past_config.h"
 
 struct past_txn {
 	const struct past_step *steps;
 	size_t step_count;
 	size_t bytes; /* an upper bound, not counting the comparison of `subtree` */
-	const struct past_counter *counter; /* to raise after the steps, or NULL */
+	const struct past_record *records; /* to create after the steps */
+	size_t record_count;
+	const struct past_counter *counter; /* to raise after those, or NULL */
 	/* If not NULL, the whole subtree at `path` must be in this state, not only the nodes that are written. */
 	const struct past_state *subtree;
 	const char *path;

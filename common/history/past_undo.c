@@ -28,6 +28,9 @@ struct version {
 struct past_track {
 	const char *path;
 	bool by_author, by_other_since;
+	unsigned classes, kinds; /* of the author's changes, as bits */
+	int64_t first_zxid;      /* of those */
+	int64_t creator; /* its session, if past_may_be_for_ephemeral holds for the only one */
 	bool is_recreated; /* without a value after it was deleted; the server may have removed it again */
 	bool by_other_recreated;
 	bool is_moved_here, is_consumed; /* by the author; and then deleted by somebody else */
@@ -149,22 +152,47 @@ static bool cancels_others(struct past_undo *undo, struct past_track *track,
 		track->left = version_new(undo, track->path, change->before);
 	track->has_left = true;
 	const struct pando_past_node *left = node_of(track->left);
-	return past_has_verb(change, "undo") &&
-	       (left == change->after || past_compare(left, change->after) == 0);
+	if (!past_is_of_undo(change) ||
+		(left != change->after && past_compare(left, change->after) != 0))
+		return false;
+	/* A key that has been brought back counts as the same key, so that it is not replaced. */
+	if (left != NULL && left->key_role == PANDO_ROLE_KEY && track->before != NULL &&
+		track->before->stat.czxid == left->stat->czxid)
+		track->before->stat.czxid = track->left->stat.czxid = change->after->stat->czxid;
+	return true;
 }
 
-/* The ancestors that the author has created for a record stay with it. */
-static void keep_record(struct past_undo *undo, const char *record)
+/* The ancestors that the author has created for a record stay with it, and those of an ephemeral node are
+ * incidental. */
+static void reclassify_ancestors(
+	struct past_undo *undo, const struct pando_change *change, bool by_author)
 {
-	char *path = rt_strdup(record);
-	undo->keeps_records = true;
+	bool is_record = by_author && past_is_config_record(change);
+	int64_t owner = change->before == NULL ? change->after->stat->ephemeral_owner : 0;
+	if (!is_record && owner == 0)
+		return;
+	char *path = rt_strdup(change->path);
 	while (path[1] != 0) {
 		path[path_parent(rt_slice_str(path)).len] = 0;
 		struct past_track *track = track_of(undo, path, false);
-		if (track != NULL && track->before == NULL)
+		if (track != NULL && is_record && track->before == NULL)
 			track->by_author = false;
+		else if (track != NULL && !is_record && track->creator == owner)
+			track->classes = 1U << PAST_INCIDENTAL;
 	}
 	rt_free(path);
+}
+
+static void count_change(
+	struct past_undo *undo, struct past_track *track, const struct pando_change *change)
+{
+	track->creator = !track->by_author && past_may_be_for_ephemeral(change) ? change->session_id
+										: 0;
+	track->first_zxid = track->first_zxid ?: change->zxid;
+	track->classes |= 1U << past_class_of(change);
+	track->kinds |= 1U << change->kind;
+	track->by_author = true;
+	undo->change_count++;
 }
 
 /* An interrupted undo has deleted some of the destination itself. */
@@ -180,7 +208,7 @@ static void follow_move(const struct past_undo *undo, struct past_track *track,
 				       past_compare(&track->before->node, change->after) == 0;
 	if (!by_author && track->is_moved_here && change->kind == PANDO_CHANGE_DELETED)
 		track->is_consumed |= change->cause == PANDO_CAUSE_REQUEST &&
-				      !past_has_verb(change, "undo");
+				      !past_is_of_undo(change);
 }
 
 bool past_undo_is_moved_back(struct past_undo *undo, const char *path)
@@ -196,18 +224,17 @@ bool past_undo_add(struct past_undo *undo, const struct pando_change *change)
 		return true;
 	enum pando_key_role role =
 		(change->after != NULL ? change->after : change->before)->key_role;
-	if (role == PANDO_ROLE_RESERVED)
+	/* The end of a Consul session releases its keys, and leaves their values. */
+	bool is_release = change->kind == PANDO_CHANGE_DATA && change->cause != PANDO_CAUSE_REQUEST;
+	if (is_release || (role == PANDO_ROLE_RESERVED && change->kind != PANDO_CHANGE_ACL))
 		return true;
 	enum past_match match = change->zxid <= undo->last_zxid ? past_match_who(&undo->who, change)
 								: PAST_BY_OTHER;
-	/* An ephemeral node is never written, whoever has changed it. */
+	/* An ephemeral node's value is never written, whoever has changed it. */
 	if (match == PAST_BY_REDACTED && (role == PANDO_ROLE_KEY || past_interferes(change, false)))
 		return false;
-	bool by_author = match == PAST_BY_AUTHOR;
-	if (by_author && past_is_config_record(change)) {
-		keep_record(undo, change->path);
-		by_author = false;
-	}
+	reclassify_ancestors(undo, change, match == PAST_BY_AUTHOR);
+	bool by_author = match == PAST_BY_AUTHOR && past_class_of(change) != PAST_BOOKKEEPING;
 	/* A keyspace's directory goes with its last key, whoever deletes that. */
 	bool by_server = change->cause == PANDO_CAUSE_CONTAINER ||
 			 change->cause == PANDO_CAUSE_TTL ||
@@ -235,8 +262,8 @@ bool past_undo_add(struct past_undo *undo, const struct pando_change *change)
 		track->deleted = is_first ? track->before
 					  : version_new(undo, track->path, change->before);
 	track->by_other_since |= track->by_author && !by_author;
-	track->by_author |= by_author;
-	undo->change_count += by_author;
+	if (by_author)
+		count_change(undo, track, change);
 	return true;
 }
 
@@ -250,6 +277,8 @@ struct item {
 	struct item *above;  /* the nearest ancestor that is an item */
 	struct item *parent; /* the same, if it is the parent */
 	bool is_unrecorded;
+	bool has_lasting;     /* change by the author, at or below it */
+	bool is_in_created;   /* it, or an ancestor, is a lasting creation of the author's */
 	bool has_child;       /* in the target */
 	bool has_left_child;  /* or a descendant, which stays as it is */
 	bool is_kept;         /* for its children's sake */
@@ -286,6 +315,10 @@ static size_t merge(struct past_undo *undo, const struct past_state *now, struct
 			item->parent = above;
 		item->is_unrecorded = item->track->is_unrecorded ||
 				      (above != NULL && above->is_unrecorded);
+		item->has_lasting = item->track->by_author &&
+				    item->track->classes & 1U << PAST_LASTING;
+		item->is_in_created = (item->has_lasting && item->track->before == NULL) ||
+				      (above != NULL && above->is_in_created);
 		item->is_in_ephemeral = is_ephemeral(item->now) ||
 					(above != NULL && above->is_in_ephemeral);
 	}
@@ -314,13 +347,33 @@ static const struct pando_past_node *retyped(struct past_undo *undo, const struc
 	return &track->retyped->node;
 }
 
+/* Runs after the item's descendants. Forgets incidental changes that no lasting one needs, and the ACL of a lease,
+ * or of a key or directory that has ended with one. */
+static void drop_needless(struct past_undo *undo, const struct item *item)
+{
+	const struct past_track *track = item->track;
+	const struct pando_past_node *before = node_of(track->before);
+	bool has_ended = track->kinds == 1U << PANDO_CHANGE_ACL && before != NULL &&
+			 item->now == NULL && before->key_role != PANDO_ROLE_NONE &&
+			 (!node_is_durable(node_class_of(before)) ||
+				 before->key_role == PANDO_ROLE_DIRECTORY);
+	if (has_ended || (track->classes & 1U << PAST_INCIDENTAL && !item->has_lasting &&
+				 !item->is_in_created))
+		track_of(undo, item->path, false)->by_author = false;
+	if (item->above != NULL)
+		item->above->has_lasting |= item->has_lasting;
+}
+
 /* Runs after the item's descendants. A change of type would replace the node, and its children with it. */
 static void choose_target(struct past_undo *undo, struct item *item)
 {
 	const struct past_track *track = item->track;
-	bool is_undone = track->by_author && !is_changed_by_other(item) && !item->is_unrecorded &&
-			 !is_ephemeral(item->now);
-	item->target = is_undone ? restorable(track->before) : item->now;
+	bool is_undone = track->by_author && !is_changed_by_other(item) && !item->is_unrecorded;
+	item->target = is_undone && !is_ephemeral(item->now) ? restorable(track->before)
+							     : item->now;
+	bool stays = item->target == item->now;
+	if (is_undone && past_differs_only_in_acl(node_of(track->before), item->now))
+		item->target = node_of(track->before);
 	if (item->target == NULL)
 		item->is_kept = item->has_child;
 	else
@@ -335,7 +388,7 @@ static void choose_target(struct past_undo *undo, struct item *item)
 		return;
 	item->parent->has_child = true;
 	item->parent->gained_children += item->now == NULL;
-	item->parent->has_left_child |= item->has_left_child || item->target == item->now;
+	item->parent->has_left_child |= stays || item->has_left_child || item->target == item->now;
 }
 
 /* Runs after the item's ancestors. */
@@ -350,6 +403,20 @@ static void drop_orphan(struct item *item)
 	}
 }
 
+/* Whether it is a key or directory that was created under an ACL of the author's, which it has inherited. */
+static bool has_inherited_acl(const struct item *item)
+{
+	const struct item *parent = item->parent;
+	const struct pando_past_node *now = item->now;
+	return now != NULL &&
+	       (now->key_role == PANDO_ROLE_KEY || now->key_role == PANDO_ROLE_DIRECTORY) &&
+	       item->target == now && parent != NULL &&
+	       parent->track->kinds & 1U << PANDO_CHANGE_ACL &&
+	       now->stat->czxid > parent->track->first_zxid &&
+	       past_compare(parent->target, parent->now) & PAST_DIFF_ACL &&
+	       !(past_compare(parent->now, now) & PAST_DIFF_ACL);
+}
+
 /* Why the node does not become what it was before the author's changes; false if it does. */
 static bool find_note(const struct item *item, enum past_action *ret)
 {
@@ -359,6 +426,9 @@ static bool find_note(const struct item *item, enum past_action *ret)
 		*ret = PAST_SKIP_UNKNOWN; /* the planner reports what is still unknown now */
 		return track->is_unrecorded && (item->now == NULL || item->now->unknown == 0);
 	}
+	*ret = PAST_KEEP_ACL;
+	if (!track->by_author && has_inherited_acl(item))
+		return true;
 	*ret = PAST_SKIP_CHANGED;
 	if (!track->by_author || before == item->target)
 		return track->is_consumed && before == NULL && item->now == NULL;
@@ -411,8 +481,10 @@ void past_undo_plan(struct past_undo *undo, const char *path, const struct past_
 			track_of(undo, then->nodes[i]->path, true)->is_unrecorded = true;
 	struct item *items = rt_calloc(undo->track_count + now->count + 1, sizeof *items);
 	size_t count = merge(undo, now, items);
-	for (size_t i = count; i-- > 0;)
+	for (size_t i = count; i-- > 0;) {
+		drop_needless(undo, &items[i]);
 		choose_target(undo, &items[i]);
+	}
 	struct past_state target = { rt_calloc(count + 1, sizeof(struct pando_past_node *)), 0 };
 	for (size_t i = 0; i < count; i++) {
 		if (strcmp(items[i].path, path) != 0)

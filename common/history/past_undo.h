@@ -69,7 +69,6 @@ struct past_undo {
 	unsigned flags;    /* of the plan */
 	int64_t last_zxid; /* later changes are never the author's; the caller may lower it */
 	bool is_move; /* the caller knows that the author's new nodes replace those that it deleted */
-	bool keeps_records;  /* the author has added records of a configuration */
 	size_t change_count; /* by the author */
 	size_t bytes;        /* of memory, roughly, for the caller to bound */
 	void *index;         /* of the tracks, by path */

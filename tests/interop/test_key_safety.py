@@ -146,6 +146,7 @@ def a_locked_key_is_restored(t, server):
     at = zxid(server)
     consul.put("app/leader", b"one", release=first)
     consul.put("app/leader", b"two", acquire=second)
+    consul.put("app/leader", b"two")  # an undo disregards the locking itself
     consul.put("app/plain", b"new")
     expect(t, pando(server, "restore", "--at", at, "/consul/app"), CONFLICT, "--skip-conflicts")
     expect(t, pando(server, "undo", "-y", "--since", at, "/consul/app"), CONFLICT, "skip-held")

@@ -507,6 +507,23 @@ def history_filter(t, page, server):
     page.find(".note", "leaves out 3 changes whose author you may not see")
 
 
+def an_old_mistake(t, page):
+    with httpapi.serve(t, {"unsafeNoFsync": "yes"}) as server, server.client() as client:
+        client.must("multi", [("create", path, b"v") for path in ("/app", "/app/beat", "/app/db")])
+        client.must("delete", "/app/db")
+        for _ in range(22):
+            client.must("multi", [("set", "/app/beat", b"")] * 1000)
+            server.api.get("/history")  # waits for the recorder, which would fold a backlog
+        page.load(server.api.port, "history/app")
+        page.find(".commands tr", "deleted /app/db")
+        page.click("button", "Show older")
+        page.find(".changes .badge", "deleted")
+        page.find(".repeats", "22,000 times")
+        page.filter(kind="deleted")
+        page.find(".changes .badge", "deleted")
+        t.eq(page.changes(), [("deleted", "/app/db", 1)], "a filter searches on by itself")
+
+
 def lost_detail(t, page):
     with httpapi.serve(t, {**SMALL_HISTORY, "history.exclude": "/app/secrets"}) as server:
         for path in "/app", "/app/beat", "/app/db", "/app/secrets":
@@ -774,6 +791,7 @@ def main():
         t.run("role limits", checked, role_limits, page)
         t.run("locks_of_all_protocols", checked, locks_of_all_protocols, page)
         t.run("ending_a_session", checked, ending_a_session, page)
+        t.run("an_old_mistake", checked, an_old_mistake, page)
         t.run("lost_detail", checked, lost_detail, page)
         t.run("members", checked, members, page)
     t.finish()

@@ -177,6 +177,7 @@ if with_etcd
     'teams': ['security/test_teams.py', ['quick']],
     'undo-commands': ['history/test_undo_commands.py', ['big']],
     'undo-commands-full': ['history/test_undo_commands.py', ['long'], ['--full']],
+    'undo-effects': ['history/test_undo_effects.py'],
     'undo-random': ['history/test_undo_random.py', ['big']],
     'undo-random-long': ['history/test_undo_random.py', ['long'], ['--rounds', '300', '--stall', '6']],
     'keyspace-owner': ['etcd/test_keyspace_owner.py'],

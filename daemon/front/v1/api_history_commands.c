@@ -2,12 +2,11 @@
 #include "common/history/past_listing.h"
 #include "daemon/front/v1/api_history_extent.h"
 
-enum { PAGES_MAX = 10, LIMIT_DEFAULT = 20, LIMIT_MAX = 100 };
+enum { LIMIT_DEFAULT = 20, LIMIT_MAX = 100 };
 
 struct commands_call {
 	struct extent_call search;
 	struct past_listing listing;
-	int pages;
 	bool is_complete; /* all changes have been read */
 	size_t unchecked; /* lines whose ids may stand for more than they say */
 };
@@ -95,11 +94,15 @@ static void on_changes(struct call *call, struct reply *reply)
 	if (!call_expect_ok(call, reply))
 		return;
 	struct pando_history *page = history_decode(reply);
+	size_t bytes_max = http_buffer_limit(call->api->server) / 4, taken = 0;
 	call->collected -= past_listing_bytes(&s->listing);
-	for (size_t i = 0; i < page->change_count; i++)
-		past_listing_add(&s->listing, page->changes[i]);
-	call->collected += rt_left(&reply->body) + past_listing_bytes(&s->listing);
-	if (page->stop == PANDO_STOP_MORE && ++s->pages < PAGES_MAX)
+	while (taken < page->change_count &&
+		past_listing_wants(&s->listing, page->changes[taken], bytes_max))
+		past_listing_add(&s->listing, page->changes[taken++]);
+	call->collected += past_listing_bytes(&s->listing);
+	if (taken < page->change_count)
+		end_listing(call, false);
+	else if (page->stop == PANDO_STOP_MORE)
 		ask_changes(call, page->next);
 	else
 		end_listing(call, page->stop == PANDO_STOP_END);
@@ -124,6 +127,7 @@ void api_get_history_commands(struct http_request *req, void *arg)
 	if (!call_take_path(call, false) || !call_take_consistency(call) ||
 		!call_number(call, "limit", 1, LIMIT_MAX, &limit))
 		return;
+	s->listing.is_thorough = true;
 	s->listing.wanted = (size_t)limit;
 	ask_changes(call, (struct pando_position){ 0 });
 }

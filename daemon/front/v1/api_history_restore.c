@@ -3,8 +3,7 @@
 #include "daemon/front/v1/api_history_extent.h"
 #include "schema/keys_gen.h"
 
-#define SCAN_PAGES_MAX 1000 /* of changes */
-#define SURVEY_PAGES_MAX 100
+#define OPEN_PAGES_MAX 1000 /* of changes up to the present, which writers could prolong for ever */
 #define RESUME_REMEDY "a part may have been undone; repeat the request to continue"
 #define VALUE_STEPS_MAX 200 /* that come with their values */
 
@@ -14,7 +13,8 @@ struct restore_call {
 	struct past_restore_options options;
 	struct past_restore x;
 	struct past_id id; /* of an undo */
-	int scan_pages, survey_pages;
+	int open_pages;
+	char author[64];
 	bool with_data;
 };
 
@@ -90,6 +90,19 @@ static void put_step(struct rt_buf *body, const struct past_step *step)
 	api_node_done(&node);
 }
 
+static void put_record(struct rt_buf *body, const struct past_record *record)
+{
+	struct api_node node;
+	api_node_init(&node);
+	node.null_data = false;
+	node.sequential = true;
+	rt_buf_put(&node.data, record->data, record->data_len);
+	if (record->acl != NULL)
+		put_acl(&node, record->acl);
+	api_put_multi_create(body, rt_slice_str(record->path), &node);
+	api_node_done(&node);
+}
+
 static void put_counter(struct rt_buf *body, const struct past_counter *counter)
 {
 	api_put_multi_op(body, WIRE_OP_PANDO_RAISE);
@@ -115,7 +128,7 @@ static bool put_txn(struct call *call, const struct past_txn *txn)
 {
 	struct rt_buf *body = call_body(call);
 	struct guards guards = { .count = 0 };
-	size_t parts = txn->counter != NULL;
+	size_t parts = txn->record_count + (txn->counter != NULL);
 	call->value_bytes = 0;
 	for (const struct past_step *step = txn->steps; step < txn->steps + txn->step_count;
 		step++) {
@@ -130,6 +143,8 @@ static bool put_txn(struct call *call, const struct past_txn *txn)
 	rt_buf_done(&guards.encoded);
 	for (size_t i = 0; i < txn->step_count; i++)
 		put_step(body, &txn->steps[i]);
+	for (size_t i = 0; i < txn->record_count; i++)
+		put_record(body, &txn->records[i]);
 	if (txn->counter != NULL)
 		put_counter(body, txn->counter);
 	api_put_multi_end(body);
@@ -209,8 +224,7 @@ static void on_changes(struct call *call, struct reply *reply)
 	call->collected += past_restore_bytes(&s->x);
 	read->hidden_count += page->hidden_count;
 	read->is_incomplete = page->stop != PANDO_STOP_END;
-	bool may_ask = read->is_survey ? ++s->survey_pages < SURVEY_PAGES_MAX
-				       : ++s->scan_pages < SCAN_PAGES_MAX;
+	bool may_ask = read->zxid >= 0 || ++s->open_pages < OPEN_PAGES_MAX;
 	if (wants_more && page->stop == PANDO_STOP_MORE && may_ask)
 		ask_changes(call, &page->next);
 	else if (!wants_more || !read->is_incomplete || read->is_survey)
@@ -460,6 +474,8 @@ static bool ask(struct call *call, struct past_restore *x)
 			call->on_close = ignore_close;
 			call->outage_remedy = RESUME_REMEDY;
 		}
+		if (past_restore_begins_split(x))
+			call->verb = PAST_SPLIT_UNDO;
 		call_write(call, WIRE_OP_MULTI, 0, on_written);
 		break;
 	}
@@ -505,10 +521,12 @@ static struct restore_call *restore_new(
 	call->clean = clean;
 	call->verb = verb;
 	call->sync = true;
+	(void)snprintf(s->author, sizeof s->author, "(HTTP from %s)", http_caller(req)->address);
 	s->options = (struct past_restore_options){ .paths = &call->path,
 		.path_count = 1,
 		.atomic = true,
 		.session_id = -1, /* its writes share a session with those of other callers */
+		.author = s->author,
 		.can_amend = true,
 		.transaction_bytes = SIZE_MAX,
 		.undo_bytes_max = API_PAGE_BYTES };

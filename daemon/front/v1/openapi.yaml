@@ -430,7 +430,7 @@ paths:
       operationId: listCommands
       summary: List the recent commands and other writes in a subtree
       description: |
-        Newest first, from the last 10,000 changes. A client's repeats share the entry of the newest. A write is
+        Newest first, as far back as `pando history` looks. A client's repeats share the entry of the newest. A write is
         recorded as a command if its request has a header such as `Pando-Command: deploy`.
       parameters:
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 20}}
@@ -1371,7 +1371,7 @@ components:
               action:
                 enum: [delete, create, set, set-acl, skip-ephemeral, keep-ephemeral, keep-parent, skip-blocked,
                        skip-unknown, skip-changed, skip-leased, keep-leased, skip-contender, skip-held, skip-recreated,
-                       keep-version]
+                       keep-version, keep-acl]
               reason: {type: string, description: Why the node is not as it was.}
               before: {$ref: "#/components/schemas/PastNode"}
               after: {$ref: "#/components/schemas/PastNode"}

@@ -27,7 +27,7 @@ ACLS = [OPEN_ACL, OPEN_ACL + [(READ, "ip", "10.0.0.0/8")]]
 WRITES = {"create", "delete", "set", "set-acl"}
 
 Node = collections.namedtuple("Node", "data acl kind")
-Change = collections.namedtuple("Change", "client path before after")
+Change = collections.namedtuple("Change", "client path before after sets_acl")
 
 
 def logged_in(server, user):
@@ -75,7 +75,8 @@ def work(rand, client, tree, root):
         effects = [(other, None) for other in sorted(tree, reverse=True) if within(other, path)]
         operations = [("delete", other) for other, _ in effects]
     client.must("multi", operations) if len(operations) > 1 else client.must(*operations[0])
-    changes = [Change(client, where, tree.pop(where, None), after) for where, after in effects]
+    changes = [Change(client, where, tree.pop(where, None), after, operations[0][0] == "set_acl")
+               for where, after in effects]
     tree.update({where: after for where, after in effects if after})
     return changes
 
@@ -104,6 +105,11 @@ def undone(now, changes, authors):
     for path in sorted(want, key=len):
         if parent_of(path) and not lasting(want.get(parent_of(path))):
             del want[path]
+    for path, story in stories.items():  # of an ephemeral node, only the ACL comes back
+        if all(change.client in authors and change.before and change.after for change in story) \
+                and story[0].before.data == now[path].data and story[0].before.acl != now[path].acl:
+            want[path] = story[0].before
+            own.add(path)
     return want, own, {path for path, story in stories.items() if want.get(path) != story[0].before}
 
 
@@ -119,7 +125,8 @@ def one_round(t, server, rand, clients, root, seen):
     def check_authors(plan, authors):
         written = {step["path"] for step in plan["steps"] if step["action"] in WRITES}
         counts = collections.Counter(name_of(change.client) for change in changes if change.path in written and
-                                     change.client in authors and (change.after or change.before).kind != "ephemeral")
+                                     change.client in authors and
+                                     (change.sets_acl or (change.after or change.before).kind != "ephemeral"))
         t.eq(({one["session"]: one["changes"] for one in plan["authors"]}, plan["authorsComplete"]),
              (dict(counts), True), "the authors in " + root)
     tree = {root: Node(b"", OPEN_ACL, "persistent")}

@@ -183,7 +183,7 @@ def a_configuration(t, tool, client):
     said = expect(t, pando(tool.server, "undo", "-y", wrong), CONFLICT, "config set")
     t.ok("--skip-conflicts" not in said, said)
     t.ok("undone" not in pando(tool.server, "undo", "-y", "--skip-conflicts", wrong)[1], "nothing is undone")
-    t.eq(len(client.must("children", "/config/history")), 4, "the records")
+    t.eq(len(client.must("children", "/config/history")), 5, "the records, with that of the first undo")
 
 
 def quotas_and_grants_of_a_path(t, tool, client):

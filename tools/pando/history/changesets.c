@@ -13,8 +13,6 @@
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/tree.h"
 
-/* How many changes are read beyond the newest changeset, and beyond the last changeset that is wanted. */
-enum { SEARCHED_MAX = 100000, THOROUGH_MAX = 2000000, TRAILING_MAX = 1000 };
 enum { LISTING_BYTES_MAX = 256 << 20 };
 
 /* ---- Areas ---- */
@@ -169,30 +167,17 @@ static int warn_of_hidden(
 	return r;
 }
 
-/* Whether to read this change. *inout_read counts those that have been read beyond the newest changeset. */
+/* Whether to read this change. *inout_read counts the changes of a search for the caller's last command. */
 static bool goes_on(
 	struct changeset_search *s, const struct pando_change *change, size_t *inout_read)
 {
-	const struct past_listing *l = &s->listing;
-	const struct past_changesets *found = &l->changesets;
-	const struct past_changeset *newest = past_changesets_newest(found);
+	const struct past_changeset *newest = past_changesets_newest(&s->listing.changesets);
 	if (s->only_last_own)
-		return newest == NULL && ++*inout_read < THOROUGH_MAX;
-	if (found->count == 0)
-		return true;
-	if (s->reach_ms > 0 && change->time_ms < newest->first_ms - s->reach_ms)
+		return newest == NULL && ++*inout_read < PAST_THOROUGH_MAX;
+	if (s->listing.changesets.count > 0 && s->reach_ms > 0 &&
+		change->time_ms < newest->first_ms - s->reach_ms)
 		return false;
-	if (++*inout_read % TRAILING_MAX != 0)
-		return true;
-	/* The changesets that are wanted may still grow, so their own changes cost nothing. */
-	size_t size = 0;
-	for (size_t i = 0; i < found->count && i < (l->is_ungrouped ? l->wanted : 1); i++)
-		size += past_changeset_size(found->all[i]);
-	bool is_recent = s->since > 0 || change->time_ms >= newest->last_ms - PAST_RECENT_MS;
-	size_t most = s->is_thorough && is_recent ? THOROUGH_MAX : SEARCHED_MAX;
-	bool is_spent = *inout_read > 2 * size + most || past_listing_bytes(l) > LISTING_BYTES_MAX;
-	s->has_given_up = is_spent && (is_recent || !s->is_thorough);
-	return !is_spent && (!l->is_ungrouped || found->count < l->wanted + TRAILING_MAX);
+	return past_listing_wants(&s->listing, change, LISTING_BYTES_MAX);
 }
 
 static struct history_scan scan_of(const struct changeset_search *s, const char *path)
@@ -223,6 +208,7 @@ int changesets_find(struct app *a, struct changeset_search *s)
 {
 	size_t subtrees = s->only_system ? 0 : s->area->subtrees.count, read = 0;
 	struct cursor *all = rt_calloc(subtrees + 2, sizeof *all), *c;
+	s->listing.has_start = s->since > 0;
 	s->listing.changesets.has_chroot = *link_chroot(&a->main) != 0;
 	for (size_t i = 0; i < subtrees; i++)
 		all[i].scan = scan_of(s, s->area->subtrees.all[i]);
@@ -312,7 +298,7 @@ int changesets_resolve(struct app *a, struct past_id id, int64_t base, const str
 int changesets_complete(struct app *a, struct changeset_search *s)
 {
 	int r = OK;
-	if (area_selects(s->area, "/") && !s->has_given_up && s->since == 0)
+	if (area_selects(s->area, "/") && !s->listing.has_given_up && s->since == 0)
 		return OK;
 	out_flush(&a->err);
 	int fd = app_mute(a);

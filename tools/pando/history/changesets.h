@@ -30,12 +30,10 @@ struct changeset_search {
 	int64_t since; /* only changes after this zxid; 0 for no such bound */
 	/* How far to look back from the newest changeset; 0 for as far as it takes to fill the listing. */
 	int64_t reach_ms;
-	bool is_thorough;   /* read enough for hours of a busy ensemble */
 	bool only_last_own; /* the last command that was given in this terminal or script */
 	bool only_system;   /* changes of accounts, roles and quotas */
 
 	struct past_listing listing; /* the caller sets its options, and calls past_listing_done */
-	bool has_given_up;           /* there were too many changes to read them all */
 };
 int changesets_find(struct app *a, struct changeset_search *search);
 /* Makes each line of the result say all that its id stands for, also outside the area. */

@@ -28,7 +28,7 @@ static void show(struct app *a, const struct call *c, const struct changeset_sea
 	const struct past_listing *l = &search->listing;
 	bool is_full = l->is_ungrouped && l->count >= l->wanted;
 	show_lines(&a->out, l->lines, is_full ? l->wanted : l->count);
-	if (search->has_given_up && !is_full)
+	if (l->has_given_up && !is_full)
 		app_warn(a,
 			"there are too many changes to look further back; name a smaller subtree");
 	else if (l->count == 0 && !a->out.json)
@@ -49,8 +49,10 @@ int changesets_list(struct app *a, const struct call *c)
 	struct past_who by = { .kind = PAST_WHO_ANYBODY };
 	struct history_clock clock = { 0 };
 	int r = restore_read_author(a, c, &by) ?: history_clock(a, &clock);
-	struct changeset_search search = { &area, &by, clock.zxid, .is_thorough = !call_has(c, 'n'),
-		.listing = { .wanted = (size_t)count, .is_ungrouped = call_has(c, 'n') } };
+	struct changeset_search search = { &area, &by, clock.zxid,
+		.listing = { .is_thorough = !call_has(c, 'n'),
+			.wanted = (size_t)count,
+			.is_ungrouped = call_has(c, 'n') } };
 	clock.accepts_older = true;
 	if (r == OK && call_has(c, OPT_FROM))
 		r = history_point(a, &clock, "--since", call_value(c, OPT_FROM), &search.since);

@@ -1,7 +1,9 @@
 #include "tools/pando/history/restore_run.h"
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/origin.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/history/record.h"
 #include "tools/pando/lib/tree/tree.h"
 
@@ -56,7 +58,7 @@ static int read_changes(struct restore_run *run)
 	while ((r = history_next(run->app, &scan, &change)) == OK && change != NULL &&
 		past_restore_take(&run->x, change))
 		continue;
-	if (r == NO_HISTORY && read->with_values && run->x.transactions == 0)
+	if (r == NO_HISTORY && read->with_values && !read->is_survey && run->x.transactions == 0)
 		app_warn(run->app,
 			"nothing was restored, since an undo needs every change after its start; "
 			"choose a later point or a smaller subtree");
@@ -122,10 +124,19 @@ static int write_txn(struct restore_run *run)
 	if (run->bulk.progress.app == NULL)
 		bulk_begin(&run->bulk, run->app, x->plan.write_count, "writes", "applied");
 	run->bulk.progress.total = x->earlier_writes + x->plan.write_count;
+	if (past_restore_begins_split(x))
+		(void)pando_set_command(
+			run->app->main.client, PAST_SPLIT_UNDO, origin_own(run->app), NULL);
 	struct pando_multi *m = pando_multi_new(run->app->main.client);
 	past_txn_guards(txn, add_guard, m);
 	for (size_t i = 0; i < txn->step_count; i++)
 		add_write(&txn->steps[i], m);
+	for (size_t i = 0; i < txn->record_count; i++) {
+		const struct past_record *record = &txn->records[i];
+		pando_multi_create(m, record->path,
+			&(struct pando_node){ record->data, record->data_len, record->acl,
+				.flags = PANDO_SEQUENTIAL });
+	}
 	if (txn->counter != NULL)
 		pando_multi_raise(m, txn->counter->path, 0, 0, txn->counter->sequence);
 	struct bulk_outcome outcome;
@@ -351,6 +362,7 @@ int restore_run(struct restore_run *run, const struct call *c, struct past_resto
 	options.atomic = call_has(c, OPT_ATOMIC);
 	options.skips_conflicts = call_has(c, OPT_SKIP_CONFLICTS);
 	options.session_id = pando_session_id(run->app->main.client);
+	options.author = config_author();
 	options.can_amend = pando_features(run->app->main.client) & PANDO_AMEND;
 	options.chroot_len = strlen(link_chroot(&run->app->main));
 	options.transaction_bytes = BULK_TRANSACTION_BYTES;

@@ -276,8 +276,9 @@ static int find_candidates(struct undo *u, bool is_thorough)
 	past_listing_done(&u->search.listing);
 	u->search = (struct changeset_search){ &u->area, &u->by, u->base,
 		.reach_ms = is_thorough ? PAST_RECENT_MS : CANDIDATE_AGE_MS,
-		.is_thorough = is_thorough,
-		.listing = { .wanted = LISTED_MAX, .only_candidates = true } };
+		.listing = { .is_thorough = is_thorough,
+			.wanted = LISTED_MAX,
+			.only_candidates = true } };
 	int r = changesets_find(u->run.app, &u->search);
 	return r == OK && u->search.listing.count == 0 ? fail_no_change(u) : r;
 }
@@ -379,14 +380,27 @@ static int check_is_whole(const struct undo *u, const struct past_changeset *cha
 		u->run.name, past_id_format(changeset->who.id).text);
 }
 
+/* Somebody who repeats an interrupted undo wants it finished, not reversed. Returns whether that may be so. */
+static bool warn_of_split_undo(const struct undo *u)
+{
+	bool is_split = past_is_split_undo(newest_of(u)->verb);
+	if (is_split && !u->run.app->out.json)
+		app_warn(u->run.app,
+			"the last change, %s, is itself an undo; if it was interrupted, "
+			"finish it by giving the id of the original mistake",
+			past_id_format(newest_of(u)->who.id).text);
+	return is_split;
+}
+
 static int aim_at_mistake(struct undo *u)
 {
 	int r = find_candidates(u, false);
 	if (r != OK)
 		return r;
-	if (call_has(u->run.call, OPT_BY) ||
-		(u->search.listing.total == 1 && !u->search.has_given_up) ||
-		record_is_own(u->run.app, newest_of(u))) {
+	bool is_plain = call_has(u->run.call, OPT_BY) ||
+			(u->search.listing.total == 1 && !u->search.listing.has_given_up) ||
+			record_is_own(u->run.app, newest_of(u));
+	if (!warn_of_split_undo(u) && is_plain) {
 		u->chosen = newest_of(u);
 		r = list_candidates(u);
 	} else {
@@ -413,6 +427,8 @@ static int aim_at_own(struct undo *u)
 	if (r == OK && u->search.listing.count == 0)
 		return app_fail(a, NO_NODE,
 			"no recent command from this terminal is recorded; give a path, or an id from `pando history`");
+	if (r == OK)
+		(void)warn_of_split_undo(u);
 	u->run.name = u->rest;
 	return r ?: aim_at_id(u, newest_of(u)->who.id, NULL);
 }
@@ -438,8 +454,6 @@ static void show_elsewhere(const struct undo *u, struct out *o)
 			"left as they are: its changes elsewhere, some of which you cannot see\n");
 	if (e->system_count > 0 || u->leaves_system)
 		out_str(o, "left as they are: the changes in /zookeeper\n");
-	if (u->run.x.keeps_records)
-		out_str(o, "kept: the records in `config history`\n");
 	if (e->is_part_of_command)
 		out_fmt(o, "this is part of a command, all of which `pando undo %s` reverses\n",
 			past_id_format(e->command).text);
@@ -617,7 +631,7 @@ int undo_command(struct app *a, const struct call *c)
 		app_warn(a,
 			"to bring back what it deleted all the same, use `pando undo %s SOURCE`",
 			u.rest);
-	if (u.run.x.keeps_records && u.run.x.plan.conflict_count > 0 && !a->out.json)
+	if (u.run.x.config.is_concerned && u.run.x.plan.conflict_count > 0 && !a->out.json)
 		app_warn(a, "a layer is reversed only as a whole; to change single keys back, "
 			    "see `config history` and `config diff`, and use `config set`");
 	if (u.options.extent != NULL)

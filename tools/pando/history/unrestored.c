@@ -111,6 +111,9 @@ void unrestored_show(struct app *a, struct out *o, const struct past_restore *x)
 		js_key(o, "lostEphemerals");
 		js_open(o, '[');
 	} else {
+		if (x->config.recorded_count > 0)
+			out_str(o,
+				"`config history` keeps its records, and gets one for this change\n");
 		if (x->survey.step_count > 0)
 			out_str(o, "not kept: the timestamps and zxids of deleted nodes\n");
 		(void)losses_list(&losses, o);

@@ -101,6 +101,6 @@ export async function askToRestore(path, at, done) {
   };
   const warning = needsForce && h('p', h('strong', path === '/' ? 'This takes the nodes of every application back.'
     : 'This node did not exist then, so it is deleted with everything below it.'));
-  dialog(title, [warning, plan, note('All writes are made at once. Ephemeral nodes and leases are left alone.')],
+  dialog(title, [warning, plan, note('All writes are made at once. Ephemeral nodes and leases do not come back.')],
     { action: unknown + conflicts > 0 ? 'Restore the rest' : 'Restore', kind: 'danger', submit });
 }
