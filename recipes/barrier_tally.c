@@ -71,6 +71,8 @@ static void on_recorded(struct pando *c, const struct pando_reply *reply, void *
 		t->next = next_line(t->round);
 	if (t->next != NULL || reply->result == PANDO_UNKNOWN)
 		tally_look(&t->op);
+	else if (reply->result == PANDO_NO_AUTH) /* leaving needs no right to write */
+		t->counted(&t->op, -1);
 	else
 		rc_op_finish(&t->op, reply->result);
 }

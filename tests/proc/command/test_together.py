@@ -12,6 +12,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 import pandotest  # noqa: E402
 from command import NO_SERVER, PATIENCE, TOOL, environment, expect, pando  # noqa: E402
 from jobs import SESSION, SETTINGS, children, until  # noqa: E402
+from logins import SUPER_DIGEST, digest_id  # noqa: E402
 from programs import Service  # noqa: E402
 from zkwire import EPHEMERAL  # noqa: E402
 
@@ -171,6 +172,14 @@ def revoking_one_slot(t, server, start):
     t.eq(["revoked" in stop(one) for one in (stays, moves, standby)], [False, True, False], "who was asked")
 
 
+def without_the_right_to_write(t):
+    with t.server(SETTINGS | {SUPER_DIGEST: digest_id("super:secret")}) as server:
+        for line in "grant jobs rcd /", "bind jobs world:anyone", "mode enforce":
+            expect(t, pando(server, "access", *line.split(), PANDO_AUTH="digest:super:secret"), 0)
+        with Worker(server, "barrier join /round 2") as one, Worker(server, "barrier join /round 2") as other:
+            t.eq([status for status, _ in finish_all(one, other)], [0, 0], "the round ends")
+
+
 def run(t, test, server):
     with contextlib.ExitStack() as stack:
         def start(line):
@@ -186,6 +195,8 @@ def main():
         for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track,
                      raising_the_number, lowering_the_number, revoking_one_slot):
             runner.run(test.__name__.replace("_", " "), run, test, server)
+    if not runner.real:
+        runner.run("a barrier without the right to write", without_the_right_to_write)
     runner.finish()
 
 
