@@ -116,6 +116,9 @@ need_packages() {
 	done
 }
 
+# compiler NAME: the value for CC. meson finds ccache by itself only while CC is unset.
+compiler() { if command -v ccache >/dev/null; then say "ccache $1"; else say "$1"; fi; }
+
 # set_up FOLDER [MESON OPTIONS]: sets the build folder up when it is new, and changes its options when
 # some are given. CC counts when it is new.
 set_up() {
@@ -138,8 +141,8 @@ build_in() {
 set_up_sanitized() {
 	local sanitizers=$1 checks=false
 	[[ $1 == address ]] && sanitizers=address,undefined checks=${2:-true}
-	CC=clang CC_LD=lld set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks" \
-		-Doptimization=1 -Dc_args=-gline-tables-only
+	CC=$(compiler clang) CC_LD=lld set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false \
+		"-Dchecks=$checks" -Doptimization=1 -Dc_args=-gline-tables-only
 }
 build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
 
