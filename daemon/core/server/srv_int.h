@@ -102,6 +102,7 @@ struct conn_backup {
 
 struct conn_history {
 	bool is_asked;                  /* the driver has its request's query */
+	bool is_poll;                   /* which may wait there for a change */
 	struct history_query *answered; /* or has given it back */
 };
 

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import json
 import pathlib
+import struct
 import sys
 import threading
 
@@ -20,6 +21,7 @@ from grpc_wire import Connection, decode, framed  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
 
 LONG = 600000
+HISTORY_CHANGES = 1081
 VALUE = b"v" * 500000
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 OK = (0, "")
@@ -108,6 +110,7 @@ def herds(t):
                 ("/deep", 300, 3, VALUE[:3000]):
             c.must("create", parent)
             c.must("multi", [("create", f"{parent}/{i:0{name_bytes}}", data) for i in range(count)])
+        t.run("idle followers of the history take none of the pool", idle_followers, server)
         for request in (("get", "/large"), ("set", "/large", VALUE), ("children", "/few"), ("children", "/many"),
                         ("multi_read", [("get", "/large")])):
             t.run(f"a herd: {request[0]} {request[1]}", herd, server, zookeeper(*request))
@@ -118,6 +121,17 @@ def herds(t):
         t.run("a herd: gRPC's Put", herd, server, grpc_put)
         t.run("a herd: GET /v1/kv/k", herd, server, over_http("consul", "GET /v1/kv/k"), 250)
         t.run("stalled clients make way for those of another port", stalled, server)
+
+
+def idle_followers(t, server):
+    with contextlib.ExitStack() as stack, server.client(timeout=LONG) as c:
+        c.must("exists", "/")
+        waits = hits(server, "client_memory_wait")
+        poll = b"\0\0" + zkwire.i32(5) + b"/none" + struct.pack(">qqiqiii", 0, c.zxid + 1, 0, 0, 0, 0, LONG)
+        for _ in range(30):
+            stack.enter_context(server.client(timeout=LONG)).send_raw(HISTORY_CHANGES, poll)
+        c.must("exists", "/")
+        t.eq(hits(server, "client_memory_wait"), waits, "none of them waits for memory")
 
 
 def stalled(t, server):

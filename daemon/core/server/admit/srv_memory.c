@@ -42,7 +42,7 @@ static uint64_t invested_bytes(const struct srv_conn *c, const struct keys_usage
 		bytes += c->in.cap;
 	if (c->listing != NULL || c->history.answered != NULL)
 		bytes += listing_bytes(c) + history_conn_bytes(c);
-	return bytes + (c->history.is_asked ? LIMIT_PAGE_BYTES : 0);
+	return bytes + (c->history.is_asked && !c->history.is_poll ? LIMIT_PAGE_BYTES : 0);
 }
 
 static void add_output(const struct srv_conn *c, bool is_held, struct pool_usage *usage)

@@ -122,6 +122,15 @@ static int32_t prepare(
 	return q->request.len >= WIRE_HISTORY_STATUS_REQUEST_BYTES ? ZK_OK : ZK_MARSHALLING_ERROR;
 }
 
+/* Memory for a page is set aside, unless the query may wait for a change: idle followers would fill the pool. */
+static bool has_memory(struct srv *s, struct srv_conn *c, const struct history_query *q)
+{
+	c->history.is_poll = q->wait_until_ms > s->now_ms;
+	if (c->history.is_poll || q->op == WIRE_OP_PANDO_HISTORY_STATUS)
+		return conn_admit_unsized(s, c);
+	return conn_admit(s, c, LIMIT_PAGE_BYTES);
+}
+
 static enum served submit(struct srv *s, struct srv_conn *c, struct history_query *q)
 {
 	ASSERT(!c->history.is_asked && c->history.answered == NULL);
@@ -141,17 +150,15 @@ static enum served ask(struct srv *s, struct srv_conn *c, const struct wire_requ
 	struct rt_slice body, const struct state *view)
 {
 	ASSERT(c->writes.count == 0);
-	if (h->op != WIRE_OP_PANDO_HISTORY_STATUS && !conn_admit(s, c, LIMIT_PAGE_BYTES))
-		return WAIT_ANSWER;
 	struct history_query *q = history_query_new(h->op, body, s->zxid);
 	c->awaits_index = false;
 	int32_t err = prepare(s, c, view, q);
 	s->turn_bytes += q->live.len;
-	if (err == ZK_OK && !c->awaits_index)
+	if (err == ZK_OK && !c->awaits_index && has_memory(s, c, q))
 		return submit(s, c, q);
 	history_query_free(q);
 	if (err == ZK_OK)
-		return WAIT_VIEW;
+		return c->awaits_index ? WAIT_VIEW : WAIT_ANSWER;
 	if (err == ZK_MARSHALLING_ERROR)
 		request_note_undecodable(s, c, h->op);
 	reply_error(s, c, h->xid, h->op, err);
