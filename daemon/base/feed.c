@@ -71,6 +71,11 @@ void feed_clear(struct feed_batch *b)
 	}
 }
 
+bool feed_is_full(const struct feed_batch *b)
+{
+	return b->change_count > LIMIT_APPLY_CHANGES || b->expanded_bytes > LIMIT_APPLY_BYTES;
+}
+
 void feed_done(struct feed_batch *b)
 {
 	feed_clear(b);
@@ -87,7 +92,8 @@ struct change *feed_change(struct feed_batch *b)
 {
 	if (b->change_count == b->change_cap) {
 		/* Doubling would waste tens of megabytes on the largest entries. */
-		uint32_t more = b->change_cap < LIMIT_APPLY_CHANGES ? b->change_cap : b->change_cap / 4;
+		uint32_t more = b->change_cap < LIMIT_APPLY_CHANGES ? b->change_cap
+								    : b->change_cap / 4;
 		b->change_cap += more > 0 ? more : 64;
 		b->changes = rt_realloc(b->changes, b->change_cap * sizeof *b->changes);
 	}

@@ -298,6 +298,8 @@ void feed_init(struct feed_batch *b);
 void feed_done(struct feed_batch *b);
 /* Empty for reuse; drops the references to blobs and keeps a little memory. */
 void feed_clear(struct feed_batch *b);
+/* Whether it has reached LIMIT_APPLY_CHANGES or LIMIT_APPLY_BYTES, and should be consumed before more is applied. */
+bool feed_is_full(const struct feed_batch *b);
 
 /* A new change at the end, its fields for the caller to fill. Valid until the next feed_change. */
 struct change *feed_change(struct feed_batch *b);

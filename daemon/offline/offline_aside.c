@@ -214,7 +214,7 @@ struct anew {
 	struct store_log_ids had; /* those that it had */
 	bool lacks;               /* entries that it had acknowledged itself */
 	int32_t wait_ms;
-	struct store_db *staged; /* after write_new */
+	struct store_db *staged; /* after stage_file */
 };
 
 static int read_entry(void *arg, const struct store_log_record *record)
@@ -297,6 +297,7 @@ static int read_old(struct anew *a)
 		state = state_new(0);
 	const struct disk_meta *m = &a->old.meta;
 	r->node = node_new(&(struct node_config){ .tick_ms = 1000,
+				   .never_starts = true,
 				   .members = rt_slice_str(""), /* entries may be taken back */
 				   .applied_term = a->old.found ? m->applied_term : 0,
 				   .wall_ms = a->old.found ? m->time_ms : 0,
@@ -310,23 +311,6 @@ static int read_old(struct anew *a)
 	}
 	a->index = node_applied_index(r->node);
 	return rc;
-}
-
-static int leave_ensemble(struct anew *a)
-{
-	struct data *r = a->data;
-	if (!needs_others(a))
-		return rt_err_set(a->err, PANDO_EINVAL,
-			"%s: this server is already a quorum by itself and does not need "
-			"--new-ensemble; start it normally",
-			r->conf->data_dir);
-	a->wait_ms = founding_wait_ms(r->conf, node_state(r->node), 0);
-	/* Clients have seen what is lost here: no number of it may come again, so that they come back, and whoever
-	 * compares such numbers goes on being right. ZooKeeper's begin a new epoch likewise. */
-	node_leave_ensemble(
-		r->node, zxid_after_new_ensemble(a->index, run_wall_ms()), a->wait_ms, &a->batch);
-	fold_batch(a);
-	return 0;
 }
 
 /* The old state file as it is, everything in its WAL included. */
@@ -359,13 +343,35 @@ static int copy_file(struct anew *a, struct founding *f)
 	return rc;
 }
 
-static int write_new(struct anew *a, struct founding *f)
+static int stage_file(struct anew *a, struct founding *f)
 {
 	struct store_db_meta meta;
-	struct store_cut *cut = store_fold_cut(a->data->fold);
 	int rc = a->old.found ? copy_file(a, f) : 0;
-	if (rc == 0)
-		rc = founding_db(f, &a->staged, &meta, a->err);
+	return rc != 0 ? rc : founding_db(f, &a->staged, &meta, a->err);
+}
+
+static int leave_ensemble(struct anew *a, struct founding *f)
+{
+	struct data *r = a->data;
+	if (!needs_others(a))
+		return rt_err_set(a->err, PANDO_EINVAL,
+			"%s: this server is already a quorum by itself and does not need "
+			"--new-ensemble; start it normally",
+			r->conf->data_dir);
+	int rc = stage_file(a, f);
+	if (rc != 0)
+		return rc;
+	a->wait_ms = founding_wait_ms(r->conf, node_state(r->node), 0);
+	/* Clients have seen what is lost here: no number of it may come again, so that they come back, and whoever
+	 * compares such numbers goes on being right. ZooKeeper's begin a new epoch likewise. */
+	return founding_leave_ensemble(
+		f, zxid_after_new_ensemble(a->index, run_wall_ms()), a->wait_ms, a->err);
+}
+
+static int write_new(struct anew *a, struct founding *f)
+{
+	struct store_cut *cut = store_fold_cut(a->data->fold);
+	int rc = stage_file(a, f);
 	if (rc == 0 && cut != NULL)
 		rc = store_db_write(a->staged, cut, a->err);
 	store_cut_free(cut);
@@ -406,13 +412,10 @@ static int make_new(struct founding *f, struct rt_err *ret_err)
 		rc = copy_settle(r, ret_err);
 	if (rc != 0)
 		return rc;
-	r->fold = store_fold_new();
 	feed_init(&a.batch);
 	rc = read_old(&a);
 	if (rc == 0)
-		rc = leave_ensemble(&a);
-	if (rc == 0)
-		rc = write_new(&a, f);
+		rc = leave_ensemble(&a, f);
 	if (rc == 0)
 		say_what_is_there(&a);
 	feed_done(&a.batch);
@@ -443,9 +446,10 @@ int stage_data(const struct run_conf *from, struct founding *f, struct staged_da
 		rc = write_new(&a, f);
 	if (rc == 0) {
 		uint32_t id = a.had.server_id == STORE_MEMBER_ZERO ? 0 : a.had.server_id;
-		*ret = (struct staged_data){ .db = a.staged,
+		*ret = (struct staged_data){
 			.origin = { .server_id = id, .zxid = a.index, .time_ms = a.time_ms },
-			.level = a.batch.mark.level };
+			.level = a.batch.mark.level
+		};
 		founding_data(f)->node = old.node;
 		old.node = NULL;
 	}

@@ -171,7 +171,7 @@ static int apply_record(void *arg, const struct store_log_record *record)
 		c->node, record->index, record->term, record->payload, &c->batch, &c->err);
 	if (rc != 0)
 		say_damage(c, c->err.text);
-	if (++c->entries % LIMIT_APPLY_ENTRIES == 0) {
+	if (++c->entries % LIMIT_APPLY_ENTRIES == 0 || feed_is_full(&c->batch)) {
 		node_seal(c->node, &c->batch);
 		feed_clear(&c->batch);
 	}
@@ -304,6 +304,7 @@ int with_checked_state(const struct run_conf *conf, checked_state_fn *use, void 
 		bool alone = c.meta.found && c.meta.meta.server_id == 0;
 		c.node = node_new(
 			&(struct node_config){ .tick_ms = 1000,
+				.never_starts = true,
 				.applied_term = c.meta.found ? c.meta.meta.applied_term : 0,
 				.members = alone ? state_members(c.state, NULL)
 						 : rt_slice_str("") },

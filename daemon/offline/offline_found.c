@@ -18,6 +18,8 @@
 #include "daemon/offline/offline_int.h"
 #include "schema/runtime/rt_mem.h"
 
+#define CUT_ROWS 32768u /* of one transaction */
+
 struct founding {
 	struct data data;
 	enum founding_mode mode;
@@ -234,6 +236,7 @@ int founding_open(const struct run_conf *conf, enum founding_mode mode, struct f
 	f->mode = mode;
 	umask(0077);
 	data_init(&f->data, conf, &store_fs_posix, NULL);
+	f->data.fold = store_fold_new();
 	int rc = mode == FOUNDING_EMPTY ? require_voter(conf, ret_err) : 0;
 	if (rc == 0)
 		rc = folder_open(conf, f->lock_fds, ret_err);
@@ -308,6 +311,35 @@ int founding_db(struct founding *f, struct store_db **ret_db, struct store_db_me
 		free(path);
 	}
 	*ret_db = f->db;
+	return rc;
+}
+
+int founding_write(
+	struct founding *f, struct feed_batch *batch, bool is_last, struct rt_err *ret_err)
+{
+	store_fold_add(f->data.fold, batch);
+	feed_clear(batch);
+	if (!is_last && store_fold_rows(f->data.fold) < CUT_ROWS)
+		return 0;
+	struct store_cut *cut = store_fold_cut(f->data.fold);
+	int rc = store_db_write(f->db, cut, ret_err);
+	store_cut_free(cut);
+	return rc != 0 ? rc : store_db_checkpoint(f->db, false, ret_err);
+}
+
+int founding_leave_ensemble(
+	struct founding *f, uint64_t zxid, int32_t wait_ms, struct rt_err *ret_err)
+{
+	struct feed_batch batch;
+	uint32_t cursor = 0;
+	int rc = 0;
+	feed_init(&batch);
+	for (bool more = true; rc == 0 && more;) {
+		more = node_leave_ensemble(f->data.node, zxid, wait_ms, &cursor, &batch);
+		node_seal(f->data.node, &batch);
+		rc = founding_write(f, &batch, !more, ret_err);
+	}
+	feed_done(&batch);
 	return rc;
 }
 

@@ -47,6 +47,13 @@ int founding_append(struct founding *f, struct rt_slice bytes, struct rt_err *re
  * *ret_db remains f's. */
 int founding_db(struct founding *f, struct store_db **ret_db, struct store_db_meta *ret_meta,
 	struct rt_err *ret_err);
+/* Adds a sealed batch to the data's fold, and clears it. The fold is written to the db when it is large, and after the
+ * last batch, so little memory is needed beside the tree. */
+int founding_write(
+	struct founding *f, struct feed_batch *batch, bool is_last, struct rt_err *ret_err);
+/* Runs node_leave_ensemble on the data's node, and writes all changes to the db. */
+int founding_leave_ensemble(
+	struct founding *f, uint64_t zxid, int32_t wait_ms, struct rt_err *ret_err);
 /* Closes the db, and the old state file if that is open. After 0 the new ensemble is durable. Files that root creates
  * are given to the directory's owner. */
 int founding_commit(struct founding *f, struct rt_err *ret_err);

@@ -17,8 +17,7 @@
 #include "daemon/offline/offline_zookeeper.h"
 #include "schema/runtime/rt_hash.h"
 
-#define CUT_ROWS 32768u /* of one transaction: bounds the memory beside the tree */
-#define IMPORT_LEVEL 2  /* knows containers, TTLs and quotas */
+#define IMPORT_LEVEL 2 /* knows containers, TTLs and quotas */
 #define NOTES_BYTES (1u << 20)
 
 /* One ZooKeeper server's data, read. */
@@ -218,18 +217,9 @@ static void print_error(const struct rt_err *err)
 			"and the logs may do: import a copy of the directory without it.\n");
 }
 
-static int write_cut(struct store_db *db, struct store_fold *fold, struct rt_err *ret_err)
-{
-	struct store_cut *cut = store_fold_cut(fold);
-	int rc = store_db_write(db, cut, ret_err);
-	store_cut_free(cut);
-	return rc != 0 ? rc : store_db_checkpoint(db, false, ret_err);
-}
-
 static int write_state(
-	const struct run_conf *conf, struct state *s, struct store_db *db, struct rt_err *ret_err)
+	const struct run_conf *conf, struct state *s, struct founding *f, struct rt_err *ret_err)
 {
-	struct store_fold *fold = store_fold_new();
 	struct feed_batch batch;
 	uint32_t cursor = 0;
 	int rc = 0;
@@ -239,13 +229,9 @@ static int write_state(
 		batch.mark.term = 1;
 		batch.mark.level = conf->entry_level < IMPORT_LEVEL ? (uint32_t)conf->entry_level
 								    : IMPORT_LEVEL;
-		store_fold_add(fold, &batch);
-		feed_clear(&batch);
-		if (!more || store_fold_rows(fold) >= CUT_ROWS)
-			rc = write_cut(db, fold, ret_err);
+		rc = founding_write(f, &batch, !more, ret_err);
 	}
 	feed_done(&batch);
-	store_fold_free(fold);
 	return rc;
 }
 
@@ -256,7 +242,7 @@ static int found(
 	struct store_db_meta meta;
 	int rc = founding_db(f, &db, &meta, ret_err);
 	if (rc == 0)
-		rc = write_state(conf, s, db, ret_err);
+		rc = write_state(conf, s, f, ret_err);
 	if (rc == 0)
 		rc = folder_mark(
 			&store_fs_posix, conf->data_dir, FOLDER_UNCONFIRMED_NAME, 0, ret_err);

@@ -31,9 +31,7 @@ int found_standalone(const struct run_conf *from, const struct run_conf *to, int
 int scratch_copy_data(const struct run_conf *conf, const char *copy, struct rt_err *ret_err);
 
 struct founding;
-struct store_db;
 struct staged_data {
-	struct store_db *db; /* the founding's */
 	struct backup_origin origin;
 	uint32_t level;
 };

@@ -95,32 +95,22 @@ static int read_backup(struct restore *v, struct rt_err *ret_err)
 }
 
 /* Ends the sessions and the membership, and moves the staged file to the new first zxid. */
-static int leave_ensemble(struct restore *v, struct store_db *db, struct rt_err *ret_err)
+static int leave_ensemble(struct restore *v, struct rt_err *ret_err)
 {
 	struct data *r = founding_data(v->founding);
 	struct state_counts after;
-	struct feed_batch batch;
 	state_counts(node_state(r->node), &v->before);
 	v->has_accounts = state_accounts(node_state(r->node)).p != NULL;
 	v->wait_ms =
 		founding_wait_ms(r->conf, node_state(r->node), v->origin.max_session_timeout_ms);
-	feed_init(&batch);
-	node_leave_ensemble(r->node, v->zxid, v->wait_ms, &batch);
-	node_seal(r->node, &batch);
+	int rc = founding_leave_ensemble(v->founding, v->zxid, v->wait_ms, ret_err);
 	state_counts(node_state(r->node), &after);
 	v->nodes = after.nodes;
-	r->fold = store_fold_new();
-	store_fold_add(r->fold, &batch);
-	feed_done(&batch);
-	struct store_cut *cut = store_fold_cut(r->fold);
-	int rc = store_db_write(db, cut, ret_err);
-	store_cut_free(cut);
 	return rc;
 }
 
-/* The node has the state that is staged in db, whose feature version is `level`. */
-static int begin_ensemble(
-	struct restore *v, struct store_db *db, uint32_t level, struct rt_err *ret_err)
+/* The node has the state that is staged, whose feature version is `level`. */
+static int begin_ensemble(struct restore *v, uint32_t level, struct rt_err *ret_err)
 {
 	struct data *r = founding_data(v->founding);
 	if (state_policy(node_state(r->node)) != NULL && r->conf->entry_level < level)
@@ -132,7 +122,7 @@ static int begin_ensemble(
 	if (v->zxid > INT64_MAX - UINT32_MAX)
 		return rt_err_set(
 			ret_err, PANDO_ELIMIT, "%s: there are no zxids left after it", v->name);
-	return leave_ensemble(v, db, ret_err);
+	return leave_ensemble(v, ret_err);
 }
 
 static int rewrite_state(struct restore *v, struct rt_err *ret_err)
@@ -156,7 +146,7 @@ static int rewrite_state(struct restore *v, struct rt_err *ret_err)
 				   .wall_ms = m->time_ms,
 				   .level = m->level },
 		state);
-	return begin_ensemble(v, db, m->level, ret_err);
+	return begin_ensemble(v, m->level, ret_err);
 }
 
 static int require_usable(const struct run_conf *source, struct rt_err *ret_err)
@@ -202,7 +192,7 @@ static int read_directory(struct restore *v, char *source, char *copy, struct rt
 		return rt_err_set(ret_err, rc, "%s: cannot use these data: %s", v->name, why.text);
 	v->origin = staged.origin;
 	rc = check_clock(v, ret_err);
-	return rc != 0 ? rc : begin_ensemble(v, staged.db, staged.level, ret_err);
+	return rc != 0 ? rc : begin_ensemble(v, staged.level, ret_err);
 }
 
 static int read_source(struct restore *v, struct rt_err *ret_err)

@@ -60,6 +60,7 @@ proc_tests = {
   'kill9-long': ['store/test_kill9.py', ['long'], ['--rounds', '200']],
   'kill9-state': ['store/test_kill9.py', ['big'], busy_state],
   'kill9-state-long': ['store/test_kill9.py', ['long'], ['--rounds', '200'] + busy_state],
+  'offline-memory': ['store/test_offline_memory.py', ['big']],
   'power-cut': ['store/test_power_cut.py', ['big']],
   'power-cut-all': ['store/test_power_cut.py', ['long'], ['--all']],
   'released-data': ['store/test_released_data.py'],

@@ -121,6 +121,8 @@ static void recover_later(struct node *n, uint64_t index, uint64_t term, struct 
 	while (n->tail_count > 0 && n->tail[n->tail_count - 1].index >= index)
 		tail_pop(n);
 	/* Entries that the state has are kept only so that others can be sent them; a snapshot will do instead. */
+	if (index <= n->applied && n->config.never_starts)
+		return;
 	if (index <= n->applied && n->config.budget.total_bytes != 0 &&
 		n->tail_count * sizeof *n->tail > n->config.budget.work_bytes / 2)
 		n->tail_count = 0;
@@ -200,7 +202,7 @@ int node_recover_rest(
 		return gap(n->applied, first, ret_err);
 	uint64_t at = n->applied + 1 > first ? n->applied + 1 : first;
 	int rc = 0;
-	for (; rc == 0 && max > 0 && at < end; at++, max--) {
+	for (; rc == 0 && max > 0 && at < end && !feed_is_full(fb); at++, max--) {
 		const struct node_tail *t = &n->tail[at - first];
 		if (t->index != at)
 			return gap(at - 1, t->index, ret_err);
@@ -214,13 +216,17 @@ int node_recover_rest(
 	return rc;
 }
 
-void node_leave_ensemble(struct node *n, uint64_t index, int32_t wait_ms, struct feed_batch *fb)
+bool node_leave_ensemble(struct node *n, uint64_t index, int32_t wait_ms, uint32_t *inout_cursor,
+	struct feed_batch *fb)
 {
 	ASSERT(n->raft == NULL);
+	if (state_drop_ephemerals(n->state, (int64_t)index, n->wall_ms, inout_cursor, fb))
+		return true;
 	state_leave_ensemble(n->state, (int64_t)index, n->wall_ms, fb);
 	if (wait_ms > 0)
 		state_begin_restore_wait(n->state, wait_ms);
 	n->applied = index;
+	return false;
 }
 
 void node_forget_members(struct node *n, uint64_t index, struct feed_batch *fb)
@@ -816,7 +822,8 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 		if (n->forward.by_key.count > 0)
 			forward_applied(n, e->payload, &origin); /* N2 */
 		if (origin.shard != FEED_NO_SHARD)
-			n->own_bytes -= n->own_bytes < e->payload.len ? n->own_bytes : e->payload.len;
+			n->own_bytes -= n->own_bytes < e->payload.len ? n->own_bytes
+								      : e->payload.len;
 		forward_note(n, e->index, e->payload);
 		rc = apply_one(n, e->index, e->payload, origin, fb, ret_err);
 		n->last_term = rc == 0 ? e->term : n->last_term;
@@ -865,8 +872,8 @@ struct state *node_swap_state(struct node *n, struct state *state, struct feed_b
 	ASSERT(n->now.installing && state_is_stub(state) != state_is_stub(old));
 	ASSERT(state_zxid(state) == state_zxid(old) && state_digest(state) == state_digest(old));
 	n->state = state;
-	publish_replacement(
-		n, &(struct feed_mark){ .zxid = state_zxid(old), .time_ms = n->time.applied_ms }, fb);
+	publish_replacement(n,
+		&(struct feed_mark){ .zxid = state_zxid(old), .time_ms = n->time.applied_ms }, fb);
 	return old;
 }
 

@@ -41,6 +41,7 @@ struct node_config {
 	int64_t expire_every_ms;
 	int64_t expire_per_minute;
 	int64_t never_used_ms;
+	bool never_starts;  /* it only reads a log back, for an offline command */
 	bool never_expires; /* sessions and nodes: the tree is only inspected */
 	/* Of an ensemble: entry_members in force at the state's index; or, as long as no entry has ever named
 	 * them, those of the configuration. Copied. Null: this server is alone. */
@@ -77,8 +78,10 @@ void node_recover_members(struct node *n, struct rt_slice members);
 int node_recover_rest(struct node *n, uint32_t max, bool *ret_more, struct feed_batch *fb,
 	struct rt_err *ret_err);
 /* After that: the state becomes that of a server alone, as of an entry `index` that nobody ever wrote. With
- * wait_ms above 0, the new ensemble serves nobody until it has had a leader for so long. */
-void node_leave_ensemble(struct node *n, uint64_t index, int32_t wait_ms, struct feed_batch *fb);
+ * wait_ms above 0, the new ensemble serves nobody until it has had a leader for so long. Each call fills one
+ * batch, and returns whether another call must follow. The cursor starts at 0. */
+bool node_leave_ensemble(struct node *n, uint64_t index, int32_t wait_ms, uint32_t *inout_cursor,
+	struct feed_batch *fb);
 /* The same for a copy that is only inspected: sessions stay. */
 void node_forget_members(struct node *n, uint64_t index, struct feed_batch *fb);
 /* Completes a batch that was filled by these: see state_seal. */

@@ -116,6 +116,10 @@ struct rt_slice state_members(const struct state *s, int64_t *ret_zxid);
  * MEMBER_CLIENTS_LEVEL does. */
 bool state_shows_partial_addresses(const struct state *s);
 
+/* Does the bulk of state_leave_ensemble's work ahead of it, one full batch at a time: deletes the sessions' ephemeral
+ * nodes. The cursor starts at 0. True if there may be more. */
+bool state_drop_ephemerals(struct state *s, int64_t zxid, int64_t time_ms, uint32_t *inout_cursor,
+	struct feed_batch *fb);
 /* Nobody belongs to the ensemble any more, as of zxid: a server that is alone has this state. Only where a new ensemble
  * begins from what one server has; no entry does it. Every session ends. */
 void state_leave_ensemble(struct state *s, int64_t zxid, int64_t time_ms, struct feed_batch *fb);

@@ -155,6 +155,16 @@ static int by_number(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
+static void remove_ephemeral(const struct op_context *c, uint32_t handle)
+{
+	const struct znode *n = tree_at(c->s, handle);
+	size_t len = tree_path_len(c->s, n);
+	uint8_t *path = feed_alloc(c->fb, len);
+	tree_path(c->s, n, path, len);
+	c->fb->expanded_bytes += len;
+	op_remove_node(c, handle, rt_slice_of(path, len));
+}
+
 /* Close and expiry: all ephemeral nodes go at this one zxid, in the order of their making, which is the same on every
  * server (that of the session's list is not: a state that was loaded has another). */
 static void end_session(const struct op_context *c, struct session *x)
@@ -168,13 +178,8 @@ static void end_session(const struct op_context *c, struct session *x)
 	}
 	ASSERT(count == x->ephemeral_count);
 	qsort(all, count, sizeof *all, by_number);
-	for (size_t i = 0; i < count; i++) {
-		const struct znode *n = tree_at(s, all[i].handle);
-		size_t len = tree_path_len(s, n);
-		uint8_t *path = feed_alloc(c->fb, len);
-		tree_path(s, n, path, len);
-		op_remove_node(c, all[i].handle, rt_slice_of(path, len));
-	}
+	for (size_t i = 0; i < count; i++)
+		remove_ephemeral(c, all[i].handle);
 	rt_free(all);
 	s->digest -= digest_of_session(x);
 	tell_session(
@@ -194,6 +199,23 @@ void sessions_end_all(const struct op_context *c)
 	struct op_context without_results = *c;
 	without_results.answered = INT64_MAX;
 	state_each_session(c->s, end_by_id, &without_results);
+}
+
+/* Not by session: a loaded tree's handles follow the state file's rows, so that each of its pages is written once. */
+bool state_drop_ephemerals(struct state *s, int64_t zxid, int64_t time_ms, uint32_t *inout_cursor,
+	struct feed_batch *fb)
+{
+	struct op_context c = {
+		.s = s, .fb = fb, .zxid = zxid, .time_ms = time_ms, .level = DISK_LEVEL
+	};
+	fb->last_zxid = zxid;
+	while (!feed_is_full(fb) && ++*inout_cursor < s->next_unused) {
+		const struct znode *n = tree_at(s, *inout_cursor);
+		if (n->id != 0 && znode_is_ephemeral(n))
+			remove_ephemeral(&c, *inout_cursor);
+	}
+	quota_settle(&c);
+	return *inout_cursor < s->next_unused;
 }
 
 int op_close_session(const struct op_context *c, struct write *w)
@@ -265,8 +287,7 @@ static void run_operation(
 	r->stat = w.stat;
 }
 
-void apply_operation(
-	const struct op_context *c, int32_t op, struct rt_slice body, struct result *r)
+void apply_operation(const struct op_context *c, int32_t op, struct rt_slice body, struct result *r)
 {
 	run_operation(c, op, body, r);
 	provenance_result(c, op, r);
@@ -517,7 +538,8 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		provenance_cause(&c, WIRE_CAUSE_MEMBERSHIP);
 		members_apply(&c, body, h.level);
 	} else if (h.kind == DISK_ENTRY_KIND_REQUEST && q.request.op == WIRE_OP_AUTH &&
-		   h.level >= (s->accounts != NULL ? DISK_REVOCATION_LEVEL : DISK_WATCH_LIMIT_LEVEL)) {
+		   h.level >=
+			   (s->accounts != NULL ? DISK_REVOCATION_LEVEL : DISK_WATCH_LIMIT_LEVEL)) {
 		logins_apply(&c, &q.request, r);
 	} else if (h.kind != DISK_ENTRY_KIND_NOOP) {
 		apply_request(&c, &q.request,

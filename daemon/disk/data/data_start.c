@@ -130,7 +130,7 @@ static int recover_record(void *arg, const struct store_log_record *record)
 		return 0;
 	int rc = node_recover(
 		v->data->node, record->index, record->term, record->payload, &v->batch, v->ret_err);
-	if (rc == 0 && ++v->entries % LIMIT_APPLY_ENTRIES == 0) {
+	if (rc == 0 && (++v->entries % LIMIT_APPLY_ENTRIES == 0 || feed_is_full(&v->batch))) {
 		recovery_flush(v);
 		start_progress(
 			&v->said_ms, "replaying the log, entries", v->entries, record->index);
@@ -375,8 +375,8 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	config.applied_term = meta.found ? meta.meta.applied_term : 0;
 	create_node(r, &config, &meta, state);
 	r->fold = store_fold_new();
-	r->ring = srv_ring_new(r->budget.watch_history_bytes, r->hash_seed,
-		(int64_t)node_applied_index(r->node));
+	r->ring = srv_ring_new(
+		r->budget.watch_history_bytes, r->hash_seed, (int64_t)node_applied_index(r->node));
 	key_history_init(&r->key_history, r->budget.key_history_bytes, node_state(r->node));
 	struct recovery v = { .data = r, .ret_err = ret_err, .said_ms = run_now_ms() };
 	feed_init(&v.batch);

@@ -19,10 +19,10 @@ def batches(numbers: range, node_bytes: int) -> Iterator[range]:
     return (numbers[at:at + size] for at in range(0, len(numbers), size))
 
 
-def write(client: zkwire.Client, op: str, paths: Iterable[str], *args: object) -> bool:
+def write(client: zkwire.Client, op: str, paths: Iterable[str], *args: object, **options: object) -> bool:
     """One multi with the same arguments for each path. False if the server is full."""
     head = struct.pack(">i?i", zkwire.OPS[op], False, -1)
-    tail = zkwire.BODIES[op]("", *args)[4:]
+    tail = zkwire.BODIES[op]("", *args, **options)[4:]
     body = b"".join(head + zkwire.text(path) + tail for path in paths)
     client.send_frame(struct.pack(">ii", 1, zkwire.OPS["multi"]) + body + END)
     reply = client.recv_frame()

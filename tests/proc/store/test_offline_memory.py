@@ -1,0 +1,91 @@
+#!/usr/bin/env python3
+"""Offline commands need little memory beside the tree, whatever the tree and the log hold."""
+
+import os
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import bulk  # noqa: E402
+import pandotest  # noqa: E402
+from command import TOOL  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+
+SESSION_MS = 600000
+SETTINGS = {"maxSessionTimeout": SESSION_MS, "backupFromLoopback": "true", "history.enable": "false",
+            "stateIntervalMs": SESSION_MS}
+BESIDE_TREE_MIB = 40
+EPHEMERAL = 1
+
+
+def back_up(server):
+    path = os.path.join(server.folder, "backup")
+    subprocess.run([TOOL, "-s", server.hosts, "backup", path], stdout=subprocess.DEVNULL, check=True)
+    return path
+
+
+def check_commands(t, server, *more):
+    """Kills the server, and runs those that read its directory, and then `more`."""
+    most_mib = (pandotest.metric(server, "zk_pando_memory_tree_bytes") >> 20) + BESIDE_TREE_MIB
+    server.kill9()
+    for words in (("--check-data", server.data), ("--restore", server.data, "--data", "copied"),
+                  ("--export-zookeeper", "exported", "--data", server.data), *more):
+        with subprocess.Popen([server.path, *words], cwd=server.folder, stdout=subprocess.DEVNULL) as process:
+            _, status, usage = os.wait4(process.pid, 0)
+        t.eq(status, 0, f"the status of {words[0]}")
+        t.ok(usage.ru_maxrss >> 10 <= most_mib, f"{words[0]} takes {usage.ru_maxrss >> 10} MiB of {most_mib}")
+
+
+def ephemeral_nodes(t):
+    with Ensemble(t.server_class, 2, {**SETTINGS, "electionTimeoutMs": 3000}) as e:
+        leader = e.wait_leader()
+        with leader.client(timeout=SESSION_MS) as client:
+            client.must("create", "/p")
+            for batch in bulk.batches(range(200000), 0):
+                assert bulk.write(client, "create", (f"/p/{n}" for n in batch), b"", flags=EPHEMERAL)
+            client.must("create", "/p/lasting")
+        backup = back_up(leader)
+        os.mkdir(f"{leader.folder}/restored")
+        check_commands(t, leader, ("--restore", backup, "--data", "restored/data", "--no-wait"),
+                       ("--import-zookeeper", "exported", "--zookeeper-log-dir", "exported", "--data", "imported"),
+                       ("--new-ensemble", leader.data), ("--check-data", leader.data))
+        with t.server(folder=f"{leader.folder}/restored") as restored, restored.client() as client:
+            t.eq(client.must("children", "/p"), ["lasting"], "what is left after the restore")
+
+
+def unflushed_multis(t):
+    with t.server(SETTINGS) as server, server.client(timeout=SESSION_MS) as client:
+        client.must("create", "/n")
+        back_up(server)
+        for _ in range(200):
+            assert bulk.write(client, "set", ["/n"] * 2000, b"")
+        check_commands(t, server)
+        t.ok(pandotest.peak_bytes(server.start()) >> 20 <= 2 * BESIDE_TREE_MIB, "a start replays them in batches too")
+
+
+def retained_log(t):
+    with Ensemble(t.server_class, 1, {**SETTINGS, "standaloneEnabled": "false"}, start=False) as e:
+        server = e[1].start()
+        pandotest.wait_until(server.probe, "its election")
+        subprocess.run([TOOL, "-s", server.hosts, "bench", "--count", "1200000", "--size", "8", "--warmup", "0", "set"],
+                       stdout=subprocess.DEVNULL, check=True)
+        back_up(server)
+        check_commands(t, server)
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if pandotest.sanitized(server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+    runner = pandotest.Runner(options, server_class)
+    runner.run("many ephemeral nodes", ephemeral_nodes)
+    runner.run("large multis that only the log has", unflushed_multis)
+    runner.run("a long log that the state file has too", retained_log)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
