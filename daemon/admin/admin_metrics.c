@@ -496,6 +496,9 @@ static const struct metric metrics[] = {
 	{ "zk_pando_log_spares", "pando_log_spare_segments", "Preallocated segments.", 0, RUN(log_spares) },
 	{ "zk_pando_log_recycled", "pando_log_recycled_segments_total", "Segments removed by compaction.",
 		0, RUN(log_recycled) },
+	{ "zk_pando_log_paced_syncs", "pando_log_paced_syncs_total",
+		"Syncs of the log that were delayed, by at most 2 ms, because the disk kept running out of requests. "
+		"If this keeps rising, give the volume more IOPS.", 0, RUN(paced_fsyncs) },
 	{ "zk_pando_state_index", "pando_state_file_index",
 		"The last entry that is durable in the state file. It is 0 until the first checkpoint after the "
 		"start.", 0, RUN(state_index) },

@@ -14,7 +14,7 @@
 
 /* Counters since the start, and gauges. admin_metrics.c has the metric's name of each. */
 struct admin_counters {
-	uint64_t fsyncs, fsync_us, fsync_us_max;
+	uint64_t fsyncs, fsync_us, fsync_us_max, paced_fsyncs;
 	uint64_t log_bytes, log_spares, log_recycled;
 	uint64_t state_index, state_bytes, wal_bytes, fold_rows;
 	uint64_t disk_full, disk_free_bytes, disk_reserve_bytes;

@@ -12,6 +12,7 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.fsyncs = atomic_load(&r->data.gauges.fsyncs),
 		.fsync_us = atomic_load(&r->data.gauges.fsync_us),
 		.fsync_us_max = atomic_load(&r->data.gauges.fsync_us_max),
+		.paced_fsyncs = atomic_load(&r->data.gauges.paced_fsyncs),
 		.log_bytes = atomic_load(&r->data.gauges.log_bytes),
 		.log_spares = atomic_load(&r->data.gauges.log_spares),
 		.log_recycled = atomic_load(&r->data.gauges.log_recycled),

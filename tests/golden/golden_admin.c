@@ -25,6 +25,7 @@ static const struct admin_counters counters = {
 	.log_bytes = 104,
 	.log_spares = 105,
 	.log_recycled = 106,
+	.paced_fsyncs = 77,
 	.state_index = 107,
 	.state_bytes = 108,
 	.wal_bytes = 109,

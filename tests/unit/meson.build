@@ -34,6 +34,7 @@ unit_tests = {
   'node/test_budget': [[node_dep]],
   'node/test_flow': [[node_dep]],
   'node/test_pace': [[node_dep]],
+  'node/test_space': [[node_dep]],
   'node/test_forward': [[node_dep, server_dep]],
   'node/test_leader_choice': [[node_dep]],
   'node/test_lines': [[node_dep]],

@@ -8,6 +8,7 @@
 #define SMALL_ROW_BYTES 512u /* as store_fold_bytes counts them */
 #define NEW_NODE_WEIGHT 4u
 #define STOP_FACTOR 4u /* of maxPendingBytes; floods reach twice that limit, and one write more */
+#define LATE_SLICES 4u
 #define REST_MIN_US 500
 #define REST_MAX_US 10000
 
@@ -45,19 +46,21 @@ void flow_logged(struct flow *c, uint64_t bytes)
 
 void flow_wanted(struct flow *c) { c->cut_due_ms = 0; }
 
-void flow_hurry(struct flow *c) { c->slice_period_us = 0; }
+void flow_end_spreading(struct flow *c) { c->slice_period_us = 0; }
+
+void flow_hurry(struct flow *c) { c->is_awaited = c->writing; }
 
 static struct flush_size size_of(const struct flow_dirty *d)
 {
 	return (struct flush_size){ d->bytes, d->rows - d->new_nodes, d->stored_bytes };
 }
 
-/* Once the writes have stopped, waiting saves nothing, and the flush is in nobody's way. */
-static bool defers(const struct flow *c, const struct flow_dirty *d, int64_t now_ms)
+static bool may_wait(const struct flow *c, const struct flow_dirty *d, int64_t now_ms)
 {
 	struct flush_size size = size_of(d);
-	return c->limits.may_defer && c->cut_due_ms != 0 && d->changes != c->looked_changes &&
-	       now_ms - c->dirty_since_ms < pace_flush_delay_ms(&size);
+	int64_t waited_ms = now_ms - c->dirty_since_ms;
+	return waited_ms < c->limits.interval_ms ||
+	       (c->limits.may_defer && waited_ms < pace_flush_delay_ms(&size));
 }
 
 void flow_look(struct flow *c, const struct flow_dirty *d, int64_t now_ms)
@@ -66,10 +69,14 @@ void flow_look(struct flow *c, const struct flow_dirty *d, int64_t now_ms)
 		c->cut_due_ms = INT64_MAX;
 		return;
 	}
-	if (c->cut_due_ms == INT64_MAX)
+	if (c->cut_due_ms == INT64_MAX) {
 		c->dirty_since_ms = now_ms;
-	else if (now_ms < c->cut_due_ms || !defers(c, d, now_ms))
+	} else if (c->cut_due_ms == 0 || !may_wait(c, d, now_ms)) {
+		c->cut_due_ms = c->cut_due_ms < now_ms ? c->cut_due_ms : now_ms;
 		return;
+	} else if (now_ms < c->cut_due_ms || d->changes == c->looked_changes) {
+		return; /* once the writes have stopped, waiting saves nothing */
+	}
 	c->cut_due_ms = now_ms + c->limits.interval_ms;
 	c->looked_changes = d->changes;
 }
@@ -98,15 +105,21 @@ static bool fold_is_full(const struct flow *c, const struct flow_dirty *d)
 	       d->changes >= flow_changes_max(&c->limits, d->stored_nodes) / 2;
 }
 
+static int64_t next_cut_ms(const struct flow *c)
+{
+	return c->cut_due_ms != 0 && c->cut_due_ms < c->gap_ends_ms ? c->gap_ends_ms
+								    : c->cut_due_ms;
+}
+
 bool flow_cut(
 	struct flow *c, const struct flow_dirty *d, bool now, int64_t now_ms, bool *ret_checkpoint)
 {
-	if (!d->any || (!now && now_ms < c->cut_due_ms && !fold_is_full(c, d)))
+	if (!d->any || (!now && now_ms < next_cut_ms(c) && !fold_is_full(c, d)))
 		return false;
 	struct flush_size size = size_of(d);
 	bool is_awaited = now || c->cut_due_ms == 0;
-	c->slice_period_us =
-		is_awaited ? 0 : pace_slice_period_us(&size, now_ms - c->dirty_since_ms);
+	c->slice_period_us = is_awaited ? 0
+					: pace_slice_period_us(&size, now_ms - c->dirty_since_ms);
 	*ret_checkpoint = c->checkpoint_bytes >= cut_log_bytes(&c->limits);
 	c->cut_bytes = 0;
 	c->checkpoint_bytes = *ret_checkpoint ? 0 : c->checkpoint_bytes;
@@ -125,12 +138,17 @@ void flow_write_begins(struct flow *c, uint64_t changes, int64_t now_ms)
 void flow_write_ends(struct flow *c, bool checkpointed, uint64_t log_bytes, int64_t now_ms)
 {
 	ASSERT(c->writing);
-	c->writing = false;
+	c->writing = c->is_awaited = false;
 	c->last_write_ms = now_ms - c->writing_since_ms;
 	c->written_changes = 0;
 	c->slice_period_us = 0;
 	if (checkpointed)
 		c->let_go_bytes = log_bytes;
+}
+
+void flow_leave_gap(struct flow *c, int64_t now_ms)
+{
+	c->gap_ends_ms = now_ms + c->last_write_ms / 4;
 }
 
 /* ---- when to throttle ---- */
@@ -170,10 +188,22 @@ static uint32_t behind_of(const struct flow *c, const struct flow_dirty *d,
 	return by_limits > by_rows ? by_limits : by_rows;
 }
 
+/* A flush that holds up the next one speeds up. Otherwise each would be larger than the last, and its pauses would
+ * defer more than pace_flush_delay_ms allows. */
+static uint32_t lateness(const struct flow *c, const struct flow_dirty *d, int64_t now_ms)
+{
+	struct flush_size size = size_of(d);
+	if (c->is_awaited)
+		return BEHIND_FULL;
+	if (!c->writing || now_ms < c->cut_due_ms)
+		return 0;
+	return pace_flush_is_long(&size) ? BEHIND_FULL : BEHIND_LATE;
+}
+
 /* A flush is spread out for the sake of new writes, and only until the next one is due. */
 static bool spreads(const struct flow *c, const struct flow_dirty *d, int64_t now_ms)
 {
-	return d->any && !fold_is_full(c, d) && (c->limits.may_defer || now_ms < c->cut_due_ms);
+	return d->any && !fold_is_full(c, d) && now_ms < c->cut_due_ms;
 }
 
 /* Holds the shards' writes back while more waits in memory than there should be. */
@@ -188,13 +218,16 @@ struct flow_verdict flow_judge(
 	};
 	uint64_t changes_max = flow_changes_max(&c->limits, d->stored_nodes);
 	v.behind = behind_of(c, d, &v, changes_max);
+	v.nears_limits = v.behind > BEHIND_FULL / 2;
+	v.behind = (uint32_t)max_u64(v.behind, lateness(c, d, now_ms));
 	/* Other members' clients can fill the limit alone, and must leave this one's their part. */
 	uint64_t own_bytes = st->bytes_in_flight - st->foreign_bytes;
 	v.for_entries = st->bytes_in_flight > c->limits.pending_bytes &&
-			own_bytes * (st->member_count > 1 ? st->member_count : 1) > c->limits.pending_bytes;
+			own_bytes * (st->member_count > 1 ? st->member_count : 1) >
+				c->limits.pending_bytes;
 	/* only while a flush is under way, which will end it */
-	v.backlogged =
-		c->writing && budget_backlog_too_large(&c->limits.budget, v.log_bytes, v.changes);
+	v.backlogged = c->writing &&
+		       budget_backlog_too_large(&c->limits.budget, v.log_bytes, v.changes);
 	v.hold = brakes(c, &v, changes_max, now_ms) || v.for_entries || v.backlogged ||
 		 st->memory.leader_backlogged;
 	v.flush_stalled = v.changes >= changes_max || v.log_bytes >= c->limits.pending_log_bytes ||
@@ -227,7 +260,7 @@ const char *flow_entries_wait_for(const struct node_status *st)
 int64_t flow_wake_at_ms(const struct flow *c, int64_t now_ms)
 {
 	bool ends_spreading = c->slice_period_us != 0 && now_ms < c->cut_due_ms;
-	int64_t ms = c->writing && !ends_spreading ? INT64_MAX : c->cut_due_ms;
+	int64_t ms = c->writing && !ends_spreading ? INT64_MAX : next_cut_ms(c);
 	return c->holds && now_ms + BRAKE_STEP_MS < ms ? now_ms + BRAKE_STEP_MS : ms;
 }
 
@@ -239,7 +272,8 @@ struct flow_rest flow_rest(int64_t worked_us, uint32_t behind)
 	int64_t rest_us = worked_us * 3 / 2;
 	if (rest_us > REST_MAX_US)
 		rest_us = REST_MAX_US;
-	return (struct flow_rest){ .slices = behind > BEHIND_FULL / 2 ? HURRIED_SLICES : 1,
+	uint32_t slices = behind >= BEHIND_LATE ? LATE_SLICES : 1;
+	return (struct flow_rest){ .slices = behind > BEHIND_FULL / 2 ? HURRIED_SLICES : slices,
 		.due = rest_us >= REST_MIN_US,
 		.rest_us = rest_us * (BEHIND_FULL - behind) / BEHIND_FULL };
 }

@@ -8,6 +8,7 @@
 #include "daemon/core/server/srv.h"
 
 #define BEHIND_FULL 1000u /* of flow_verdict.behind */
+#define BEHIND_LATE 450u  /* other work of the store thread waits for this flush */
 
 /* From the keys maxPendingBytes, maxPendingRows, maxPendingLogBytes, logSegmentBytes,
  * diskReserveBytes and stateIntervalMs. */
@@ -33,6 +34,7 @@ struct flow_dirty {
 struct flow {
 	struct flow_limits limits;
 	bool writing;              /* a cut is with the store thread, or held */
+	bool is_awaited;           /* that cut: flow_hurry */
 	uint64_t room_bytes;       /* of log since the room on the disk was last looked at */
 	uint64_t log_bytes;        /* of log since the start */
 	uint64_t let_go_bytes;     /* of these the state file has for certain */
@@ -44,8 +46,9 @@ struct flow {
 	bool hurry; /* they were since the store thread last had nothing to write: it does not rest */
 	struct run_brake changes_brake, log_brake;
 	int64_t writing_since_ms;
-	int64_t last_write_ms; /* that the cut before took */
-	int64_t cut_due_ms;    /* when what has been folded must go; INT64_MAX for nothing */
+	int64_t last_write_ms;   /* that the cut before took */
+	int64_t cut_due_ms;      /* when what has been folded must go; INT64_MAX for nothing */
+	int64_t gap_ends_ms;     /* flow_leave_gap */
 	int64_t dirty_since_ms;  /* when the fold got its first change */
 	uint64_t looked_changes; /* that it had when cut_due_ms was set */
 	int64_t slice_period_us; /* of the last cut, until it is written; 0: it is not spread out */
@@ -67,6 +70,8 @@ void flow_logged(struct flow *c, uint64_t bytes);
 /* Another member waits for the state file to have more: the next flush is due now. */
 void flow_wanted(struct flow *c);
 /* Somebody waits for the store thread: the flush that is under way is no longer spread out. */
+void flow_end_spreading(struct flow *c);
+/* Somebody waits for that flush itself: it goes on without pauses. */
 void flow_hurry(struct flow *c);
 /* Every turn: starts, extends or ends the flush interval. */
 void flow_look(struct flow *c, const struct flow_dirty *d, int64_t now_ms);
@@ -78,6 +83,9 @@ bool flow_cut(
 void flow_write_begins(struct flow *c, uint64_t changes, int64_t now_ms);
 /* It is written. checkpointed: durably too, and with it the first log_bytes of log. */
 void flow_write_ends(struct flow *c, bool checkpointed, uint64_t log_bytes, int64_t now_ms);
+/* After that, if a backup is reading the file: unless it is awaited or full, the next cut waits for a quarter of the
+ * time that this one took. Between flushes without a gap, a backup would get only one part. */
+void flow_leave_gap(struct flow *c, int64_t now_ms);
 
 /* ---- when to throttle ---- */
 
@@ -87,6 +95,7 @@ struct flow_verdict {
 	bool for_entries;            /* because of unapplied entries, not the state file */
 	bool backlogged;             /* the state file is too far behind for the memory budget */
 	bool flush_stalled;          /* `stop`, because of this server's own state file */
+	bool nears_limits;           /* at which writes wait for the state file */
 	bool news;                   /* and that is worth a line in the log, and a count */
 	uint32_t behind;             /* how far the state file is, up to BEHIND_FULL */
 	uint64_t changes, log_bytes; /* that it does not have */

@@ -9,6 +9,13 @@
 /* The rate at which flushes may rewrite rows that have not changed. */
 #define WASTE_BYTES_PER_MS 1000u
 #define FLUSH_DELAY_MAX_MS 300000u
+/* A stop, a backup or a snapshot waits for what was deferred, so that is bounded by what it takes on a reference
+ * volume, the clouds' default one. The actual disk is not measured. Any flush of a file of 128 MiB just fits. */
+#define DEFERRED_WORK_MAX_MS 3300u
+#define VOLUME_REQUESTS_PER_S 3000u
+#define VOLUME_BYTES_PER_S (125u << 20)
+/* In a larger file, so few rows hardly share pages: deferring them would save under a fifth of the requests. */
+#define DEFERRED_FILE_MAX_BYTES (256u << 20)
 /* At this pace a flush takes a small part of any volume, and the store thread has other work too. */
 #define SLICE_PERIOD_MAX_US 20000u
 
@@ -23,13 +30,24 @@
 #define RECOVERY_MS 30000
 /* A larger batch makes good use of its request, and may be slow because of its size. */
 #define SMALL_BATCH_BYTES (64u << 10)
-/* After so many, there is only one writer, and waiting would not make a batch larger. */
-#define LONE_SYNCS 8u
+/* A limit is reached by many syncs. A stall that follows fewer has some other cause. */
+#define QUICK_SYNCS_MIN 16u
+/* Pacing may take one part in so many of the writers' time. */
+#define WAIT_FRACTION 20
 
-/* At most; rows with neighbouring ids share pages. */
+/* With x random rows for each page, a share of 1 - exp(-x) of the pages gets one; exp has its first three terms here.
+ * Rows that are not random share more pages. */
 static uint64_t pages_rewritten(const struct flush_size *size)
 {
-	return min_u64(size->old_rows, size->file_bytes / PAGE_BYTES);
+	uint64_t pages = max_u64(size->file_bytes / PAGE_BYTES, 1), rows = size->old_rows;
+	return pages - pages * pages / (pages + rows + rows * rows / pages / 2);
+}
+
+/* The checkpoint seeks only where it has skipped a page. */
+static uint64_t seeks(const struct flush_size *size)
+{
+	uint64_t pages = max_u64(size->file_bytes / PAGE_BYTES, 1), dirty = pages_rewritten(size);
+	return dirty * (pages - dirty) / pages;
 }
 
 static uint64_t bytes_rewritten(const struct flush_size *size)
@@ -37,19 +55,26 @@ static uint64_t bytes_rewritten(const struct flush_size *size)
 	return max_u64(pages_rewritten(size) * PAGE_BYTES, size->bytes);
 }
 
+/* On the reference volume, without pauses: first the WAL, and then the checkpoint. */
+bool pace_flush_is_long(const struct flush_size *size)
+{
+	uint64_t copy_ms = bytes_rewritten(size) * 1000 / VOLUME_BYTES_PER_S;
+	uint64_t seek_ms = seeks(size) * 1000 / VOLUME_REQUESTS_PER_S;
+	return copy_ms + max_u64(copy_ms, seek_ms) > DEFERRED_WORK_MAX_MS;
+}
+
 int64_t pace_flush_delay_ms(const struct flush_size *size)
 {
+	if (size->file_bytes > DEFERRED_FILE_MAX_BYTES || pace_flush_is_long(size))
+		return 0;
 	uint64_t waste_bytes = PAGE_COPIES * (bytes_rewritten(size) - size->bytes);
 	return (int64_t)min_u64(waste_bytes / WASTE_BYTES_PER_MS, FLUSH_DELAY_MAX_MS);
 }
 
 int64_t pace_slice_period_us(const struct flush_size *size, int64_t collected_ms)
 {
-	/* The checkpoint seeks only where it skips a page. */
-	uint64_t pages = pages_rewritten(size);
-	uint64_t seeks = min_u64(pages, size->file_bytes / PAGE_BYTES - pages);
 	uint64_t wal_slices = bytes_rewritten(size) / DISK_SLICE_BYTES;
-	uint64_t slices = wal_slices + max_u64(wal_slices, seeks / DISK_SLICE_SEEKS);
+	uint64_t slices = wal_slices + max_u64(wal_slices, seeks(size) / DISK_SLICE_SEEKS);
 	uint64_t spread_us = (uint64_t)collected_ms * 1000 / 4 * 3;
 	return (int64_t)min_u64(spread_us / max_u64(slices, 1), SLICE_PERIOD_MAX_US);
 }
@@ -62,9 +87,11 @@ static void end_window(struct sync_pacer *p, int64_t now_us)
 		/* This leaves a third of the requests to the other files. */
 		p->period_us = (int64_t)min_u64((uint64_t)granted_us * 3 / 2, SYNC_PERIOD_MAX_US);
 		p->limited_at_us = now_us;
+		p->writers = p->largest_batch;
 	}
 	p->window_began_us = now_us;
 	p->stalled_us = 0;
+	p->largest_batch = 0;
 	p->syncs = p->stalls = 0;
 }
 
@@ -77,18 +104,38 @@ static int64_t current_period_us(const struct sync_pacer *p, int64_t now_us)
 	return p->period_us - p->period_us * calm_ms * calm_ms / RECOVERY_MS / RECOVERY_MS;
 }
 
-int64_t pace_sync(struct sync_pacer *p, const struct sync_sample *sync)
+static void observe(struct sync_pacer *p, const struct sync_sample *sync)
 {
 	int64_t took_us = sync->ended_us - sync->began_us;
-	bool is_small = sync->bytes <= SMALL_BATCH_BYTES;
 	p->syncs++;
-	if (is_small && took_us >= STALL_US) {
+	p->largest_batch = max_u64(p->largest_batch, sync->entries);
+	if (took_us >= STALL_US && sync->bytes <= SMALL_BATCH_BYTES &&
+		p->quick_syncs >= QUICK_SYNCS_MIN) {
 		p->stalls++;
 		p->stalled_us += took_us;
 	}
+	p->quick_syncs = took_us >= STALL_US ? 0 : p->quick_syncs + 1;
 	if (sync->ended_us - p->window_began_us >= WINDOW_US)
 		end_window(p, sync->ended_us);
-	p->lone_syncs = sync->entries > 1 ? 0 : (uint32_t)min_u64(p->lone_syncs + 1, LONE_SYNCS);
-	int64_t wait_us = current_period_us(p, sync->ended_us) - took_us;
-	return is_small && p->lone_syncs < LONE_SYNCS && wait_us > 0 ? wait_us : 0;
+}
+
+/* The last wait has delayed at most the entries of this sync. Writers that await their replies lose the same share of
+ * their rate as of their time (Little's law), so the next wait may come only once that share is small again. */
+static bool can_afford_wait(struct sync_pacer *p, const struct sync_sample *sync)
+{
+	if (p->writers < WAIT_FRACTION)
+		return false;
+	if (p->paid_at_us < sync->ended_us - STALL_US)
+		p->paid_at_us = sync->ended_us - STALL_US;
+	p->paid_at_us += p->wait_us * WAIT_FRACTION * (int64_t)sync->entries / (int64_t)p->writers;
+	return p->paid_at_us <= sync->ended_us;
+}
+
+int64_t pace_sync(struct sync_pacer *p, const struct sync_sample *sync)
+{
+	observe(p, sync);
+	int64_t wait_us = sync->began_us + current_period_us(p, sync->ended_us) - sync->ended_us;
+	bool waits = can_afford_wait(p, sync) && sync->bytes <= SMALL_BATCH_BYTES && wait_us > 0;
+	p->wait_us = waits ? wait_us : 0;
+	return p->wait_us;
 }

@@ -14,8 +14,10 @@ struct flush_size {
 	uint64_t file_bytes; /* of the state file */
 };
 
+/* Whether it is more work than a stop or a backup should have to wait for. */
+bool pace_flush_is_long(const struct flush_size *size);
 /* How long such a flush should collect changes. It rewrites a whole page for each old row, and the longer it waits, the
- * more rows share a page. */
+ * more rows share a page. 0 for a long flush. */
 int64_t pace_flush_delay_ms(const struct flush_size *size);
 /* The time from one slice of that flush to the next, if its changes took collected_ms to arrive. At this pace it ends
  * before as many have arrived again. */
@@ -29,10 +31,14 @@ struct sync_pacer {
 	/* The current window of observation. */
 	int64_t window_began_us, stalled_us;
 	uint32_t syncs, stalls;
+	uint64_t largest_batch;
+	uint64_t quick_syncs; /* since the last stall */
 	/* The period that the last window with stalls called for, and when that window ended. */
 	int64_t period_us, limited_at_us;
-	/* Consecutive syncs of a single entry. */
-	uint32_t lone_syncs;
+	/* Its largest batch, in entries: a stall shows how many writes can be outstanding. */
+	uint64_t writers;
+	/* The last wait, and from when on the writers can afford another. */
+	int64_t wait_us, paid_at_us;
 };
 
 struct sync_sample {

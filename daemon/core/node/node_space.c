@@ -17,6 +17,10 @@ struct space_shares space_divide(const struct space_usage *u)
 			   u->least_free / 8;
 	bool is_patient = u->short_ms < SPACE_PATIENCE_MS;
 	int64_t kept = (int64_t)(u->least_free + u->least_free / 2 + u->wanted);
+	/* Below half of least_free the disk is full, whatever could be reclaimed. */
+	uint64_t lasting = is_patient ? max_u64(u->reserve, u->least_free / 2) : u->least_free;
+	int64_t spare = (int64_t)(data_free + (is_patient ? u->wal : 0)) -
+			(int64_t)(lasting + lasting / 2 + u->wanted);
 	int64_t entries = (int64_t)u->log - (int64_t)(WORKING_SEGMENTS * u->segment);
 	uint64_t from_log = is_patient ? positive(entries) : 0;
 	uint64_t before_archive = is_one_disk ? from_log : 0;
@@ -24,11 +28,12 @@ struct space_shares space_divide(const struct space_usage *u)
 
 	struct space_shares s = { .log_spare = (int64_t)log_free - kept -
 					       (int64_t)(HEADROOM_SEGMENTS * u->segment),
-		.archive_spare = (int64_t)(data_free + before_archive) - kept,
-		.history_spare = (int64_t)(data_free + before_history) - kept,
+		.archive_spare = spare + (int64_t)before_archive,
+		.history_spare = spare + (int64_t)before_history,
 		.reclaimable = before_history + u->history };
 	s.log_entries = positive(entries + s.log_spare);
 	s.awaits_log = data_free < u->least_free / 8 && before_archive > 0;
+	s.is_low = (int64_t)min_u64(data_free, log_free) < kept;
 	s.is_full =
 		flow_room_short(
 			data_free, u->free_pages + s.reclaimable, u->least_free, u->was_full) ||

@@ -6,7 +6,10 @@
  *
  * They shrink on different threads and at different times, so thresholds alone would not keep that order when much
  * space goes at once. Instead each counts as free what those before it have yet to give. If that does not come in time,
- * as when the log waits for a state file that waits for space, each counts only what is really free. */
+ * as when the log waits for a state file that waits for space, each counts only what is really free.
+ *
+ * A flush comes before all of them. The archive and the history do not come back, so they give nothing for space that
+ * is only reserved until the next flush, unless the tree would otherwise have to stop growing. */
 #ifndef PANDO_NODE_SPACE_H
 #define PANDO_NODE_SPACE_H
 
@@ -19,6 +22,8 @@
 struct space_usage {
 	uint64_t data_free, log_free; /* on the disks of those directories; UINT64_MAX if unknown */
 	uint64_t least_free;          /* flow_least_free */
+	uint64_t reserve;             /* what remains of that after a flush */
+	uint64_t wal;                 /* what truncating the WAL frees */
 	uint64_t wanted;              /* what a snapshot needs beyond least_free */
 	uint64_t free_pages;          /* in the state file */
 	uint64_t segment;
@@ -35,6 +40,7 @@ struct space_shares {
 	int64_t log_spare, archive_spare, history_spare;
 	uint64_t reclaimable; /* what the three could free on dataDir's disk */
 	bool awaits_log;      /* the disk is all but exhausted, and the log is about to give way */
+	bool is_low;          /* flushes must be neither deferred nor spread out */
 	bool is_full;         /* the tree may not grow */
 };
 

@@ -26,14 +26,14 @@
 
 #include "daemon/base/histogram.h"
 #include "daemon/conf/conf.h"
-#include "daemon/disk/data/data_folder.h"
-#include "daemon/disk/data/data_messages.h"
-#include "daemon/disk/data/data_tap.h"
 #include "daemon/core/node/members/node_admit.h"
 #include "daemon/core/node/node_flow.h"
 #include "daemon/core/node/node_space.h"
 #include "daemon/core/recent/srv_key_history.h"
 #include "daemon/core/recent/srv_ring.h"
+#include "daemon/disk/data/data_folder.h"
+#include "daemon/disk/data/data_messages.h"
+#include "daemon/disk/data/data_tap.h"
 #include "schema/errors_gen.h"
 
 /* All NULL for whoever only reads the directory back. */
@@ -69,9 +69,9 @@ struct data_gauges {
 	atomic_bool hold_writes, stop_writes; /* flow_verdict.hold and .stop */
 	atomic_bool refuse_growth; /* in an ensemble: what the leader says of all disks */
 	atomic_bool memory_full;   /* these three: see data_shard_conditions */
-	atomic_ullong tree_bytes; /* as the memory budget counts it */
+	atomic_ullong tree_bytes;  /* as the memory budget counts it */
 	atomic_ullong request_bytes_max, in_flight_bytes_max;
-	atomic_ullong cut_bytes;   /* of the cut that is being written */
+	atomic_ullong cut_bytes;    /* of the cut that is being written */
 	atomic_ullong store_slices; /* of work that the store thread has done */
 	/* The lowest index that somebody will want from the log, of the core's telling (raft_pin); 0 for none.
 	 * It holds recycling up, but not for more than twice logRetainBytes, nor on a full disk. */
@@ -93,7 +93,7 @@ struct data_gauges {
 	atomic_ullong log_oldest_end; /* store_log_status.oldest_end_index */
 	atomic_ullong log_bytes, log_spares, log_recycled;
 	atomic_ullong pending_log_bytes_max; /* that the disk has space for; 0: not known yet */
-	atomic_ullong fsyncs, fsync_us, fsync_us_max, slow_fsyncs;
+	atomic_ullong fsyncs, fsync_us, fsync_us_max, slow_fsyncs, paced_fsyncs;
 	struct histogram fsync_durations;
 
 	/* Written by the store worker; the first two by the core as well. */
@@ -107,6 +107,7 @@ struct data_gauges {
 	atomic_ullong disk_free_bytes, disk_reserve_bytes;
 	atomic_ullong wanted_bytes; /* these two: see store_ask_for_room */
 	atomic_llong wanted_until_ms;
+	atomic_bool space_is_low;    /* space_shares.is_low */
 	atomic_llong short_since_ms; /* when the reserve was touched; 0 while it is free */
 };
 
@@ -142,6 +143,7 @@ struct data {
 	struct store_db *db;
 	int64_t store_rested_us; /* when it last did */
 	int64_t slice_began_us;  /* of the bytes that it is writing */
+	bool store_has_backups;  /* whose next parts wait while that thread flushes */
 
 	struct data_gauges gauges;
 };

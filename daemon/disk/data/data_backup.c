@@ -11,7 +11,8 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
-/* The pause before each part while the log is being written, which leaves the CPUs and the disk to writers. */
+/* The time for each part while the log is being written, which leaves the CPUs and the disk to writers. It is an
+ * average: a backup that has waited for a flush catches up. */
 #define YIELD_MS 40
 
 struct transfer {
@@ -23,7 +24,8 @@ struct transfer {
 	struct backup_position at;
 	int64_t next_part;
 	int64_t due_ms; /* when the request may be served; without one, when the client is given up */
-	uint64_t fsyncs; /* of the log, at the last answer */
+	int64_t scheduled_ms; /* of the last part, at one per YIELD_MS */
+	uint64_t fsyncs;      /* of the log, at the last answer */
 };
 
 struct data_backups {
@@ -110,6 +112,7 @@ static int serve_header(struct data *r, struct transfer *t, struct rt_err *ret_e
 	if (rc != 0)
 		return rc;
 	store_copy_status(t->copy, &st);
+	t->scheduled_ms = run_now_ms();
 	t->origin = (struct backup_origin){ .server_id = (uint32_t)r->conf->server_id,
 		.zxid = st.index,
 		.time_ms = run_wall_ms(),
@@ -197,7 +200,8 @@ void backups_request(struct data_backups *b, struct backup_message *m)
 	} else {
 		bool yields = t->copy != NULL && atomic_load(&r->gauges.fsyncs) != t->fsyncs;
 		t->request = m;
-		t->due_ms = run_now_ms() + (yields ? YIELD_MS : 0);
+		t->scheduled_ms += yields ? YIELD_MS : 0;
+		t->due_ms = t->scheduled_ms;
 	}
 }
 

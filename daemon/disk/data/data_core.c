@@ -6,7 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define BACKLOG_DELAY_MS 250 /* of a follower's acknowledgements: see delay_durable */
-#define RELEASE_ROWS 1000u /* of a cut that is done with, freed in one turn */
+#define RELEASE_ROWS 1000u   /* of a cut that is done with, freed in one turn */
 
 /* The core's part in installing a snapshot: see data_copy.c. */
 enum install_step {
@@ -30,13 +30,16 @@ struct data_core {
 	uint64_t backup_index;       /* a backup waits until this entry is flushed */
 	uint64_t awaited_index;      /* the same, or another member does */
 	uint64_t posted_index;       /* of the last cut that went to the store thread */
+	uint64_t flushed_index;      /* of the last one that came back */
 	int64_t taps_due_ms;         /* when to ask the taps again about `held`; 0 for never */
+	bool backup_reads;           /* a part was asked for since the last flush ended */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	bool unconfirmed;            /* as the node last said */
 	struct say_limiter hold;
 	struct budget_verdict memory; /* as last published */
 	bool backlogged;              /* as the node knows it */
 	bool flush_stalled;           /* likewise */
+	bool nears_limits;            /* by the last verdict */
 	uint64_t store_slices;        /* at the last turn */
 	bool delays;                  /* CORE_DURABLE */
 	bool withholds;               /* and does so until the flush ends */
@@ -152,7 +155,7 @@ void data_core_effects(struct data_core *c, const struct node_effects *fx)
 		}
 	}
 	if (fx->want_count > 0 || fx->take != NULL)
-		flow_hurry(&c->flow);
+		flow_end_spreading(&c->flow);
 	if (fx->take != NULL)
 		copy_arrival(r, fx->take, &r->tail.ids);
 	flow_logged(&c->flow, core_persist(r, fx));
@@ -205,10 +208,14 @@ static void stored(struct data_core *c, const struct store_write *w)
 	struct data *r = c->data;
 	bool checkpointed = w->checkpointed_index >= (uint64_t)store_cut_mark(w->cut)->zxid;
 	flow_write_ends(&c->flow, checkpointed, w->log_bytes, run_now_ms());
+	if (c->backup_reads)
+		flow_leave_gap(&c->flow, run_now_ms());
+	c->backup_reads = false;
 	if (checkpointed) {
 		c->earlier_peak_bytes = c->peak_bytes;
 		c->peak_bytes = 0;
 	}
+	c->flushed_index = (uint64_t)store_cut_mark(w->cut)->zxid;
 	r->stored_nodes = w->nodes;
 	store_cut_free(c->releasing); /* hardly ever is there anything left of it */
 	c->releasing = w->cut;
@@ -243,7 +250,8 @@ static void forward_backup(struct data_core *c, struct backup_message *m)
 	uint64_t applied = node_applied_index(c->data->node);
 	if (m->part == 0) /* there is no state file before the first entry */
 		m->index = c->backup_index = c->awaited_index = applied > 0 ? applied : 1;
-	flow_hurry(&c->flow);
+	flow_end_spreading(&c->flow);
+	c->backup_reads = true;
 	m->letter.kind = STORE_BACKUP;
 	data_post(c->data, DATA_TO_STORE, &m->letter);
 }
@@ -317,7 +325,10 @@ static void end_batch(struct data_core *c, bool now, int64_t now_ms)
 	start_queue_cut(c->data, w);
 }
 
-static uint64_t index_of(const struct store_write *w) { return (uint64_t)store_cut_mark(w->cut)->zxid; }
+static uint64_t index_of(const struct store_write *w)
+{
+	return (uint64_t)store_cut_mark(w->cut)->zxid;
+}
 
 /* On a full disk, even while another one is being written: D1 and D3 of data_space.c. */
 static void end_batch_early(struct data_core *c)
@@ -408,7 +419,7 @@ void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 			atomic_load(&r->gauges.cut_bytes), store_fold_bytes(r->fold));
 		node_pause_apply(r->node, overrun);
 		if (overrun)
-			flow_hurry(&c->flow);
+			flow_end_spreading(&c->flow);
 		return;
 	}
 	/* the state file has all of a snapshot already */
@@ -423,8 +434,7 @@ static bool taps_hold_cut(struct data_core *c)
 {
 	struct data *r = c->data;
 	bool urgent = c->awaited_index > c->posted_index || c->disk_full ||
-		      atomic_load(&r->gauges.hold_writes) ||
-		      atomic_load(&r->gauges.behind) > BEHIND_FULL / 2;
+		      atomic_load(&r->gauges.hold_writes) || c->nears_limits;
 	bool holds = !taps_allow_flush(r, store_cut_mark(c->held->cut)->zxid, urgent);
 	c->taps_due_ms = holds ? run_now_ms() + DATA_TAP_POLL_MS : 0;
 	return holds;
@@ -456,8 +466,8 @@ static void cut_fold(struct data_core *c, bool now, int64_t now_ms)
 	if (c->releasing != NULL && store_cut_release(c->releasing, RELEASE_ROWS))
 		c->releasing = NULL;
 	flow_look(&c->flow, &dirty, now_ms);
-	if (now || c->disk_full || c->marked)
-		flow_hurry(&c->flow);
+	if (c->disk_full || c->marked)
+		flow_end_spreading(&c->flow);
 	if (c->flow.writing)
 		return;
 	if (r->recovered.first == NULL)
@@ -517,7 +527,8 @@ static void limit_backlog(struct data_core *c, uint64_t tree_bytes)
 	struct flow_limits *limits = &c->flow.limits;
 	c->peak_bytes = max_u64(c->peak_bytes, tree_bytes);
 	limits->budget = budget_beside(&r->budget, max_u64(c->peak_bytes, c->earlier_peak_bytes));
-	limits->may_defer = r->limits.may_defer && !c->disk_full;
+	limits->may_defer = r->limits.may_defer && !c->disk_full &&
+			    !atomic_load(&r->gauges.space_is_low);
 	limits->pending_rows = limits->budget.pending_rows;
 	uint64_t on_disk = c->disk_full ? 0 : atomic_load(&r->gauges.pending_log_bytes_max);
 	limits->pending_log_bytes =
@@ -550,7 +561,8 @@ static void watch_backlog(
 	c->delays = v->backlogged && follows && c->held == NULL;
 	c->withholds = budget_backlog_overruns(&c->flow.limits.budget, v->log_bytes, v->changes);
 	if (v->backlogged != c->backlogged)
-		step(c->data, &(struct node_event){ .kind = NODE_BACKLOG, .number = v->backlogged });
+		step(c->data,
+			&(struct node_event){ .kind = NODE_BACKLOG, .number = v->backlogged });
 	c->backlogged = v->backlogged;
 	if (v->flush_stalled != c->flush_stalled)
 		step(c->data, &(struct node_event){
@@ -571,6 +583,8 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	if (c->install == INSTALL_FLUSH)
 		c->awaited_index = node_applied_index(r->node);
 	cut_fold(c, c->cut_index < c->backup_index || c->install == INSTALL_FLUSH, now_ms);
+	if (c->flushed_index < c->awaited_index)
+		flow_hurry(&c->flow);
 	mark_differs(c, st);
 	note_confirmation(c, st);
 	struct flow_dirty dirty = dirty_of(r);
@@ -582,6 +596,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	struct flow_verdict v = flow_judge(&c->flow, &dirty, st, now_ms);
 	watch_backlog(c, &v, st);
 	memory_publish(r, &st->memory, &c->memory);
+	c->nears_limits = v.nears_limits;
 	atomic_store(&r->gauges.behind, v.behind);
 	atomic_store(&r->gauges.slice_period_us, v.slice_period_us);
 	if (v.news) {

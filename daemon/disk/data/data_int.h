@@ -25,6 +25,8 @@ struct run_letter *backlog_take(struct data_backlog *b);
 
 /* ---- data_store.c ---- */
 
+#define WAL_KEEP_BYTES (16u << 20) /* of the WAL's file, while little is written */
+
 /* A store_db_pace_fn; arg is the data directory. */
 uint32_t store_pace(void *arg, uint64_t bytes);
 

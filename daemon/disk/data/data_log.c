@@ -9,7 +9,8 @@
 #define ROOM_RETRY_MS 200
 #define STOP_PATIENCE_MS 5000
 #define PINNED_RETAIN 2u /* times logRetainBytes: who is farther behind needs the state */
-#define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (docs/internals/architecture.md) */
+#define MARK_AFTER_MS                                                                              \
+	10 /* of idleness: then the last batch is confirmed (docs/internals/architecture.md) */
 
 struct log_worker {
 	struct data *data;
@@ -17,13 +18,13 @@ struct log_worker {
 	bool stopping;
 	bool marked;
 	int64_t mark_due_ms;
-	struct data_backlog writes;  /* LOG_PERSIST, LOG_RESET and LOG_STOP */
-	bool voted;                  /* the log has the oldest one's hard state, */
-	size_t taken;                /* and so many of its entries */
-	int64_t retry_ms;            /* it has to wait for room until then */
-	bool flush_refused;          /* for lack of space; it is retried then too */
-	uint64_t unsynced;           /* the last write that was appended and not reported; 0: none */
-	uint64_t padding_bytes;      /* of the log, as far as reported */
+	struct data_backlog writes; /* LOG_PERSIST, LOG_RESET and LOG_STOP */
+	bool voted;                 /* the log has the oldest one's hard state, */
+	size_t taken;               /* and so many of its entries */
+	int64_t retry_ms;           /* it has to wait for room until then */
+	bool flush_refused;         /* for lack of space; it is retried then too */
+	uint64_t unsynced;          /* the last write that was appended and not reported; 0: none */
+	uint64_t padding_bytes;     /* of the log, as far as reported */
 	uint64_t entries, written_bytes; /* likewise */
 	struct sync_pacer pacer;
 	struct data_backlog fetches; /* struct log_fetch, the first of them is worked on */
@@ -75,7 +76,8 @@ static bool recycle(struct log_worker *t, bool disk_full)
 	uint64_t upto = atomic_load(&r->gauges.state_index),
 		 pin = atomic_load(&r->gauges.pin_index);
 	struct space_shares shares = space_log_shares(r);
-	atomic_store(&r->gauges.pending_log_bytes_max, shares.log_entries + r->limits.segment_bytes);
+	atomic_store(
+		&r->gauges.pending_log_bytes_max, shares.log_entries + r->limits.segment_bytes);
 	uint64_t most = disk_full ? 0 : shares.log_entries;
 	uint64_t retain_bytes = min_u64((uint64_t)r->conf->log_retain_bytes, most);
 	uint64_t pinned_bytes = min_u64(PINNED_RETAIN * retain_bytes, most);
@@ -131,8 +133,7 @@ static void wait_for_room(struct log_worker *t)
 	while (recycle(t, true))
 		continue;
 	say_limited(&t->no_room, run_now_ms(), RUN_CONF_ERROR,
-		"write stall, the log needs free disk space: %s",
-		store_log_error(r->log)->text);
+		"write stall, the log needs free disk space: %s", store_log_error(r->log)->text);
 	if (t->stop_by_ms == 0 && atomic_load(&r->gauges.stopping))
 		t->stop_by_ms = run_now_ms() + STOP_PATIENCE_MS;
 	if (t->stop_by_ms != 0 && run_now_ms() > t->stop_by_ms)
@@ -328,8 +329,10 @@ static void persist(struct log_worker *t)
 	data_post(r, DATA_TO_CORE, &done->letter);
 	/* The post may have run the core on this thread, which counts as waiting. */
 	int64_t wait_us = pace_sync(&t->pacer, &sync) - (run_now_us() - sync.ended_us);
-	if (wait_us > 0 && r->hooks.rest != NULL)
+	if (wait_us > 0 && r->hooks.rest != NULL) {
+		atomic_fetch_add(&r->gauges.paced_fsyncs, 1);
 		r->hooks.rest(r->hooks.arg, wait_us);
+	}
 }
 
 static void sort_letters(struct log_worker *t, struct run_letter *letter)
@@ -345,7 +348,10 @@ static void sort_letters(struct log_worker *t, struct run_letter *letter)
 	}
 }
 
-static bool has_writes(const struct log_worker *t) { return t->writes.first != NULL || t->flush_refused; }
+static bool has_writes(const struct log_worker *t)
+{
+	return t->writes.first != NULL || t->flush_refused;
+}
 
 static bool is_busy(const struct log_worker *t) { return t->recycling || t->fetches.first != NULL; }
 

@@ -60,6 +60,8 @@ static struct space_usage usage_of(const struct data *r)
 	const struct data_gauges *g = &r->gauges;
 	int64_t now_ms = run_now_ms(), short_since_ms = atomic_load(&g->short_since_ms);
 	return (struct space_usage){ .least_free = space_least_free(r),
+		.reserve = reserve_of(r),
+		.wal = excess(atomic_load(&g->wal_bytes), WAL_KEEP_BYTES),
 		.wanted = now_ms < atomic_load(&g->wanted_until_ms) ? atomic_load(&g->wanted_bytes)
 								    : 0,
 		.free_pages = atomic_load(&g->free_pages),

@@ -10,7 +10,6 @@
 #include "schema/runtime/rt_mem.h"
 
 #define CHECKPOINT_WAL_BYTES (8u << 20) /* that wait in the WAL */
-#define WAL_KEEP_BYTES (16u << 20)      /* of its file, while little is written */
 #define SHRUNK_BYTES (512u << 10)
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
@@ -23,7 +22,7 @@
 struct store_worker {
 	struct data *data;
 	bool stopping;
-	bool merging; /* the last turn took a step of a merge */
+	bool merging;                /* the last turn took a step of a merge */
 	uint64_t checkpointed_bytes; /* the most that the file can have on the disk */
 	struct data_backlog letters;
 	int64_t retry_ms; /* the disk is full: no letter is read until then */
@@ -62,6 +61,7 @@ static void watch_room(struct store_worker *t)
 	t->free_bytes = min_u64(usage.log_free, usage.data_free);
 	if (t->free_bytes >= reserve || atomic_load(&r->gauges.short_since_ms) == 0)
 		atomic_store(&r->gauges.short_since_ms, t->free_bytes < reserve ? now_ms : 0);
+	atomic_store(&r->gauges.space_is_low, shares.is_low);
 	t->log_gives_way = shares.log_spare < 0;
 	if (t->log_gives_way)
 		data_order(r, DATA_TO_LOG, LOG_RECYCLE);
@@ -119,7 +119,8 @@ static bool try_again(struct store_worker *t, int rc, const char *what, struct r
 	if (rc == PANDO_ECORRUPT && start_has_others(t->data->conf) &&
 		start_set_aside(t->data, err) == 0)
 		rt_err_set(&t->failure, rc,
-			"%s: it is corrupt and has been quarantined; this server resyncs at the next start", what);
+			"%s: it is corrupt and has been quarantined; this server resyncs at the next start",
+			what);
 	else if (rc != PANDO_ENOSPC)
 		rt_err_set(&t->failure, rc, "%s: %s", what, err->text);
 	if (t->failure.code != 0)
@@ -258,7 +259,8 @@ static void free_log(struct store_worker *t)
 		return;
 	store_db_status(r->db, &st);
 	uint64_t segment_end = atomic_load(&r->gauges.log_oldest_end);
-	if (!full && (st.written_index < segment_end || atomic_load(&r->gauges.state_index) >= segment_end))
+	if (!full && (st.written_index < segment_end ||
+			     atomic_load(&r->gauges.state_index) >= segment_end))
 		return; /* no segment waits for a checkpoint */
 	if (st.checkpointed_index != st.written_index || st.wal_bytes > WAL_KEEP_BYTES)
 		checkpoint(t, true);
@@ -283,12 +285,16 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
 	atomic_fetch_add(&r->gauges.store_slices, 1);
 	/* on a full disk, refused writes are waiting for this work */
-	uint32_t behind =
-		atomic_load(&r->gauges.disk_full) ? BEHIND_FULL : atomic_load(&r->gauges.behind);
+	bool is_awaited = atomic_load(&r->gauges.disk_full) || atomic_load(&r->gauges.stopping);
+	uint32_t behind = is_awaited ? BEHIND_FULL : atomic_load(&r->gauges.behind);
+	if (r->store_has_backups && behind < BEHIND_LATE)
+		behind = BEHIND_LATE;
 	int64_t now_us = run_now_us();
 	struct flow_rest rest = flow_rest(now_us - r->store_rested_us, behind);
 	int64_t early_us = r->slice_began_us + atomic_load(&r->gauges.slice_period_us) - now_us;
-	if (bytes > 0 && early_us > rest.rest_us)
+	/* This thread would not look at the free space again until the flush has ended. */
+	if (bytes > 0 && early_us > rest.rest_us && !r->store_has_backups &&
+		!data_space_shares(r).is_low)
 		rest_for(r, early_us);
 	else if (rest.due)
 		rest_for(r, rest.rest_us);
@@ -428,6 +434,7 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 	}
 	t->turn_began_ms = run_now_ms();
 	t->data->store_rested_us = run_now_us();
+	t->data->store_has_backups = backups_are_reading(t->backups);
 	watch_room(t); /* a server that starts on a full disk must know before any long job */
 	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
 		read_letter(t);

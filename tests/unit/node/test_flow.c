@@ -156,10 +156,70 @@ TEST(test_a_flush_is_spread_out_beside_writes_until_somebody_waits)
 	ck_assert_int_gt(judge(&one_row, 0, 1002).slice_period_us, 0);
 	ck_assert_int_eq(flow_wake_at_ms(&flow, 1002), 2002);
 	ck_assert_int_eq(judge(&one_row, 0, 2002).slice_period_us, 0);
-	flow.limits.may_defer = true;
-	ck_assert_int_gt(judge(&one_row, 0, 2002).slice_period_us, 0);
+	flow_end_spreading(&flow);
+	ck_assert_int_eq(judge(&one_row, 0, 1003).slice_period_us, 0);
+}
+
+TEST(test_an_awaited_flush_has_no_pauses_and_the_next_one_has)
+{
+	flow_write_begins(&flow, 100, scattered_flush_ms(false, INT64_MAX));
+	flow_look(&flow, &one_row, 1002);
 	flow_hurry(&flow);
-	ck_assert_int_eq(judge(&one_row, 0, 2002).slice_period_us, 0);
+	struct flow_verdict v = judge(&one_row, 0, 1002);
+	ck_assert(v.slice_period_us == 0 && flow_rest(5000, v.behind).rest_us == 0);
+	flow_write_ends(&flow, true, 0, 1003);
+	flow_write_begins(&flow, 1, 1004);
+	ck_assert_int_gt(flow_rest(5000, judge(&one_row, 0, 1004).behind).rest_us, 0);
+}
+
+TEST(test_no_more_is_deferred_than_a_cloud_volume_writes_in_three_seconds)
+{
+	flow.limits.pending_rows = LIMIT_PENDING_ROWS;
+	flow.limits.may_defer = true;
+	struct flow_dirty dirty;
+	int64_t now_ms = 0;
+	do {
+		dirty = scattered(now_ms += 100);
+		dirty.stored_bytes = 256 * MIB; /* most rows take a request each */
+	} while (!flushes(&dirty, now_ms));
+	ck_assert(dirty.rows > 9000 && dirty.rows < 12000);
+}
+
+TEST(test_a_flush_speeds_up_when_it_holds_up_the_next)
+{
+	struct flow_dirty few = scattered(1000), many = scattered(30000);
+	few.stored_bytes = many.stored_bytes = 1024 * MIB;
+	flow.limits.pending_rows = LIMIT_PENDING_ROWS;
+	flow.limits.may_defer = true;
+	flow_write_begins(&flow, 500, 0);
+	flow_look(&flow, &one_row, 0);
+	ck_assert_uint_eq(flow_rest(5000, judge(&many, 0, 999).behind).slices, 1);
+	flow_look(&flow, &few, 1000);
+	ck_assert_uint_gt(flow_rest(5000, judge(&few, 0, 1000).behind).slices, 1);
+	ck_assert_uint_eq(judge(&many, 0, 1000).behind, BEHIND_FULL);
+	ck_assert(!judge(&many, 0, 1000).nears_limits); /* so it still waits for the history */
+}
+
+TEST(test_a_backup_gets_a_gap_between_flushes_unless_a_member_waits)
+{
+	flow_write_begins(&flow, 1, 0);
+	flow_look(&flow, &one_row, 0);
+	flow_write_ends(&flow, true, 0, 4000);
+	flow_leave_gap(&flow, 4000);
+	ck_assert(!flushes(&one_row, 4000));
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 4000), 5000);
+	flow_wanted(&flow);
+	ck_assert(flushes(&one_row, 4001));
+}
+
+TEST(test_low_space_ends_the_deferral_at_once)
+{
+	struct flow_dirty first = scattered(0), later = scattered(2000);
+	flow.limits.pending_rows = LIMIT_PENDING_ROWS;
+	flow.limits.may_defer = true;
+	ck_assert(!flushes(&first, 0) && !flushes(&later, 2000));
+	flow.limits.may_defer = false;
+	ck_assert(flushes(&later, 2001));
 }
 
 TEST(test_one_hot_row_cannot_grow_the_log)

@@ -6,6 +6,7 @@
 #define SECOND_US INT64_C(1000000)
 #define SLICE_US 100000
 #define SYNC_US 200
+#define STREAM 0 /* in place of a number of entries: all that have arrived, at 5,000 a second */
 #define MIB (UINT64_C(1) << 20)
 
 static struct sync_pacer pacer;
@@ -25,17 +26,20 @@ struct outcome {
 static struct outcome run(int seconds, int syncs_per_slice, uint64_t entries, uint64_t bytes)
 {
 	struct outcome o = { 0 };
-	int64_t slice = 0, used = 0;
+	int64_t slice = 0, used = 0, last_began_us = now_us - SYNC_US;
 	for (int64_t end_us = now_us + seconds * SECOND_US; now_us < end_us;) {
 		int64_t began_us = now_us;
+		uint64_t arrived = (uint64_t)(began_us - last_began_us) / 200;
+		uint64_t batch = entries == STREAM ? arrived : entries;
+		last_began_us = began_us;
 		if (now_us / SLICE_US == slice && used == syncs_per_slice)
 			now_us = (slice + 1) * SLICE_US;
 		used = now_us / SLICE_US == slice ? used + 1 : 1;
 		slice = now_us / SLICE_US;
 		o.stalled_us += now_us - began_us;
 		now_us += SYNC_US;
-		int64_t wait_us = pace_sync(
-			&pacer, &(struct sync_sample){ began_us, now_us, entries, bytes });
+		int64_t wait_us =
+			pace_sync(&pacer, &(struct sync_sample){ began_us, now_us, batch, bytes });
 		o.waited_us += wait_us;
 		o.longest_wait_us = wait_us > o.longest_wait_us ? wait_us : o.longest_wait_us;
 		now_us += wait_us;
@@ -47,7 +51,7 @@ TEST_CASE("pace", .setup = begin);
 
 TEST(test_syncs_on_a_limited_disk_hardly_stall)
 {
-	struct outcome o = run(100, 150, 4, 4096);
+	struct outcome o = run(100, 150, STREAM, 4096);
 	ck_assert_int_lt(o.stalled_us, 3 * SECOND_US); /* 70 seconds without pacing */
 	ck_assert_int_lt(o.longest_wait_us, 1000);
 }
@@ -56,15 +60,31 @@ TEST(test_a_fast_disk_is_not_paced) { ck_assert_int_eq(run(10, INT32_MAX, 4, 409
 
 TEST(test_pacing_ends_with_the_limit)
 {
-	ck_assert_int_gt(run(2, 150, 4, 4096).waited_us, 0);
+	ck_assert_int_gt(run(2, 150, STREAM, 4096).waited_us, 0);
 	run(30, INT32_MAX, 4, 4096);
-	ck_assert_int_eq(run(1, INT32_MAX, 4, 4096).waited_us, 0);
+	ck_assert_int_eq(run(1, INT32_MAX, STREAM, 4096).waited_us, 0);
 }
 
 TEST(test_a_lone_writer_and_large_batches_never_wait)
 {
 	ck_assert_int_eq(run(5, 150, 1, 4096).waited_us, 0);
-	ck_assert_int_eq(run(5, 150, 100, MIB).waited_us, 0);
+	ck_assert_int_eq(run(5, 150, STREAM, MIB).waited_us, 0);
+}
+
+TEST(test_writers_that_await_their_replies_lose_under_a_tenth)
+{
+	for (uint64_t writers = 2; writers <= 256; writers *= 2)
+		ck_assert_int_lt(run(10, 150, writers, 4096).waited_us, SECOND_US);
+}
+
+TEST(test_a_run_of_slow_syncs_is_not_a_limit)
+{
+	for (int round = 0; round < 5; round++) {
+		for (int i = 0; i < 5; i++, now_us += 30000)
+			pace_sync(
+				&pacer, &(struct sync_sample){ now_us, now_us + 30000, 150, 4096 });
+		ck_assert_int_eq(run(5, INT32_MAX, STREAM, 4096).waited_us, 0);
+	}
 }
 
 TEST(test_only_scattered_rows_are_worth_a_delay)
