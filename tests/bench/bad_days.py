@@ -72,7 +72,8 @@ def main() -> None:
             body.append(["" if number else day.title, label, *(figures.amount(value, unit) for value in values)])
             if misses_target(unit, values):
                 run.failed.append(f"{name}: this build misses the target for its {label}")
-    run.finish(figures.markdown(["Day", "", *builds], body))
+    run.finish([*figures.markdown(["Day", "", *builds], body),
+                f"{options.rounds} rounds of {options.seconds:g} s. A run of sets lasts {6 * options.seconds:g} s."])
 
 
 if __name__ == "__main__":

@@ -27,6 +27,7 @@ CHART_MEMORY, MUCH_MEMORY = 1 << 30, 16 << 30
 ROUND_TRIP_US = 600
 SESSION_MS = 600000  # since these clients send no pings
 DISTURBANCE_PERIOD_S = 5
+BACKUP_PATIENCE_S = 90  # a backup that takes longer counts as failed
 
 
 class Trial:
@@ -212,8 +213,9 @@ def backup(trial: Trial) -> Round:
     load = (*trial.start_on_volume(400000), "--rate", 2000)
     found = {"p99": trial.bench(*load, "--seconds", 6 * trial.seconds)["p99"]}
     trial.keep_running(*load)
+    command = ["timeout", str(BACKUP_PATIENCE_S), *trial.command("backup", "-")]
     begun = time.monotonic()
-    with subprocess.Popen(trial.command("backup", "-"), stdout=subprocess.PIPE, bufsize=0) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, bufsize=0) as process:
         assert process.stdout is not None
         while process.stdout.read(1 << 20):
             found.setdefault("first_byte_s", time.monotonic() - begun)
@@ -250,7 +252,7 @@ DAYS = {
     "large-sets": Day("One client sets 900 kB", large_sets),
     "neighbour": Day("Four writers; a neighbour syncs 160 MB every 5 s", neighbour),
     "hiccups": Day("Lock hand-offs among 8; five syncs of 30 ms every 5 s", hiccups),
-    "stop": Day("SIGTERM after a minute of 500 sets/s", stop, 1),
-    "backup": Day("A backup after a minute of 2,000 sets/s", backup, 1),
+    "stop": Day("SIGTERM after a run of 500 sets/s", stop, 1),
+    "backup": Day("A backup after a run of 2,000 sets/s", backup, 1),
     "low-space": Day("`pando undo` after free space has dropped to 170 MiB", low_space, 1),
 }

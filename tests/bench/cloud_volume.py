@@ -14,7 +14,6 @@ from functools import partial
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 
-import cgroups  # noqa: E402
 import compare_kinds  # noqa: E402
 import compare_report  # noqa: E402
 import figures  # noqa: E402

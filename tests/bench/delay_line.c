@@ -93,10 +93,12 @@ int main(int argc, char **argv)
 			receive(&ways[i], delay_ns);
 			int64_t due_ns = deliver(&ways[i]);
 			wake_ns = due_ns < wake_ns ? due_ns : wake_ns;
-			fds[i].events = ways[i].received - ways[i].sent < QUEUE_PACKETS ? POLLIN : 0;
+			fds[i].events = ways[i].received - ways[i].sent < QUEUE_PACKETS ? POLLIN
+											: 0;
 		}
 		long wait_ns = (long)(wake_ns - now_ns());
-		(void)ppoll(fds, 3, &(struct timespec){ .tv_nsec = wait_ns > 0 ? wait_ns : 0 }, NULL);
+		(void)ppoll(
+			fds, 3, &(struct timespec){ .tv_nsec = wait_ns > 0 ? wait_ns : 0 }, NULL);
 	}
 	return 0;
 }
