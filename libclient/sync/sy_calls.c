@@ -469,7 +469,7 @@ struct pando_watch *pando_watch_new(struct pando *c, pando_watch_fn *fn, void *a
 		return constructor_failed(c);
 	bool guarded = cl_watch_post(w)->guarded = pando_guard_is_held(c);
 	if (c->cl != NULL && (guarded || owns(c))) {
-		PANDO_GUARD(c);
+		GUARD_UNLESS(c, guarded);
 		cl_watch_join(c->cl, w);
 		return w;
 	}
@@ -529,7 +529,7 @@ void pando_watch_free(struct pando_watch *watch)
 	if (handle_check(c) != 0 ||
 		!post_change(c, cl_watch_post(watch), POST_WATCH, CHANGE_FREE, -1))
 		return;
-	PANDO_GUARD(c);
+	GUARD_UNLESS(c, cl_watch_post(watch)->guarded);
 	cl_watch_free(c->cl, watch);
 	c->guard.loop_has_work = true;
 }
@@ -541,7 +541,7 @@ struct pando_timer *pando_timer_new(struct pando *c, pando_timer_fn *fn, void *a
 		return constructor_failed(c);
 	cl_timer_post(t)->guarded = pando_guard_is_held(c);
 	if (post_change(c, cl_timer_post(t), POST_TIMER, CHANGE_SET, -1)) {
-		PANDO_GUARD(c);
+		GUARD_UNLESS(c, cl_timer_post(t)->guarded);
 		cl_timer_join(c->cl, t);
 	}
 	return t;
@@ -553,7 +553,7 @@ static void timer_change(struct pando_timer *timer, enum change change, int64_t 
 	if (handle_check(c) != 0 ||
 		!post_change(c, cl_timer_post(timer), POST_TIMER, change, after_ms))
 		return;
-	PANDO_GUARD(c);
+	GUARD_UNLESS(c, cl_timer_post(timer)->guarded);
 	if (change == CHANGE_FREE)
 		cl_timer_free(c->cl, timer);
 	else

@@ -99,6 +99,16 @@ bool owns(const struct pando *c);
 void guard_lock(struct pando *c);
 void guard_unlock(struct pando *c);
 
+/* As PANDO_GUARD, but free if the caller knows that it is `guarded`. A lock makes dozens of such calls. */
+#define GUARD_UNLESS(c, guarded)                                                                   \
+	const struct pando_guard guard __attribute__((cleanup(guard_leave_if_taken), unused)) =    \
+		(guarded) ? (struct pando_guard){ 0 } : pando_guard_enter(c)
+static inline void guard_leave_if_taken(const struct pando_guard *guard)
+{
+	if (guard->client != NULL)
+		pando_guard_leave(guard);
+}
+
 /* What sy_log.c is told. log_failure is an lp's on_failure. */
 void log_failure(void *client, const char *text);
 void log_state(struct pando *c, enum pando_state state);

@@ -60,7 +60,7 @@ int call_start(
 	bool guarded = cl_request_post(r)->guarded = pando_guard_is_held(c);
 	if (c->cl == NULL || !(guarded || owns(c)))
 		return post_request(c, r);
-	PANDO_GUARD(c);
+	GUARD_UNLESS(c, guarded);
 	if (cl_over(c->cl)) { /* its last words are sent without the guard */
 		cl_request_free(r);
 		return PANDO_CLOSED;
