@@ -139,6 +139,13 @@ bool cl_admit(struct cl *cl, struct cl_request *r)
 	return true;
 }
 
+static void uncount(struct cl *cl, struct cl_request *r)
+{
+	if (r->flags & REQUEST_COUNTED)
+		__atomic_fetch_sub(&cl->queue_bytes, r->bytes, __ATOMIC_RELAXED);
+	r->flags &= (uint16_t)~REQUEST_COUNTED;
+}
+
 void request_drop(struct cl *cl, struct cl_request *r)
 {
 	rt_list_remove(&r->in);
@@ -146,8 +153,7 @@ void request_drop(struct cl *cl, struct cl_request *r)
 	watch_end(cl, r, PANDO_CLOSED);
 	if (cl->out.writing == r)
 		cl->out.writing = NULL;
-	if (r->flags & REQUEST_COUNTED)
-		__atomic_fetch_sub(&cl->queue_bytes, r->bytes, __ATOMIC_RELAXED);
+	uncount(cl, r);
 	cl_request_free(r);
 }
 
@@ -176,6 +182,7 @@ void request_reply(struct cl *cl, struct cl_request *r, const struct pando_reply
 	bool keep = r->op == WIRE_OP_AUTH && reply->result == PANDO_OK;
 	if (keep) {
 		r->flags |= REQUEST_ACCEPTED;
+		uncount(cl, r); /* or logins could fill the queue for good */
 		rt_list_append(&cl->identities, &r->in);
 	}
 	tell(cl, r, reply);

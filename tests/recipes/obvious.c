@@ -206,6 +206,17 @@ static void give_up_in(enum relay_mode outage)
 static void abandoned_requests_are_not_sent(void) { give_up_in(RELAY_CUT); }
 static void a_silent_server_gets_one_attempt(void) { give_up_in(RELAY_SILENT); }
 
+static void logins_do_not_fill_the_queue(void)
+{
+	struct pando *c;
+	CHECK_IS(pando_new(servers, &c), PANDO_OK);
+	pando_set_queue_limit(c, 1);
+	pando_start_thread(c);
+	CHECK_IS(pando_add_auth(c, "digest", "a:b", 3, 0), PANDO_OK);
+	CHECK_IS(pando_sync(c, "/", 0), PANDO_OK);
+	pando_close(c);
+}
+
 /* --- the log ---------------------------------------------------------------------------------- */
 
 enum { CONNECTED, FAILED, DISCONNECTED, RECONNECTED, EXPIRED, BLOCKED, HELD_UP, MESSAGES };
@@ -353,6 +364,7 @@ int main(int argc, char **argv)
 	RUN(a_drop_after_a_loss_is_final);
 	RUN(abandoned_requests_are_not_sent);
 	RUN(a_silent_server_gets_one_attempt);
+	RUN(logins_do_not_fill_the_queue);
 	RUN(the_log_follows_the_session);
 	RUN(the_log_names_a_long_callback);
 	RUN(closing_an_event_loop_releases_the_lead);
