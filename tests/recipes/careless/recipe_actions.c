@@ -170,9 +170,11 @@ CALL(pando_grant_run, GRANT, WAITS | OFTEN, o->handle, work, o)
 
 ACTION(write_with_an_old_token, GRANT, WAITS | OFTEN)
 {
+	pando_grant_take(o->handle, some_ms());
 	int64_t token = pando_grant_fence(o->handle);
 	if (pando_may_wait(client) != PANDO_OK || !pando_grant_held(o->handle) || !depose(o, token))
 		return;
+	pando_grant_take(o->handle, FENCE_MS);
 	struct pando_multi *m = pando_multi_new(client);
 	pando_multi_check_token(m, o->handle, token);
 	REQUIRE(run_and_free(m) != PANDO_OK);
