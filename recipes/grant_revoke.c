@@ -187,6 +187,7 @@ int pando_grant_revoke_async(
 	r->op = (struct rc_op){
 		.client = c, .look = look, .clean = clean, .done = done, .arg = arg
 	};
+	r->op.pauses = true;
 	return rc_op_start_writing(&r->op, timeout_ms);
 }
 

@@ -73,6 +73,7 @@ struct rc_op {
 	void (*ending)(struct rc_op *op, int result); /* before the caller is told; may be NULL */
 	void (*clean)(struct rc_op *op);              /* frees the recipe's own; may be NULL */
 	bool of_session;  /* means nothing in another session: ends with PANDO_SESSION_EXPIRED */
+	bool pauses;      /* it writes, but at times has no request on its way */
 	bool internal;    /* done is the library's own: it runs under the guard, and perhaps within the start */
 	enum { RC_OP_RUNNING, RC_OP_STARTING, RC_OP_DECIDED } stage; /* L5 */
 	int64_t until_ms; /* of rc_op_start_writing; 0: there is no limit */

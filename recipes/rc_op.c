@@ -129,9 +129,10 @@ static bool op_begin(struct rc_op *op, int timeout_ms, bool writes)
 	struct pando *c = op->client;
 	op->timer = pando_timer_new(c, op_late, op);
 	op->watch = pando_watch_new(c, op_event, op);
-	if (!writes)
+	bool listens = !writes || op->pauses;
+	if (listens)
 		op->listener = pando_listener_new(c, op_state, op);
-	if (op->timer == NULL || op->watch == NULL || (op->listener == NULL && !writes))
+	if (op->timer == NULL || op->watch == NULL || (op->listener == NULL && listens))
 		return false;
 	if (timeout_ms > 0 && !writes)
 		pando_timer_start(op->timer, timeout_ms);
@@ -140,7 +141,8 @@ static bool op_begin(struct rc_op *op, int timeout_ms, bool writes)
 	op->look(op);
 	if (op->stage != RC_OP_DECIDED) {
 		op->stage = RC_OP_RUNNING;
-		return true;
+		/* A listener that is made during the close does not hear of it. */
+		return op->over || pando_state(c) != PANDO_STATE_CLOSED;
 	}
 	/* L5. If the client is closed before the timer fires, the listener stands in. */
 	pando_timer_start(op->timer, 0);

@@ -726,8 +726,7 @@ void cl_close(struct cl *cl, bool end_session)
 		close_list(cl, lists[i]);
 	complete_run(cl);
 	watch_end_all(cl);
-	if (cl->state != PANDO_STATE_CLOSED)
-		session_tell(cl, PANDO_STATE_CLOSED);
+	session_tell(cl, PANDO_STATE_CLOSED);
 	cl->farewell_due = end_session && cl->phase == CL_LIVE;
 	if (!end_session)
 		lease_leave(cl);

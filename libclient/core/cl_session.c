@@ -12,6 +12,8 @@
 
 void session_tell(struct cl *cl, enum pando_state state)
 {
+	if (cl->state == PANDO_STATE_CLOSED)
+		return; /* a callback has closed the client on the way here */
 	__atomic_store_n(&cl->state, state, __ATOMIC_RELAXED);
 	if (cl->config.state_fn != NULL)
 		cl->config.state_fn(cl->config.handle, state, cl->config.state_arg);

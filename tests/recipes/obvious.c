@@ -352,6 +352,30 @@ static void a_close_during_the_end_is_reported(void)
 	pando_unref(c);
 }
 
+static void release_when_closed(struct pando *c, enum pando_state state, void *g)
+{
+	if (state == PANDO_STATE_CLOSED)
+		CHECK_IS(pando_grant_release_async(g, 0, NULL, NULL), PANDO_CLOSED);
+}
+
+/* The full queue leaves the node's removal to a timer, which the close stops. */
+static void a_release_during_the_close_is_refused(void)
+{
+	static const char big[20000];
+	struct pando *c;
+	CHECK_IS(pando_new(servers, &c), PANDO_OK);
+	pando_set_queue_limit(c, sizeof big);
+	pando_start(c);
+	struct pando_grant *g = pando_lock_new(c, "/late", NULL);
+	pando_listener_new(c, release_when_closed, g);
+	pando_grant_ask(g);
+	AWAIT(pando_process(c) == PANDO_OK && pando_grant_held(g));
+	CHECK_IS(pando_set_async(c, "/late", big, sizeof big, 0, 0, NULL, NULL), PANDO_OK);
+	pando_grant_drop(g);
+	pando_close(c);
+	pando_grant_free(g);
+}
+
 #define RUN(test) (argc < 3 || strstr(#test, argv[2]) != NULL ? test() : (void)0)
 
 int main(int argc, char **argv)
@@ -369,6 +393,7 @@ int main(int argc, char **argv)
 	RUN(the_log_names_a_long_callback);
 	RUN(closing_an_event_loop_releases_the_lead);
 	RUN(a_close_during_the_end_is_reported);
+	RUN(a_release_during_the_close_is_refused);
 	pando_close(rival);
 	return check_sum();
 }

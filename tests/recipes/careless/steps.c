@@ -13,11 +13,14 @@ atomic_int open_tickets;
 
 static struct action actions[ACTIONS_MAX];
 static unsigned actions_count;
+/* By the action in which they were made; the last is for callbacks. */
+static atomic_int tickets_of[ACTIONS_MAX + 1];
 static const char *doing[THREADS_MAX];
 static pthread_mutex_t program_mutex = PTHREAD_MUTEX_INITIALIZER;
 
 static _Thread_local struct {
 	uint64_t random;
+	const struct action *action;
 	unsigned number, depth, callbacks;
 	bool has_mutex, is_visiting;
 } self;
@@ -30,6 +33,9 @@ void fail(const char *what)
 		if (name != NULL)
 			printf("thread %u is in %s\n", i, name);
 	}
+	for (unsigned i = 0; i < actions_count; i++)
+		if (tickets_of[i] > 0)
+			printf("%s awaits a callback\n", actions[i].name);
 	fflush(stdout);
 	abort();
 }
@@ -149,12 +155,15 @@ static void perform(const struct action *a, unsigned slot)
 	if (a->kind != NO_OBJECT && o == NULL)
 		return;
 	const char *before = __atomic_exchange_n(&doing[self.number], a->name, __ATOMIC_RELAXED);
+	const struct action *outer = self.action;
+	self.action = a;
 	self.depth++;
 	if (a->rules & WAITS)
 		a->run(o);
 	else
 		perhaps_locked(a->run, o);
 	self.depth--;
+	self.action = outer;
 	__atomic_store_n(&doing[self.number], before, __ATOMIC_RELAXED);
 	if (o != NULL)
 		give_back(o, a->rules);
@@ -238,12 +247,16 @@ void visited(void)
 void *ticket_new(void)
 {
 	atomic_fetch_add_explicit(&open_tickets, 1, memory_order_relaxed);
-	return malloc(1);
+	atomic_int **ticket = malloc(sizeof *ticket);
+	*ticket = &tickets_of[self.action != NULL ? self.action - actions : ACTIONS_MAX];
+	atomic_fetch_add_explicit(*ticket, 1, memory_order_relaxed);
+	return ticket;
 }
 
 static void ticket_free(void *ticket)
 {
 	REQUIRE(atomic_fetch_sub_explicit(&open_tickets, 1, memory_order_relaxed) > 0);
+	atomic_fetch_sub_explicit(*(atomic_int **)ticket, 1, memory_order_relaxed);
 	free(ticket);
 }
 
