@@ -16,6 +16,7 @@
 #include "daemon/disk/store/db/store_fold.h"
 
 #include "daemon/disk/store/db/store_pile.h"
+#include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
@@ -83,7 +84,8 @@ static uint64_t row_bytes(const struct store_row *r)
 	if (r->table == STORE_TABLE_CLOCK)
 		return n + r->epochs->len;
 	if (r->table != STORE_TABLE_NODES)
-		return r->table == STORE_TABLE_SESSIONS ? n + rt_blob_slice(r->session.logins).len : n;
+		return r->table == STORE_TABLE_SESSIONS ? n + rt_blob_slice(r->session.logins).len
+							: n;
 	return n + r->node.name_len + (r->node.data != NULL ? r->node.data->len : 0);
 }
 
@@ -317,8 +319,9 @@ static struct store_row *fold_put(
 		r->fresh = made;
 		return r;
 	}
-	ASSERT(!r->deleted ||
-		table == STORE_TABLE_LISTS); /* ids of nodes and sessions are not used again */
+	/* Ids of nodes and sessions are not used again, except that each recovery waits with the same session. */
+	ASSERT(!r->deleted || table == STORE_TABLE_LISTS ||
+		(table == STORE_TABLE_SESSIONS && id == (int64_t)DISK_RESTORE_SESSION));
 	fold->pool.bytes -= row_bytes(r);
 	return r;
 }
@@ -667,7 +670,8 @@ static bool pool_drop(struct row_pool *p, size_t rows)
 	for (; rows > 0 && p->births.count > 0; rows--) {
 		const struct birth *b = store_pile_at(&p->births, p->births.count - 1);
 		if (p->births.count > AHEAD) {
-			const struct birth *next = store_pile_at(&p->births, p->births.count - AHEAD);
+			const struct birth *next =
+				store_pile_at(&p->births, p->births.count - AHEAD);
 			__builtin_prefetch(next->data);
 		}
 		if (b->name_len != 0)
