@@ -31,6 +31,10 @@ ssl.keyStore.location=/etc/pando/company.pem
 ssl.trustStore.location=/etc/pando/company-ca.pem
 X509AuthenticationProvider.superUser=CN=ann
 """
+# The recorded sessions last an hour, and a restore would wait for as long.
+CLOSE_SESSIONS = """import json, sys, tarfile, zkwire
+for session, password in json.load(tarfile.open(sys.argv[1]).extractfile("expected.json"))["sessions"].items():
+    zkwire.Client((sys.argv[2], 2181), session=int(session), password=bytes.fromhex(password)).close_session()"""
 LOGIN = "export PANDO_CA=/srv/ca.crt PANDO_CERT=/srv/ann.crt PANDO_KEY=/srv/ann.key\n"
 
 
@@ -115,6 +119,8 @@ def moving_and_adopting(t, s):
     for host in s.members:
         host.must("systemctl enable --now pandod")
     in_sync(s.bastion, s.login())
+    call("nsenter", f"--net=/run/netns/{s.bastion.name}", sys.executable, "-Bc", CLOSE_SESSIONS, ZOOKEEPER_DATA,
+         address("zoo1"), cwd=pages.ROOT / "tests/lib/python")
     s.hold()
     t.ok(s.run(s.login() + "pando --timeout 1s status")[0] != 0, "the administrator has no route")
     before = s.pids()
@@ -183,8 +189,7 @@ def replacing_a_dead_host(t, s):
     s.members[0].must("systemctl stop pandod ssh")
     s.members[0] = s.spare
     s.configure(f"server.1={name_of(s.spare)}:3181:4181")
-    expect(t, s.answer(APPLY), 1, "--force")
-    s.does("prod/install --force")
+    s.does(APPLY, "accept these outages?")
     s.has_members()
     s.refuses_the_thief()
 
