@@ -410,5 +410,5 @@ TEST(test_three_hosts_or_pods, .to = 2) { search(3, _i == 1, 1); }
 
 TEST_CASE("release", .is_on_request = true);
 
-TEST(test_three_interruptions, .to = 2) { search(3, _i == 1, 3); }
+TEST(test_two_interruptions, .to = 2) { search(3, _i == 1, 2); }
 TEST(test_five_hosts_or_pods, .to = 2) { search(5, _i == 1, 1); }

@@ -408,7 +408,8 @@ static void confirm(const struct change *c, const struct member *m)
 	if (!c->f->begun)
 		return;
 	FOR_HOSTS (h, c->f)
-		if (!c->by_reconfig && !is_listed_as_wanted(m) && h->unreachable && h != m->from)
+		if (!c->by_reconfig && !is_listed_as_wanted(m) && h->unreachable &&
+			(h != m->from || !departs(m)))
 			plan_addf(c->p, STEP_WAIT, NULL,
 				"%d the change of server %d is not in effect yet, perhaps because %s runs with the old "
 				"lines. Repair it, or stop its pandod",

@@ -295,6 +295,15 @@ static bool new_tree_is_gone(const struct restore *r)
 	return !r->f->pods && !from_survivors(r) && serving->zxid < r->zxid;
 }
 
+/* Whether the new tree may have lost its majority again, so that no wait helps. A pod does not say if it is empty. */
+static bool may_be_stuck(const struct restore *r)
+{
+	bool lacks_one = member_in(r, HOST_EMPTY) != NULL;
+	FOR_HOSTS (h, r->f)
+		lacks_one |= is_lost(r, h);
+	return r->f->pods || (lacks_one && member_in(r, HOST_SERVING) == NULL);
+}
+
 static void confirm(struct restore *r)
 {
 	r->keeps_lost = true;
@@ -303,8 +312,7 @@ static void confirm(struct restore *r)
 			"%d %s no longer has the new tree. To begin anew, add --again", ELECTION_S,
 			r->first->name);
 	FOR_HOSTS (h, r->f) {
-		/* A pod does not say whether it is empty. */
-		if (takes_part(r, h) && r->f->pods && h->state != HOST_SERVING)
+		if (takes_part(r, h) && may_be_stuck(r) && h->state != HOST_SERVING)
 			plan_addf(r->p, STEP_WAIT, NULL,
 				"%d %s does not serve yet. If its log shows that it will not, "
 				"add --again to begin anew",
@@ -339,8 +347,8 @@ static bool needs_only_start(struct restore r)
 	}
 	if (f->pods)
 		return !f->again && !has_lost_more;
-	/* If only the last record is missing, --again asks for a new restore. */
-	if (f->phase == PHASE_SERVE && f->again && all_serve)
+	/* If starting them again would change nothing, --again asks for a new restore. */
+	if (f->phase == PHASE_SERVE && f->again && (all_serve || may_be_stuck(&r)))
 		return false;
 	/* The newly lost may have got their votes already, and be missed for a quorum. */
 	return !new_tree_is_gone(&r) && (!has_lost_more || member_in(&r, HOST_SERVING) != NULL);
