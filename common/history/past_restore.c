@@ -234,14 +234,17 @@ static void raise_next(struct past_restore *x)
 static void add_records(struct past_restore *x)
 {
 	const struct past_restore_options *o = &x->options;
-	char why[80];
+	struct rt_buf why;
+	rt_buf_init(&why, SIZE_MAX);
 	if (o->extent != NULL)
-		(void)snprintf(why, sizeof why, "undo %s", past_id_format(o->extent->id).text);
+		rt_buf_fmt(&why, "undo %s", past_id_format(o->extent->id).text);
 	else
-		(void)snprintf(why, sizeof why, "%s 0x%llx",
-			o->is_undo ? "undo --since" : "restore --at", (unsigned long long)o->at);
+		rt_buf_fmt(&why, "%s 0x%llx", o->is_undo ? "undo --since" : "restore --at",
+			(unsigned long long)o->at);
+	rt_buf_char(&why, '\0');
 	past_config_record(&x->config, x->txn.steps, x->txn.step_count,
-		&(struct past_record_notes){ o->author, why, !x->has_no_login });
+		&(struct past_record_notes){ o->author, (const char *)why.p, !x->has_no_login });
+	rt_buf_done(&why);
 	x->txn.records = x->config.records;
 	x->txn.record_count = x->config.record_count;
 }

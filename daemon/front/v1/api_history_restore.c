@@ -14,7 +14,7 @@ struct restore_call {
 	struct past_restore x;
 	struct past_id id; /* of an undo */
 	int open_pages;
-	char author[64];
+	struct rt_buf author;
 	bool with_data;
 };
 
@@ -507,6 +507,7 @@ static void on_resolved(struct call *call)
 static void clean(struct call *call)
 {
 	past_restore_done(&restore_of(call)->x);
+	rt_buf_done(&restore_of(call)->author);
 	extent_clean(call);
 }
 
@@ -521,12 +522,13 @@ static struct restore_call *restore_new(
 	call->clean = clean;
 	call->verb = verb;
 	call->sync = true;
-	(void)snprintf(s->author, sizeof s->author, "(HTTP from %s)", http_caller(req)->address);
+	rt_buf_init(&s->author, SIZE_MAX);
+	rt_buf_fmt(&s->author, "(HTTP from %s)%c", http_caller(req)->address, '\0');
 	s->options = (struct past_restore_options){ .paths = &call->path,
 		.path_count = 1,
 		.atomic = true,
 		.session_id = -1, /* its writes share a session with those of other callers */
-		.author = s->author,
+		.author = (const char *)s->author.p,
 		.can_amend = true,
 		.transaction_bytes = SIZE_MAX,
 		.undo_bytes_max = API_PAGE_BYTES };
