@@ -410,6 +410,9 @@ def the_wait(t):
                 waits(server)
             for server in e:
                 server.kill9()
+        # A second recovery ends the session of the first one's wait, and opens it again.
+        expect(t, run(e[1].path, "--new-ensemble", e[1].data), 0)
+        expect(t, run(e[1].path, "--check-data", e[1].data), 0)
 
 
 def periodic(t):
