@@ -28,7 +28,7 @@ PROSE = set("command commands data does ensemble has is keeps peer serves socket
 # What looks like a key, but is a name from a Stat, a certificate, a file or another program.
 NOT_KEYS = set("""aclVersion attachedTo cZxid dataVersion mZxid pZxid serverAuth useKeyTab zkCli zkCli.sh state.claimed
     run_conf.set_at ssl.quorum mutualTLS encrypt.key encrypt.salt gRPC""".split())
-FILE_SUFFIX = r"\.(md|conf|cfg|cnf|pem|db|log|ya?ml|json|properties|env|com|net|org)$"
+FILE_SUFFIX = r"\.(md|conf|cfg|cnf|crt|pem|db|log|ya?ml|json|properties|env|com|net|org)$"
 
 
 def literals(source):
@@ -78,10 +78,15 @@ class Names:
     def __init__(self, pandod):
         table = json.loads(command.pando("command-table")[1])
         self.commands = {c["name"]: spellings(table["options"] + c["options"]) for c in table["commands"]}
+        for name in re.findall(r'{ "(setup-\w+)"', pages.read(ROOT / "tools/pando/setup/cmd_setup.c")):
+            self.commands[name] = spellings(table["options"])  # unlisted, for the scripts
         self.groups = {name.split()[0] for name in self.commands}
         usage = subprocess.check_output([pandod, "--help"], text=True)
         self.pandod = set(re.findall(r"(?<![\w-])--?[a-zA-Z][\w-]*", usage))
         self.options = self.pandod.union(*self.commands.values())
+        for script in ROOT.glob("tools/pando/setup/scripts/*.sh"):  # the planner words their refusals
+            usage = re.search(r"^# usage:.*(\n#  .*)*", pages.read(script), re.M)
+            self.options.update(re.findall(r"--[a-z-]+", usage[0]) if usage else ())
         self.keys = re.compile(r"(zookeeper\.)?(%s)(Path)?" % "|".join(key_names()))
         self.not_keys = NOT_KEYS | set(re.findall(r"(\w+):\s", pages.read(OPENAPI)))  # members of JSON
         for name in re.findall(r"\b[A-Z]+(?:_[A-Z]+)+\b", pages.read(ROOT / "schema/wire.def").replace("PANDO_", "")):

@@ -297,6 +297,10 @@ class ServerOnV6(pandotest.Pandod):
     def address(self):
         return ("::1", self.port)
 
+    @property
+    def hosts(self):
+        return "[::1]:%d" % self.port
+
 
 def ipv6(t):
     """Served on ::1, its clients have an address there: in cons, for maxClientCnxns, and in access control lists."""
