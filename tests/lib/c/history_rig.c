@@ -260,6 +260,15 @@ static void begin_turn(struct rig *r)
 	srv_turn(r->shard, &given);
 }
 
+static void serve_shard(struct rig *r)
+{
+	while (srv_has_work(r->shard)) {
+		begin_turn(r);
+		srv_work(r->shard, NULL);
+		srv_work(r->shard, r->state);
+	}
+}
+
 void rig_send(struct rig *r, int32_t op, struct rt_slice body)
 {
 	struct rt_buf frame;
@@ -271,21 +280,15 @@ void rig_send(struct rig *r, int32_t op, struct rt_slice body)
 	r->asking = srv_accept_caller(r->shard, &(struct srv_peer){ .address = "10.0.0.1" },
 		rt_slice_of(r->identities.p, r->identities.bytes), NULL);
 	for (size_t at = 0, room; at < frame.len; at += room) {
+		if (!srv_reading(r->asking)) /* a large frame waits for its memory */
+			serve_shard(r);
 		uint8_t *to = srv_input_room(r->shard, r->asking, &room);
+		ASSERT(to != NULL);
 		room = room < frame.len - at ? room : frame.len - at;
 		memcpy(to, frame.p + at, room);
 		srv_input(r->shard, r->asking, room);
 	}
 	rt_buf_done(&frame);
-}
-
-static void serve_shard(struct rig *r)
-{
-	while (srv_has_work(r->shard)) {
-		begin_turn(r);
-		srv_work(r->shard, NULL);
-		srv_work(r->shard, r->state);
-	}
 }
 
 void rig_submit(struct rig *r)
