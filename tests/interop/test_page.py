@@ -592,7 +592,7 @@ def export(t, page, server):
         page.node("/out")
         page.click(".heading button", "Export")
         page.click("dialog button", "Export")
-        wait_until(lambda: os.path.exists(saved) and os.path.getsize(saved), "the download")
+        wait_until(lambda: os.path.exists(saved) and os.path.getsize(saved), "the download", 600)  # a request per node
         dumped = [json.loads(line) for line in tool.must("dump", "/out").splitlines()]
     with open(saved, encoding="utf-8") as file:
         lines = [json.loads(line) for line in file]
