@@ -10,6 +10,9 @@ if zookeeper_bench_dep.found()
     build_by_default: false)
 endif
 
+# The load of key_locks.py.
+executable('key_locks', 'key_locks.c', dependencies: [recipes_dep, rt_dep, threads_dep])
+
 # A round trip between two servers.
 executable('peers_speed', 'peers_speed.c', dependencies: [transport_dep, threads_dep], include_directories: root_inc,
   build_by_default: false)

@@ -143,7 +143,7 @@ if with_etcd
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
   foreach name, args : {'attached': [], 'attached-long': ['--long']}
     test(name, debian_python, args: [files('test_attached.py'), args], env: attached_env, depends: attached_depends,
-      suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 1800, priority: 1)
+      suite: ['interop', 'long'], timeout: 1800, priority: 1)
   endforeach
   test('attached-events', debian_python, args: files('test_attached_events.py'), env: attached_env,
     depends: attached_depends, suite: ['interop', 'long'], timeout: 1800)
@@ -162,7 +162,7 @@ if with_etcd and zookeeper_mt_dep.found()
     test(name, debian_python, args: [files('test_drill.py'), bad_disk, args],
       env: go_env + tool_env + {'PANDO_ZK_WATCHER': zk_watcher_exe.full_path()},
       depends: [pandod_exe, pando_exe, faulty_disk, zk_watcher_exe],
-      suite: name == 'drill' ? ['fast', 'interop'] : ['apps'],
+      suite: name == 'drill' ? ['long', 'interop'] : ['apps'],
       timeout: 1200, priority: 1)
   endforeach
 endif

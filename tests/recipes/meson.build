@@ -35,7 +35,7 @@ recipes_careless_exe = executable('recipes_careless', 'careless/main.c', 'carele
   dependencies: [recipes_dep, event_dep, threads_dep], include_directories: root_inc, build_by_default: false)
 recipes_careless = [files('test_careless.py'), recipes_careless_exe]
 test('recipes-careless', debian_python, args: recipes_careless, env: recipes_env, depends: pandod_exe,
-  suite: ['fast', 'recipes', 'threads'], timeout: 600)
+  suite: ['fast', 'recipes', 'threads', 'asan'], timeout: 600)
 test('recipes-careless-long', debian_python, args: recipes_careless + ['--count', '1000'], env: recipes_env,
   depends: pandod_exe, suite: ['long', 'recipes'], timeout: 7200)
 

@@ -104,7 +104,7 @@ unit_tests = {
   'store/test_copy': [[schema_random_dep, store_dep], 'store'],
   'store/test_db': [[schema_random_dep, store_dep], 'store'],
   'store/test_db_power': [[schema_random_dep, store_dep], 'store'],
-  'store/test_db_rot': [[schema_random_dep, store_dep], ['store', 'slow']],
+  'store/test_db_rot': [[schema_random_dep, store_dep], ['store', 'long']],
   'store/test_db_space': [[schema_random_dep, store_dep], 'store'],
   'store/test_fold': [[store_dep]],
   'store/test_founding': [[data_dep]],
