@@ -106,6 +106,9 @@ def restored(then, now):
                 want[path] = content(node)
             elif (then[path].type, node.type) != ("persistent", "container"):
                 want[path] = want[path][:2] + node[2:4]
+    for path in live:  # the same ephemeral node, with the same value, gets its ACL back
+        if path in then and (then[path].czxid, then[path].data) == (now[path].czxid, now[path].data):
+            want[path] = content(then[path])
     return want
 
 
