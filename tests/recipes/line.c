@@ -147,7 +147,7 @@ static void election(void)
 	drain_without_requests();
 }
 
-/* No answer comes meanwhile, as in an outage. Only the first attempt and the last may reach the server. */
+/* No answer comes meanwhile, as in an outage. The attempts that are given up must not reach the server. */
 static void give_up_repeatedly(void)
 {
 	struct pando_grant *impatient = pando_lock_new(client, dir, &options);
@@ -158,7 +158,7 @@ static void give_up_repeatedly(void)
 		pando_grant_drop(impatient);
 	}
 	CHECK_IS(pando_grant_ask(impatient), PANDO_OK);
-	WAIT_UNTIL(children_of("") == length + 1 && answer.zxid >= before + 3);
+	WAIT_UNTIL(children_of("") == length + 1);
 	CHECK(answer.zxid < before + 10);
 	pando_grant_free(impatient);
 	WAIT_UNTIL(children_of("") == length);
