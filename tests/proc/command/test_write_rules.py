@@ -104,8 +104,8 @@ def no_command_breaks_a_lock(t, tool, client):
     before = client.call("sync", "/").zxid
     etcd("lease/grant", ID=1, TTL=3600)
     etcd("kv/put", key=key, lease=1)
-    consul.put("job/1", acquire=consul.session())
     consul.put("job/1", b"y")  # undo passes over the locking itself
+    consul.put("job/1", acquire=consul.session())
     for root in "/etcd", "/consul":
         tool.must("put", root + "/job/beside", "v")
         try_every_write(t, tool, client, root + "/job", before)
