@@ -135,8 +135,8 @@ SERVER_DEFECTS = [
     ("the results of numbered writes are not looked at", "daemon/core/state/state_apply.c",
      "	if (n->number <= l->last) {", "	if (false) {"),
     ("a session's first node survives it", "daemon/core/state/state_apply.c",
-     "	for (size_t i = 0; i < count; i++) {\n		const struct znode *n = tree_at(s, all[i].handle);",
-     "	for (size_t i = 1; i < count; i++) {\n		const struct znode *n = tree_at(s, all[i].handle);"),
+     "	for (size_t i = 0; i < count; i++)\n		remove_ephemeral(c, all[i].handle);",
+     "	for (size_t i = 1; i < count; i++)\n		remove_ephemeral(c, all[i].handle);"),
     ("setData accepts a stale version", "daemon/core/state/state_ops.c",
      "if (!version_fits(q->version, znode_written(n).version))\n"
      "		return ZK_BAD_VERSION;\n	struct written",

@@ -175,8 +175,8 @@ INVARIANTS = {
         (ANY, "although it was heard", *EARLY_EXPIRY),
         (ANY, "still believes in it", *EARLY_EXPIRY),
         (ANY, "in the model (it changes it|event)", "the end of a session hides its deletions",
-         "daemon/core/state/state_apply.c", "\t\top_remove_node(c, all[i].handle, rt_slice_of(path, len));",
-         "uint32_t told = c->fb->change_count; op_remove_node(c, all[i].handle, rt_slice_of(path, len)); "
+         "daemon/core/state/state_apply.c", "\top_remove_node(c, handle, rt_slice_of(path, len));",
+         "uint32_t told = c->fb->change_count; op_remove_node(c, handle, rt_slice_of(path, len)); "
          "c->fb->change_count = told;"),
     ],
     "The same holds for a session": [
