@@ -91,7 +91,7 @@ bool past_is_config_record(const struct pando_change *change)
 
 static bool is_incidental_create(const struct pando_change *c)
 {
-	if (c->kind != PANDO_CHANGE_CREATED)
+	if (c->kind != PANDO_CHANGE_CREATED || c->after == NULL)
 		return false;
 	if (c->after->stat->container)
 		return !names_its_nodes(c);

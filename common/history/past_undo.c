@@ -156,8 +156,8 @@ static bool cancels_others(struct past_undo *undo, struct past_track *track,
 		(left != change->after && past_compare(left, change->after) != 0))
 		return false;
 	/* A key that has been brought back counts as the same key, so that it is not replaced. */
-	if (left != NULL && left->key_role == PANDO_ROLE_KEY && track->before != NULL &&
-		track->before->stat.czxid == left->stat->czxid)
+	if (left != NULL && change->after != NULL && left->key_role == PANDO_ROLE_KEY &&
+		track->before != NULL && track->before->stat.czxid == left->stat->czxid)
 		track->before->stat.czxid = track->left->stat.czxid = change->after->stat->czxid;
 	return true;
 }

@@ -55,6 +55,7 @@ static void count(struct port_part *part, uint64_t bytes, struct port_memory mem
 
 static void recount(struct port_part *part)
 {
+	ASSERT(part->format == NULL || part->loan != NULL);
 	struct port_memory memory = { .text_bytes = sizeof *part + part->text.len };
 	if (part->loan != NULL) {
 		memory.pinned_bytes = (size_t)part->loan->kept_bytes;

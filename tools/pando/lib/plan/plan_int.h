@@ -8,7 +8,7 @@
 enum { ELECTION_S = 30, CATCH_UP_S = 600 };
 
 #define FOR_HOSTS(h, f)                                                                            \
-	for (const struct plan_host *h = (f)->hosts; (h) < (f)->hosts + (f)->host_count; (h)++)
+	for (const struct plan_host *(h) = (f)->hosts; (h) < (f)->hosts + (f)->host_count; (h)++)
 
 /* ---- plan.c. These do nothing to a closed plan, so the first refusal counts and needs no early return. ---- */
 

@@ -28,7 +28,7 @@ struct change {
 };
 
 #define FOR_MEMBERS(m, c)                                                                          \
-	for (const struct member *m = (c)->members; (m) < (c)->members + (c)->count; (m)++)
+	for (const struct member *(m) = (c)->members; (m) < (c)->members + (c)->count; (m)++)
 
 /* ---- The lines ---- */
 
