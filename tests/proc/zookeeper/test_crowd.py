@@ -19,6 +19,7 @@ from command import TOOL  # noqa: E402
 WORDS = ("ruok", "srvr", "stat", "mntr", "conf", "cons", "isro", "envi", "wchs", "dump", "wchc", "wchp",
          "dirs", "hash", "crst", "srst", "gtmk", "stmk")
 PATIENCE = 300
+SESSION_MS = "300000"  # the first sessions are silent while the others open
 LOADS = [
     ("mixed", ["--connections", "1000", "--in-flight", "4", "--read-share", "50", "--seconds", "5", "mixed"]),
     ("sessions", ["--connections", "1500", "--root", "/s", "sessions"]),
@@ -36,12 +37,13 @@ def ask_words(t, server, stop, answered):
 
 
 def crowd(t):
-    with t.server({"ioThreads": 4, "tickTime": 1000, "4lw.commands.whitelist": "*"}) as s:
+    with t.server({"ioThreads": 4, "tickTime": 1000, "maxSessionTimeout": SESSION_MS,
+                   "4lw.commands.whitelist": "*"}) as s:
         stop, answered = threading.Event(), {}
         asker = threading.Thread(target=ask_words, args=(t, s, stop, answered))
         asker.start()
         try:
-            running = [(name, subprocess.Popen([TOOL, "-s", s.hosts, "bench"] + args,
+            running = [(name, subprocess.Popen([TOOL, "-s", s.hosts, "bench", "--session-timeout", SESSION_MS] + args,
                                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                                stderr=subprocess.STDOUT)) for name, args in LOADS]
             for name, process in running:
