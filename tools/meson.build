@@ -208,10 +208,12 @@ endforeach
 pando_sources += custom_target('setup_scripts', input: setup_scripts, output: 'setup_scripts.h',
   command: [python, files('../daemon/front/v1/embed.py'), 'setup_scripts', '@INPUT@', '@OUTPUT@'])
 pando_exe = executable('pando', pando_sources,
+  # The SASL mechanism needs only this of the client's core. The rest would duplicate libpando's functions.
+  objects: client_core_lib.extract_objects('core/cl_mem.c'),
   include_directories: root_inc,
   dependencies: [config_file_dep, static_dep,
     audit_verify_dep, plan_dep,
-    client_core_dep, client_system_deps,
+    client_core_dep.partial_dependency(includes: true, sources: true), client_system_deps,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
     secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
