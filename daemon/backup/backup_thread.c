@@ -10,6 +10,7 @@
 #include "common/backup/backup.h"
 #include "common/files/durable.h"
 #include "daemon/backup/backup_command.h"
+#include "daemon/disk/data/data_folder.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_service.h"
@@ -18,7 +19,13 @@
 
 #define RETRY_MS 60000       /* after a failure, unless the interval is shorter */
 #define SERVING_POLL_MS 1000 /* while a backup is due and this server does not serve */
-#define KEY_POLL_MS 2000
+#define FILE_POLL_MS 2000    /* for a new key, and for a request */
+
+#define REQUEST_NAME "backup.request"     /* in dataDir */
+#define REQUESTED_NAME "requested.backup" /* in backupDir */
+
+/* A requested backup is no part of the series, so that taking many rotates no older one away. */
+enum occasion { PERIODIC, REQUESTED };
 
 struct backup_thread {
 	struct backup_thread_options server;
@@ -29,11 +36,12 @@ struct backup_thread {
 	struct backup_client client;
 	struct rt_buf newest;   /* the path of the newest backup, with a NUL; empty: none */
 	int64_t command_due_ms; /* INT64_MAX: backupCommand has nothing to do */
+	bool request_is_stuck;  /* it has been served, but cannot be removed */
 	atomic_bool command_failed;
 	_Atomic uint32_t key_id;
 };
 
-/* ---- one periodic backup ---- */
+/* ---- one backup ---- */
 
 static void request(struct backup_thread *p, int64_t part)
 {
@@ -93,8 +101,8 @@ static void append_path(const char *dir, const struct backup_origin *origin, str
 	backup_series_name(origin, out);
 }
 
-static int open_file(struct backup_thread *p, const struct backup_origin *origin,
-	struct backup_writer **ret, struct rt_err *ret_err)
+static int open_file(struct backup_thread *p, enum occasion occasion,
+	const struct backup_origin *origin, struct backup_writer **ret, struct rt_err *ret_err)
 {
 	const char *dir = p->server.conf->backup_dir;
 	struct backup_options options = { .compress = true,
@@ -104,7 +112,10 @@ static int open_file(struct backup_thread *p, const struct backup_origin *origin
 	if (rc == 0)
 		rc = make_directory(dir, ret_err);
 	rt_buf_init(&path, SIZE_MAX);
-	append_path(dir, origin, &path);
+	if (occasion == REQUESTED)
+		rt_buf_fmt(&path, "%s/" REQUESTED_NAME "%c", dir, 0);
+	else
+		append_path(dir, origin, &path);
 	if (rc == 0)
 		rc = backup_writer_open((const char *)path.p, &options, ret, ret_err);
 	rt_buf_done(&path);
@@ -127,7 +138,7 @@ static void prune(const struct run_conf *conf, const struct backup_origin *origi
 		say(RUN_CONF_WARN, "old backups are piling up: %s", err.text);
 }
 
-static int take_backup(struct backup_thread *p, struct rt_err *ret_err)
+static int take_backup(struct backup_thread *p, enum occasion occasion, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = p->server.conf;
 	struct backup_message *m = NULL;
@@ -142,7 +153,7 @@ static int take_backup(struct backup_thread *p, struct rt_err *ret_err)
 	if (rc == 0)
 		rc = backup_origin_of(rt_slice_of(m->bytes, m->len), &origin, ret_err);
 	if (rc == 0)
-		rc = open_file(p, &origin, &w, ret_err);
+		rc = open_file(p, occasion, &origin, &w, ret_err);
 	while (rc == 0) {
 		rc = check_room(&p->server, ret_err);
 		if (rc == 0)
@@ -154,15 +165,56 @@ static int take_backup(struct backup_thread *p, struct rt_err *ret_err)
 	if (rc == 0)
 		rc = backup_writer_commit(w, ret_err);
 	backup_writer_free(w);
-	if (rc == 0) {
+	if (rc == 0 && occasion == PERIODIC) {
 		rt_buf_clear(&p->newest);
 		append_path(conf->backup_dir, &origin, &p->newest);
 		p->command_due_ms = 0;
 		prune(conf, &origin, retain);
-		rc = fetch(p, part, &m, ret_err); /* confirms that the backup was stored */
 	}
+	if (rc == 0)
+		rc = fetch(p, part, &m, ret_err); /* confirms that the backup was stored */
 	rt_free(m);
 	return rc;
+}
+
+/* Returns whether it has succeeded. */
+static bool take_and_report(struct backup_thread *p, enum occasion occasion)
+{
+	struct rt_err err;
+	int rc = take_backup(p, occasion, &err);
+	audit_record(p->server.audit,
+		&(struct audit_event){ .kind = AUDIT_ADMIN,
+			.operation = occasion == PERIODIC ? "periodicBackup" : "requestedBackup",
+			.result = rc != 0 ? "failure" : NULL });
+	if (rc == 0)
+		return true;
+	if (rc != PANDO_EAGAIN && occasion == PERIODIC)
+		say(RUN_CONF_ERROR, "the periodic backup failed: %s", err.text);
+	else if (rc != PANDO_EAGAIN)
+		say(RUN_CONF_ERROR, "the requested backup failed: %s", err.text);
+	request(p, BACKUP_ABANDON);
+	return false;
+}
+
+/* Removing the request tells its maker that the backup has ended, whether well or not. */
+static void serve_request(struct backup_thread *p)
+{
+	char *path = folder_join(p->server.conf->data_dir, REQUEST_NAME);
+	bool exists = access(path, F_OK) == 0;
+	if (exists && !p->request_is_stuck) {
+		if (atomic_load(p->server.serves) == SRV_ALL)
+			(void)take_and_report(p, REQUESTED);
+		else
+			say(RUN_CONF_ERROR,
+				"the requested backup failed: this server does not serve");
+		exists = remove(path) != 0 && errno != ENOENT;
+		if (exists)
+			say(RUN_CONF_ERROR,
+				"cannot remove %s: %s; remove it before the next request", path,
+				strerror(errno));
+	}
+	p->request_is_stuck = exists;
+	free(path);
 }
 
 /* ---- the key ---- */
@@ -226,20 +278,12 @@ static int64_t first_due_ms(struct backup_thread *p)
 /* Takes a backup if it can, and returns when the next is due. */
 static int64_t run_once(struct backup_thread *p)
 {
-	struct rt_err err;
 	int64_t began_ms = run_now_ms(), interval_ms = p->server.conf->backup_interval_ms;
 	/* A member that is cut off or has diverged would replace good backups with stale or wrong ones. */
 	if (atomic_load(p->server.serves) != SRV_ALL)
 		return began_ms + SERVING_POLL_MS;
-	int rc = take_backup(p, &err);
-	audit_record(p->server.audit, &(struct audit_event){ .kind = AUDIT_ADMIN,
-					      .operation = "periodicBackup",
-					      .result = rc != 0 ? "failure" : NULL });
-	if (rc == 0)
+	if (take_and_report(p, PERIODIC))
 		return began_ms + interval_ms;
-	if (rc != PANDO_EAGAIN)
-		say(RUN_CONF_ERROR, "the periodic backup failed: %s", err.text);
-	request(p, BACKUP_ABANDON);
 	return run_now_ms() + (interval_ms < RETRY_MS ? interval_ms : RETRY_MS);
 }
 
@@ -272,7 +316,8 @@ static void *backup_main(void *arg)
 	for (int64_t due_ms = first_due_ms(p); !atomic_load(&p->stopping);) {
 		if (reload_key(p) && newest_needs_another_key(p))
 			due_ms = 0;
-		int64_t wake_ms = MIN(MIN(due_ms, p->command_due_ms), run_now_ms() + KEY_POLL_MS);
+		serve_request(p);
+		int64_t wake_ms = MIN(MIN(due_ms, p->command_due_ms), run_now_ms() + FILE_POLL_MS);
 		if (run_now_ms() >= p->command_due_ms)
 			p->command_due_ms = run_command(p);
 		else if (run_now_ms() >= due_ms)

@@ -466,6 +466,28 @@ def periodic(t):
         t.eq(e.wait_whole().metric("zk_global_sessions"), 0, "sessions once the wait is over")
 
 
+def on_request(t):
+    def ask():
+        request.touch()
+        wait_until(lambda: not request.exists(), "the end of the requested backup")
+
+    answer = pathlib.Path("backups/requested.backup").absolute()
+    with t.server({**SETTINGS, "backupDir": answer.parent, "backupRetainCount": 1}) as server:
+        request = pathlib.Path(server.data, "backup.request")
+        wait_until(lambda: metric(server, "backups"), "the first periodic backup")
+        series = glob.glob("backups/pando-*")
+        with connect(server) as client:
+            client.must("create", "/later", b"new")
+        answer.mkdir()
+        ask()
+        wait_until(lambda: "requested backup failed" in server.stderr(), "the reason in the log")
+        answer.rmdir()
+        ask()
+        t.eq(glob.glob("backups/pando-*"), series, "the periodic backups")
+    with restored(t, answer) as client:
+        t.eq(client.must("get", "/later")[0], b"new", "the write from just before the request")
+
+
 def from_a_directory(t):
     def files(directory):
         return {path: path.read_bytes() for path in pathlib.Path(directory).rglob("*") if path.is_file()}
@@ -519,6 +541,7 @@ def main():
     t.run("members: from a follower, old ones refused, stalled clients", members)
     t.run("the wait holds on all members and across a restart", the_wait)
     t.run("periodic backups, their retention, and the end of the wait", periodic)
+    t.run("a file in the data directory requests a backup", on_request)
     t.finish()
 
 
