@@ -1,5 +1,7 @@
 # One run a day, also if several clusters have this CronJob, or Kubernetes starts a pod twice. The image needs `pando`.
 # First run: kubectl create secret generic app-login --from-file=ca.crt,app.password
+# To run it by hand, or to repeat a run that has failed:
+#   kubectl create job again --from=cronjob/report --dry-run=client -o json | sed 's/"12h"/"0"/' | kubectl create -f -
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -21,7 +23,7 @@ spec:
           containers:
             - name: report
               image: registry.example.com/report:1
-              command: [pando, lock, -q, -w, "0", -E, "0", --once-within, 12h, /app/locks/report, --, /opt/app/report]
+              command: [pando, lock, -w, "0", -E, "0", --once-within, 12h, /app/locks/report, --, /opt/app/report]
               env:
                 - {name: PANDO_SERVERS, value: "a.example.com:2181,b.example.com:2181,c.example.com:2181"}
                 - {name: PANDO_CA, value: /login/ca.crt}

@@ -14,6 +14,7 @@ import yaml
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "container")]
 
+import apps  # noqa: E402
 import kubelet  # noqa: E402
 import machines  # noqa: E402
 import pandotest  # noqa: E402
@@ -71,6 +72,10 @@ def cron_job(t, stack):
         return [pod for pod in node.get("pods")["items"]
                 if pod["metadata"]["name"].startswith(name) and pod["status"]["phase"] in ("Succeeded", "Failed")]
 
+    def output(name):
+        return "".join(node.kubectl("logs", pod["metadata"]["name"]) for pod in ended(name))
+
+    apps.prefer("kubernetes-client")
     node = kubelet.Node(stack)
     (node.folder / "pki").mkdir()
     servers, files = serve(t, stack, node.folder / "pki", kubelet.ADDRESS)
@@ -84,7 +89,14 @@ def cron_job(t, stack):
     until("the first has run", lambda: ended("east"))
     until("and the second", lambda: ended("west"))
     t.eq({pod["status"]["phase"] for pod in ended("")}, {"Succeeded"}, "how the pods end")
-    t.eq("".join(node.kubectl("logs", pod["metadata"]["name"]) for pod in ended("")), "reported\n", "all their output")
+    t.eq(output("").count("reported\n"), 1, "runs")
+    node.kubectl("create", "job", "repeated", "--from=cronjob/east")
+    until("the repeated job", lambda: ended("repeated"))
+    t.ok(re.search("has already run.*use --once-within 0", output("repeated")), "its log says why nothing ran")
+    by_hand = re.search("kubectl create job .*", text)[0].replace("/report", "/east")
+    call("sh", "-c", by_hand, env=node.env)
+    until("the run by hand", lambda: ended("again"))
+    t.eq(output("again"), "reported\n", "its output")
 
 
 def main():

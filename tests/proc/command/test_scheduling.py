@@ -59,6 +59,7 @@ def quiet_only_about_an_ordinary_skip(t, tool):
     for i, (window, hours_ago, keys, says) in enumerate([
             ("12h", 11, other, None), ("1h", 0, other | {"checksum": "its own"}, None),
             ("1d", 23.9, other, "half"), ("6h", 5.8, other, "half"), ("2d", 24, other, "half"), ("3h", 1, {}, "half"),
+            ("12h", 1, other | {"status": 3}, "and failed"), ("12h", 1, {"status": 3}, "use --once-within 0"),
             ("1h", 0, {"checksum": "x"}, "another command"),
             ("1h", 0, other | {"checksum": "x", "program": "backup"}, "another command")]):
         path = f"/quiet{i}"

@@ -46,8 +46,8 @@ static bool parse_record(const char *text, size_t len, struct run_record *record
 			fired >= 0 && succeeded >= 0 &&
 			(json_is_null(status) || json_is_integer(status));
 	if (is_valid) {
-		*record =
-			(struct run_record){ fired, succeeded, .finished = !json_is_null(status) };
+		*record = (struct run_record){ fired, succeeded, .finished = !json_is_null(status),
+			.failed = json_integer_value(status) != 0 };
 		snprintf(record->host, sizeof record->host, "%s", host);
 		snprintf(record->program, sizeof record->program, "%s", program);
 		snprintf(record->checksum, sizeof record->checksum, "%s", checksum);
@@ -134,15 +134,19 @@ static const char *doubt_about(const struct last_run *run, const struct run_reco
 static void report_skip(
 	const struct last_run *run, const struct run_record *last, const char *doubt)
 {
-	if (doubt == NULL && run->quiet)
+	if (doubt == NULL && !last->failed && run->quiet)
 		return;
 	int64_t ago_ms = wall_now() - last->fired_ms;
 	struct rt_buf ago;
 	rt_buf_init(&ago, SIZE_MAX);
 	past_put_duration(&ago, ago_ms > 0 ? ago_ms : 0);
-	app_fail(run->app, REFUSED, "%s: the job has already %s; %s fired it %.*s ago; %s",
-		run->lock_path, last->finished ? "run" : "been started", last->host, (int)ago.len,
-		(const char *)ago.p, doubt ?: "to run it again, use --once-within 0");
+	const char *done = last->failed     ? "run, and failed"
+			   : last->finished ? "run"
+					    : "been started";
+	app_fail(run->app, REFUSED,
+		"%s: the job has already %s; %s fired it %.*s ago; %s%sto run it again, use --once-within 0",
+		run->lock_path, done, last->host, (int)ago.len, (const char *)ago.p, doubt ?: "",
+		doubt != NULL ? "; " : "");
 	rt_buf_done(&ago);
 }
 

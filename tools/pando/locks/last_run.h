@@ -29,7 +29,7 @@ struct last_run {
 /* The stored object. All zeros if the job has never run. */
 struct run_record {
 	int64_t fired_ms, succeeded_ms;
-	bool finished, is_hidden;
+	bool finished, failed, is_hidden;
 	char host[HOST_NAME_MAX + 1];
 	/* These tell two jobs apart. Release 0.6 leaves the checksum empty, and so does a run by hand, whose host
 	 * and command need not be those of the firing. */
