@@ -159,6 +159,10 @@ def previous_chart(t, k):
     before = k.get("statefulset/old-pando")["spec"]
     k.must(f"helm upgrade old {CHART} --reuse-values")
     t.eq(k.get("statefulset/old-pando")["spec"], before, "the StatefulSet")
+    apply = f"helm template old {CHART} -s templates/members.yaml --set replicas=0,global.storageClass=all%s | " \
+        "kubectl apply --dry-run=server -f -"
+    expect(t, k.shell(apply % ""), 1, "Forbidden")
+    k.must(apply % ",storage.ignoreGlobalClass=true")
 
 
 def bootstrap_permit(t, k):

@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "bdc3b8ea6ea71fea"
+    pando/template: "7ed2ddbecad926fa"
 spec:
   serviceName: pando-peers
   replicas: 3

@@ -38,11 +38,16 @@ storage:
   size: 10Gi
   # Default: global.storageClass, or else the cluster's default.
   className: ""
+  # For a StatefulSet that was created without global.storageClass, where the chart cannot see the cluster.
+  ignoreGlobalClass: false
 
 # pandod derives its memory budget from the limit.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 1Gi}
+# For the hooks, and the pod that adds accounts. Default: 64Mi, or the minimum of the namespace's LimitRanges. Set it if
+# the chart cannot see those, or may not list them.
+helperResources: {}
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. All ports but the one for monitoring then use TLS, and 8443 serves the

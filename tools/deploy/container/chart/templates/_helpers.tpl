@@ -79,23 +79,21 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
-{{/* For a pod that runs beside the members, within what a quota has left. That may demand a limit for the CPU too. */}}
-{{- define "pando.smallResources" -}}
-{{- $limits := mergeOverwrite (.Values.resources.limits | default dict | deepCopy) (dict "memory" "64Mi") }}
-{{- if $limits.cpu }}{{ $_ := set $limits "cpu" "100m" }}{{ end -}}
-resources:
-  requests: {cpu: 10m, memory: 16Mi}
-  limits: {{ toJson $limits }}
-{{- end }}
-
 {{/* Empty under helm template and Argo CD. With a cluster, even an empty list is an object. */}}
 {{- define "pando.seesCluster" -}}
 {{ if lookup "v1" "Service" .Release.Namespace "" }}yes{{ end }}
 {{- end }}
 
+{{/* The names of the members' claims that exist, each after a space. */}}
+{{- define "pando.claims" -}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^data-%s-[0-9]+$" (include "pando.name" $)) .metadata.name }} {{ .metadata.name }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* A StatefulSet's claims cannot change, and older charts ignored global.storageClass. */}}
 {{- define "pando.storageClass" -}}
-{{- $class := (.Values.global | default dict).storageClass }}
+{{- $class := and (not .Values.storage.ignoreGlobalClass) (.Values.global | default dict).storageClass }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "pando.name" .) }}
 {{- $class = and $class (first .spec.volumeClaimTemplates).spec.storageClassName }}
 {{- end }}

@@ -52,9 +52,8 @@ spec:
             - {name: PANDO_CA, value: /admin/ca.crt}
             - {name: PANDO_CERT, value: /admin/tls.crt}
             - {name: PANDO_KEY, value: /admin/tls.key}
-          resources:
-            requests: {cpu: 100m, memory: 64Mi}
-            limits: {memory: 64Mi}
+          {{- $needs := dict "requests" (dict "cpu" "100m" "memory" "64Mi") "limits" (dict "memory" "64Mi") }}
+          {{- include "pando.helperResources" (list . $needs) | nindent 10 }}
           volumeMounts:
             - {name: admin, mountPath: /admin, readOnly: true}
             - {name: passwords, mountPath: /passwords, readOnly: true}

@@ -24,9 +24,7 @@ volumeMounts:
 {{- $name := include "pando.name" . }}
 {{- $may := and .Values.bootstrap (not .Values.maintenance) (include "pando.seesCluster" .) }}
 {{- if and $may .Release.IsInstall }}
-{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-{{- if regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name }}{{ $may = false }}{{ end }}
-{{- end }}
+{{- $may = not (include "pando.claims" .) }}
 {{- else if $may }}
 {{- $permit := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-bootstrap") }}
 {{- $may = lt (now | unixEpoch | int64) (dig "data" "deadline" 0 $permit | int64) }}

@@ -7,3 +7,9 @@
 {{- fail "only the super user can add accounts: set accounts.superUser and accounts.superUserSecret" }}
 {{- end }}
 {{- end }}
+{{- $restore := lookup "v1" "ConfigMap" .Release.Namespace (print (include "pando.name" .) "-restore") }}
+{{- if and .Release.IsUpgrade (include "pando.replicas" . | int) }}
+{{- if dig "data" "progress" "" $restore | hasPrefix "replace|" }}
+{{- fail "a restore is replacing the data: finish it with manage restore, or make this change with maintenance=true" }}
+{{- end }}
+{{- end }}
