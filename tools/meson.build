@@ -168,6 +168,7 @@ pando_sources = files(
   'pando/setup/script_look.c',
   'pando/setup/script_plan.c',
   'pando/setup/script_relay.c',
+  'pando/setup/script_renew.c',
   'pando/shell/cmd_shell.c',
   'pando/shell/home.c',
   'pando/shell/operators.c',
@@ -200,7 +201,7 @@ setup_script_parts = files('pando/setup/scripts/act.sh', 'pando/setup/scripts/me
   'pando/setup/scripts/change_files.sh', 'pando/setup/scripts/install_software.sh',
   'pando/setup/scripts/library.sh', 'pando/setup/scripts/look.sh', 'pando/setup/scripts/outdated.sh',
   'pando/setup/scripts/restart.sh', 'pando/setup/scripts/restore_member.sh')
-foreach name : ['bootstrap.sh', 'fetch.sh', 'install_all.sh', 'install_host.sh', 'relocate.sh', 'restore.sh']
+foreach name : ['act.sh', 'bootstrap.sh', 'fetch.sh', 'install_all.sh', 'install_host.sh', 'relocate.sh', 'restore.sh']
   setup_scripts += custom_target(name, input: 'pando/setup/scripts' / name, output: name,
     depend_files: setup_script_parts,
     command: [python, files('pando/setup/link_script.py'), '@INPUT@', '@OUTPUT@'])

@@ -161,7 +161,7 @@ def load_image(name, programs, entry_point):
 
 
 def load_pando(tag, pandod):
-    tools = map(shutil.which, ("bash", "sh", "cat", "grep", "ls", "sleep", "tail", "touch"))
+    tools = map(shutil.which, ("bash", "sh", "cat", "grep", "ls", "rm", "sleep", "tail", "touch"))
     load_image(f"{IMAGE}:{tag}", [pandod, command.TOOL, *tools], ["pando-entrypoint"])
 
 

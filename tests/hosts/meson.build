@@ -22,5 +22,7 @@ foreach name, args : {'timer': [], 'cronjob': ['--kubernetes']}
   test('hosts-' + name, debian_python, args: [files('test_schedules.py'), args], env: tool_env, suite: 'hosts',
     depends: [pandod_exe, pando_exe], timeout: 900)
 endforeach
-test('hosts-chart', debian_python, args: files('test_chart.py'), env: tool_env, depends: [pandod_exe, pando_exe],
-  suite: 'hosts', is_parallel: false, timeout: 7200)
+foreach name : ['chart', 'manage']
+  test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: 'hosts', is_parallel: false, timeout: 7200)
+endforeach

@@ -4,252 +4,30 @@
 Applications stay attached while each procedure runs as printed, a second time, and with a member down. The cases mostly
 wait, so they run side by side. Each has a cluster of its own, at the Pod Security level "restricted"."""
 
-import concurrent.futures
 import contextlib
 import functools
 import ipaddress
-import json
 import logging
 import os
 import pathlib
 import re
 import shutil
-import signal
-import subprocess
 import sys
 import time
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs", "container")]
 
-import apps  # noqa: E402
 import attached  # noqa: E402
-import debian  # noqa: E402
 import image  # noqa: E402
 import kubelet  # noqa: E402
-import pages  # noqa: E402
 import pandotest  # noqa: E402
-import releases  # noqa: E402
-from command import expect, pando  # noqa: E402
-from machines import call, until  # noqa: E402
-from programs import Service  # noqa: E402
-
-# The guide has advice of its own for this release's chart.
-RELEASE = "0.5.0"
-RELEASE_COMMIT = releases.COMMITS[RELEASE]
-CHART = "tools/deploy/container/chart"
-RELEASED_CHART = "tools/container/chart"
-SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"
-ADMIN = "pando --ca pki/ca.crt --cert pki/admin.crt --key pki/admin.key --timeout 60s -s pando"
-INSTALL = f"helm install pando {CHART} --set {SMALL}\n"
-AT_ONCE = " --set bootstrap=true --wait"
-ROLLOUT = "kubectl rollout status statefulset/pando"
-PATIENCE = 900
-RESTART = "settings.maxClientCnxns=500"
-ONE_IS_MISSING = "Waiting for 1 pods to be ready"
-MANAGE = "tools/deploy/container/manage"
-# `apply` is `change` without the wait.
-WITH_RELEASE = f'apply() {{ helm upgrade pando {CHART} --reuse-values --set "$1"; }}\n'
-# As Argo CD works, except that nothing is pruned and no hook is waited for.
-WITHOUT_RELEASE = f"""apply() {{
-    helm template pando {CHART} -f secure.yaml --set "$(cat values),$1" | kubectl apply -f - && printf ,%s "$1" >>values
-}}
-change() {{ apply "$1" && {ROLLOUT}; }}\n"""
-
-
-def guide(text):
-    """The block with that text, for this test's namespace and its one node."""
-    block = pages.block("docs/operate/containers.md", text).replace(".default.", ".shop.")
-    return block.replace(f"install pando {CHART}", f"install pando {CHART} --set {SMALL}")
-
-
-def members(port=2181):
-    return ",".join(f"pando-member-{i}:{port}" for i in range(3))
-
-
-def advised(text, case=None):
-    """The values that a refusal or the notes name, step by step; with a case, only in the sentence about that."""
-    if case:
-        text = text.split(case)[1].split(". ")[0]
-    return re.findall(r"\b(?:members|replicas|updateStrategy|maintenance)=\w+(?:,\w+=\w+)*", text)
-
-
-def commands_in(notes):
-    found = re.findall(r"kubectl -n .*", notes)
-    assert found, notes
-    return found
-
-
-def is_ready(pod):
-    return "deletionTimestamp" not in pod["metadata"] and any(
-        (one["type"], one["status"]) == ("Ready", "True") for one in pod["status"].get("conditions", ()))
-
-
-class Cluster(kubelet.Node):
-    def __init__(self, stack):
-        super().__init__(stack)
-        (self.folder / "tools").symlink_to(pages.ROOT / "tools")
-        self.create({"apiVersion": "v1", "kind": "Namespace",
-                     "metadata": {"name": "shop", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
-        self.add_volumes(12)
-        change = guide("manage set").replace("image.tag=VERSION", '"$1"')
-        self.functions = f"change() {{ {change} }}\n{WITH_RELEASE}"
-        self.has_release = True
-        self.place = {"cwd": self.folder,
-                      "env": image.environment({name: self.env[name] for name in ("HOME", "KUBECONFIG")})}
-
-    def shell(self, script):
-        """As if it were pasted: a command that fails does not stop the next."""
-        done = subprocess.run(["bash", "-c", f"exec 2>&1\n{self.functions}{script}"], input="", stdout=subprocess.PIPE,
-                              text=True, timeout=PATIENCE, check=False, **self.place)
-        return done.returncode, done.stdout
-
-    def must(self, script):
-        status, text = self.shell("set -e\n" + script)
-        pandotest.count_check()
-        assert status == 0, f"{script}\n{text}"
-        return text
-
-    @contextlib.contextmanager
-    def waiting(self, script, says):
-        """Pastes a script that cannot finish yet, and yields its process once it says so. Leaving interrupts it."""
-        with Service(["bash", "-c", self.functions + script], start_new_session=True, **self.place) as shell:
-            assert shell.output.wait_line(lambda line: says in line, PATIENCE), f"no {says!r} from {script}"
-            yield shell.process
-            if shell.process.poll() is None:
-                os.killpg(shell.process.pid, signal.SIGKILL)
-
-    def interrupt(self, script, says):
-        with self.waiting(script, says) as process:
-            assert process.poll() is None, f"{script} has ended"
-
-    def eventually(self, script):
-        until(script, lambda: self.shell(script)[0] == 0 or time.sleep(1))
-
-    def pods(self):
-        return {pod["metadata"]["name"]: pod for pod in self.get("pods", "-l", "app.kubernetes.io/name=pando")["items"]}
-
-    def uids(self):
-        return {pod["metadata"]["uid"] for pod in self.pods().values()}
-
-    def wait_for(self, field, count):
-        self.must(f"kubectl wait --timeout=4m --for=jsonpath='{{.status.{field}}}'={count} statefulset/pando")
-
-    def bootstrap(self, notes=None):
-        """As the notes say, or else the guide."""
-        for line in commands_in(notes) if notes else guide("/data/initialize").splitlines():
-            if "initialize" in line:
-                self.eventually(line)
-        if not notes:
-            self.must(ROLLOUT)
-
-    def claim(self, name):
-        self.create({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
-                     "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
-        return self.volume(name)
-
-    def volume(self, claim):
-        return pathlib.Path("/var/lib/volumes", until(claim, lambda: self.get("pvc", claim)["spec"].get("volumeName")))
-
-    def remove_spare_volumes(self):
-        spare = [one["metadata"]["name"] for one in self.get("pv")["items"] if "claimRef" not in one["spec"]]
-        self.kubectl("delete", "--wait=false", "pv", *spare)
-
-    @contextlib.contextmanager
-    def down(self, pod):
-        """Meanwhile its volume cannot be mounted, and there is no other to be had. It need not exist yet."""
-        pods = self.pods()
-        volume = self.volume("data-" + pod) if pods else self.claim("data-" + pod)
-        away = volume.rename(volume.with_suffix(".away"))
-        if pods:
-            self.remove_spare_volumes()
-            self.kubectl("delete", "pod", pod)
-            self.wait_for("readyReplicas", len(pods) - 1)
-        yield
-        away.rename(volume)
-        self.add_volumes(6)
-
-    @contextlib.contextmanager
-    def harmless(self, applications, what, ready=2):
-        """Meanwhile so many pods must stay ready, and the applications must come to no harm."""
-        path = "/api/v1/namespaces/shop/pods?labelSelector=app.kubernetes.io/name=pando"
-        before = json.loads(self.kubectl("get", "--raw", path))
-        watch = self.watch(f"{path}&watch=1&resourceVersion={before['metadata']['resourceVersion']}")
-        yield
-        # Without any pod, sessions survive only if the kubelet is fast enough.
-        (applications.check if ready else applications.check_after_stop)(what)
-        assert watch.process.poll() is None, "the watch of the pods has ended"
-        events = list(watch.output.lines)
-        watch.kill()
-        state = {pod["metadata"]["name"]: is_ready(pod) for pod in before["items"]}
-        for pod in (json.loads(line)["object"] for line in events):
-            state[pod["metadata"]["name"]] = is_ready(pod)
-            assert sum(state.values()) >= ready, f"too few pods were ready during {what}: {state}"
-        print("# done:", what.splitlines()[0], flush=True)
-
-    def step(self, applications, script, ready=2):
-        with self.harmless(applications, script, ready):
-            return self.must(script)
-
-    def changes_nothing(self, t, script, status, *says):
-        """No pod is replaced, and no claim deleted."""
-        before = self.uids()
-        text = expect(t, self.shell(script), status, *says)
-        t.eq(self.uids(), before, f"the pods after {script}")
-        t.ok("Terminating" not in self.kubectl("get", "pvc"), f"the claims after {script}")
-        return text
-
-    def refuses(self, t, values, *says):
-        return self.changes_nothing(t, "apply " + values, 1, *says)
-
-    def wait_for_voters(self, count, client=ADMIN):
-        self.eventually(f"[ $({client} members | grep -c :participant) = {count} ] && {client} status --strict")
-
-
-def install(k, values="members=3", adapt=str):
-    """With TLS and accounts, but no bootstrap. Returns the notes."""
-    (k.folder / "secure.yaml").write_text(adapt(guide("superUser:")))
-    (k.folder / "app.password").write_text("tulip")
-    script = adapt(guide("manage certificates")).rstrip().removesuffix(AT_ONCE)
-    if k.has_release:
-        return k.must(f"{script} --set {values}")
-    k.must(script.split("helm install")[0] + "apply " + values)
-    k.eventually("kubectl patch --dry-run=server statefulset/pando -p 'spec: {replicas: 1}' 2>&1 | grep members=1")
-    return None
-
-
-def add_team(k):
-    """Returns how the applications reach the ensemble."""
-    password = k.must(f"{ADMIN} team add shop 2>/dev/null").strip()
-    k.must(f"{ADMIN} access close --force")
-    return attached.Target(members(), etcd=members(port=2379), ca=k.folder / "pki/ca.crt", login="shop:" + password,
-                           long_outages=True)
-
-
-def install_secure(k, **options):
-    install(k, **options)
-    k.bootstrap()
-    return add_team(k)
-
-
-def login(password):
-    return f"PANDO_AUTH=digest:app:{password} pando --ca pki/ca.crt -s pando whoami"
-
-
-def replace_certificate(k, more_names):
-    k.must(f"{MANAGE} certificates pki '{more_names}'")
-
-
-def new_volume(*pods):
-    return re.sub(r"(\S+-)0", lambda name: " ".join(f"{name[1]}{n}" for n in pods), guide("--wait=false"))
-
-
-def without_release(case, t, k):
-    """The admission policy refuses in place of the chart."""
-    k.has_release = False
-    k.functions += WITHOUT_RELEASE
-    (k.folder / "values").write_text(SMALL)
-    case(t, k)
+from chart_cluster import (  # noqa: E402
+    ADMIN, AT_ONCE, CHART, INSTALL, MANAGE, ONE_IS_MISSING, PATIENCE, RELEASE, RELEASED_CHART, RESTART, ROLLOUT, SMALL,
+    add_team, advised, commands_in, guide, install, install_secure, is_ready, login, main, members, new_volume,
+    prepare_import, replace_certificate, restore, without_release)
+from command import expect  # noqa: E402
+from machines import until  # noqa: E402
 
 
 def installing(t, k):
@@ -265,7 +43,7 @@ def installing(t, k):
     target.etcd = re.search(r"only one can use (\S+)\.", notes)[1] + ":2379"
     with attached.Applications(target) as applications:
         with k.harmless(applications, "a second install", ready=3):
-            k.changes_nothing(t, guide("manage certificates") + guide("/data/initialize"), 0, "still in use")
+            k.changes_nothing(t, guide("-f secure.yaml") + guide("/data/initialize"), 0, "still in use")
             k.changes_nothing(t, f"{MANAGE} certificates mistyped", 1, "another CA")
         k.wait_for_voters(3)
         for url in "8443/readyz", "2379/version", "8500/v1/status/leader":
@@ -537,10 +315,6 @@ def going_back(t, k, applications, what):
     print("# done:", what, flush=True)
 
 
-def restore(options="--yes"):
-    return f"{guide('restore pando.backup').strip()} {options}"
-
-
 def restoring(t, k):
     with attached.Applications(install_secure(k)) as applications:
         k.changes_nothing(t, restore(), 1, "pando.backup: no such file")
@@ -560,7 +334,7 @@ def restoring(t, k):
                 with k.waiting(command, says):
                     pass
             text = k.must(command)
-            t.ok("Continuing" in text and "restored " not in text, f"the last run only waits: {text}")
+            t.ok("only finishes it" in text and "restored " not in text, f"the last run only waits: {text}")
         k.changes_nothing(t, command, 1, "add --again")
         with going_back(t, k, applications, "a second restore"):
             text = k.must(restore())
@@ -779,14 +553,6 @@ def released_secure(t, k):
         applications.hand_over()
 
 
-def prepare_import(k, data, member=0):
-    volume = k.claim("data-zookeeper-0")
-    call("cp", "-rT", data, volume)
-    call("chown", "-R", "1000:1000", volume)
-    job = (image.FOLDER / "kubernetes-import.yaml").read_text().replace("image: pando", "image: " + kubelet.IMAGE)
-    (k.folder / "kubernetes-import.yaml").write_text(re.sub(r'(data-pando-|value: ")0', rf"\g<1>{member}", job))
-
-
 def importing(t, k):
     """The applications come along from a real ZooKeeper."""
     k.must(INSTALL)
@@ -831,64 +597,5 @@ CASES = {case.__name__ + " without a release": functools.partial(without_release
                  undoing_a_restore, no_room_to_grow, one_command, one_node, failed_checks)}
 
 
-def load_release(k, packages):
-    released = k.folder / "released"
-    for package in packages.glob("*.deb"):
-        call("dpkg-deb", "--extract", package, released)
-    call("tar", "-xC", released,
-         input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, RELEASED_CHART]))
-    tag = re.search(r"^version: (.*)", (released / RELEASED_CHART / "Chart.yaml").read_text(), re.M)[1]
-    kubelet.load_pando(tag, released / "usr/sbin/pandod")
-
-
-def run_case(t, k, case):
-    try:
-        case(t, k)
-    except (AssertionError, TimeoutError, subprocess.TimeoutExpired) as error:
-        print(getattr(error, "output", ""), k.shell("""kubectl get pods,pvc; kubectl events --types=Warning | tail
-            for pod in $(kubectl get pods -o name); do kubectl logs --prefix --tail=8 $pod; done""")[1])
-        raise
-
-
-def run_side_by_side(names, jobs):
-    def passes(name):
-        done = subprocess.run([sys.executable, *sys.argv, "--case", name], stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, check=False)
-        print(done.stdout, flush=True)
-        return done.returncode == 0
-
-    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
-        failed = [name for name, passed in zip(names, pool.map(passes, names)) if not passed]
-    print(f"in all: {len(names) - len(failed)} passed, {len(failed)} failed", *failed, sep="\n# ")
-    sys.exit(bool(failed or not names))
-
-
-def add_options(parser):
-    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30
-    parser.add_argument("--jobs", type=int, default=max(1, min(4 * len(os.sched_getaffinity(0)), memory_gib // 2)),
-                        help="cases at a time; each takes a quarter of a core and 1 GiB")
-    parser.add_argument("--case", choices=CASES, help="run exactly this one, and show its progress")
-
-
-def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
-    attached.need()
-    kubelet.need()
-    apps.prefer("kubernetes-helm")
-    apps.prefer("kubernetes-client")
-    name = t.options.case
-    if not name:
-        run_side_by_side([one for one in CASES if (t.options.only or "") in one], t.options.jobs)
-    packages = name.startswith("released") and debian.released_packages(RELEASE_COMMIT)
-    kubelet.isolate()
-    with contextlib.ExitStack() as stack:
-        k = Cluster(stack)
-        if packages:
-            load_release(k, packages)
-        kubelet.load_pando(re.search(r"\d\S+", pando("version")[1])[0], os.path.abspath(t.server_class.path))
-        t.run(name, run_case, k, CASES[name])
-    t.finish()
-
-
 if __name__ == "__main__":
-    main()
+    main(__doc__, CASES)

@@ -256,6 +256,8 @@ static const struct cmd cmds[] = {
 	{ "setup", "DIR [HOST...]",
 		"write the settings and keys of a secure ensemble, or add hosts", opts, setup,
 		CMD_OFFLINE | CMD_NO_SHELL },
+	{ "setup-act", "", NULL, NULL, script_act, CMD_OFFLINE | CMD_NO_SHELL },
+	{ "setup-renew", "DIR FILE", NULL, NULL, script_renew, CMD_OFFLINE | CMD_NO_SHELL },
 	{ "setup-look", "", NULL, NULL, script_look, CMD_OFFLINE | CMD_NO_SHELL },
 	{ "setup-plan", "", NULL, NULL, script_plan, CMD_OFFLINE | CMD_NO_SHELL },
 	{ "setup-relay", "TRANSPORT -- COMMAND...", NULL, NULL, script_relay,

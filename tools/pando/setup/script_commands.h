@@ -1,4 +1,4 @@
-/* The unlisted commands with which the scripts of a setup directory look and plan; see
+/* The unlisted commands for the scripts of a setup directory and of the chart; see
  * docs/internals/procedures.md. Each returns an exit status. */
 #ifndef PANDO_SCRIPT_COMMANDS_H
 #define PANDO_SCRIPT_COMMANDS_H
@@ -7,6 +7,12 @@
 
 /* setup-plan: reads facts, and prints steps. A refusal goes to standard error, and is FAILED. */
 int script_plan(struct app *a, const struct call *c);
+
+/* setup-act: prints the shell functions that follow a plan, for a script that is not built into pando. */
+int script_act(struct app *a, const struct call *c);
+
+/* setup-renew DIR FILE: prints that certificate as renewed by the CA in DIR, for the same key. */
+int script_renew(struct app *a, const struct call *c);
 
 /* setup-look: prints the host facts that one server gives, or nothing if it does not answer. */
 int script_look(struct app *a, const struct call *c);

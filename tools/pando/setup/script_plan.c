@@ -1,6 +1,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/lines.h"
 #include "tools/pando/lib/plan/plan.h"
+#include "tools/pando/lib/setup/setup_dir.h"
 #include "tools/pando/setup/script_commands.h"
 
 enum { FACTS_BYTES = 1 << 20 };
@@ -53,4 +54,11 @@ int script_plan(struct app *a, const struct call *c)
 	rt_buf_done(&text);
 	rt_free(facts);
 	return r;
+}
+
+int script_act(struct app *a, const struct call *c)
+{
+	struct rt_slice text = setup_script("act.sh");
+	out_bytes(&a->out, text.p, text.len);
+	return OK;
 }

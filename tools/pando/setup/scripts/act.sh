@@ -11,6 +11,9 @@ note() { notes=$(printf '%s\n' "$notes" "$@"); }
 # flag NAME true|false: prints that fact if it holds.
 flag() { ! $2 || echo "$1"; }
 
+# mark FACT HOSTS
+mark() { for marked in $2; do printf 'host %s\n%s\n' "$marked" "$1"; done; }
+
 # tell GOAL: reads facts, and prints the answer for a goal that only asks something.
 tell() { { cat && echo "goal $1"; } | pando setup-plan | sed 's/^say - //'; }
 

@@ -147,9 +147,6 @@ finish() {
 
 # ---- The facts and the steps ----
 
-# mark FACT HOSTS
-mark() { for name in $2; do printf 'host %s\n%s\n' $name "$1"; done; }
-
 gather_facts() {
 	look_at_all
 	printf '%s\n' "goal $goal" "source $identity" "after-zxid ${after_zxid:-0}"
