@@ -124,6 +124,9 @@ def isolate():
         call("mount", "--bind", write(work / os.path.basename(path), text), path)
     for directory in "/run", "/var/lib", "/var/log":
         call("mount", "-t", "tmpfs", "node", directory)
+    # On tmpfs, a member's files would count towards its memory.
+    (work / "volumes").mkdir()
+    call("mount", "--mkdir", "--bind", work / "volumes", "/var/lib/volumes")
     call("mount", "--make-rshared", "/")
     call("hostname", "node")
     call("ip", "-batch", "-", text=True, input=f"""link set lo up

@@ -109,7 +109,7 @@ def others_have_a_say(t, k):
 
     limit_memory(k, min="100Mi")
     k.must(NEW + ",members=1,resources.requests.memory=100Mi --wait")
-    k.must(f"kubectl set resources statefulset/pando -c pando --limits=memory=512Mi; {ROLLOUT}")
+    k.must(f"kubectl set resources statefulset/pando --limits=memory=512Mi; {ROLLOUT}")
     k.changes_nothing(t, f"{MANAGE} resize 20Gi", 1, "without Helm")
     with going_back(t, k, "small"):
         k.must(f"{PANDO} bench set --root /large --nodes 1850 --size 100000 --keep --count 1 --connections 1")
