@@ -92,33 +92,5 @@ trap '[[ -z $background ]] || kill -- "-$background" 2>/dev/null || true' EXIT
 print_totals() {
 	announce "done; the steps, some of which ran side by side, took:"
 	cat "${logs[@]/%.json/.time}" 2>/dev/null || true
-	python3 - "${logs[@]}" <<'PY'
-import json
-import sys
-
-passed, failed = 0, 0
-for path in sys.argv[1:]:
-    try:
-        with open(path, encoding="utf-8") as log:
-            tests = [json.loads(line) for line in log if line.strip()]
-    except (OSError, ValueError) as error:
-        print("%s: %s" % (path, error))
-        failed += 1
-        continue
-    build = path.split("/meson-logs/")[0]
-    for test in tests:
-        if test["result"] in ("OK", "EXPECTEDFAIL"):
-            passed += 1
-        elif test["result"] == "SKIP":
-            print("skipped: %s (%s)" % (test["name"], build))
-        else:
-            failed += 1
-            print("%s: %s (%s)" % (test["result"].lower(), test["name"], build))
-            # Its whole output may be thousands of lines further up.
-            lines = (test.get("stdout", "") + test.get("stderr", "")).splitlines()
-            for line in [line for line in lines if not line.startswith("ok ")][-20:]:
-                print("    | " + line[:200])
-print("%d passed, %d failed" % (passed, failed))
-sys.exit(1 if failed or not passed else 0)
-PY
+	tools/test_results.py totals "${logs[@]}"
 }

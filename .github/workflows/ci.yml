@@ -22,6 +22,10 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --system safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: bash .ci/run
 
   package:

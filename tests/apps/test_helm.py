@@ -154,6 +154,8 @@ def platforms(t, k):
 
 def previous_chart(t, k):
     """Its values lack the newer keys, and it ignored global.storageClass."""
+    if k.shell(f"git -C {pandotest.ROOT} cat-file -e {releases.COMMITS['0.6.0']}")[0]:
+        t.skip("this checkout lacks the history")
     k.must(f"""mkdir previous; git -C {pandotest.ROOT} archive {releases.COMMITS["0.6.0"]}:{CHART} | tar -xC previous
         helm install old ./previous --set replicas=0,global.storageClass=all,image.tag=same""")
     before = k.get("statefulset/old-pando")["spec"]

@@ -195,7 +195,7 @@ def main():
                 subprocess.run(["mount", "--bind", folder / name, f"/etc/{name}"], check=True)
             cluster = Cluster(folder)
         except (wires.NotPermitted, subprocess.CalledProcessError) as why:
-            pandotest.skip(str(why))
+            pandotest.lacks_privilege(str(why))
         try:
             for case in (manifests, bootstrap, lost_volume, scaling, importing):
                 t.run(case.__name__, case, cluster)

@@ -15,7 +15,7 @@ test('amplification',
     c_args: '-DPANDO_WIRE_DEF="@0@"'.format(meson.project_source_root() / 'schema/wire.def'),
     link_whole: counted_lib, link_args: wrapped, include_directories: root_inc,
     dependencies: [unit_dep, test_lib_dep, node_dep, server_dep, audit_dep], build_by_default: false),
-  protocol: 'tap', suite: 'big', timeout: 600)
+  protocol: 'tap', suite: ['big', 'slow'], timeout: 600)
 
 test('cost-key-reads',
   executable('test_key_reads', 'test_key_reads.c', 'meter.c',

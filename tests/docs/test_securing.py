@@ -101,7 +101,7 @@ def main():
     options, server_class = pandotest.arguments(__doc__, add_options)
     ensemble.enter()
     if ensemble.uncuttable is not None:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     runner = pandotest.Runner(options, server_class)
     runner.run("the steps secure a live server, and its audit log shows a forgery", live_ensemble,
                ["consul"] if options.no_etcd else ["etcd", "consul"])

@@ -66,7 +66,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     with Deployment(runner.server_class, 3) as d:
         d.run("pando setup prod " + " ".join(host.host for host in d))
         d.bootstrap(list(d))

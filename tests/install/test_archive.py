@@ -155,7 +155,7 @@ def main():
         try:
             wires.enter()
         except wires.NotPermitted as why:
-            pandotest.skip(str(why))
+            pandotest.lacks_privilege(str(why))
         root = Root(pathlib.Path(work, "root"), archive, CPUS[t.options.arch])
         dns = socket.socket(type=socket.SOCK_DGRAM)
         dns.bind(("127.0.0.1", 53))

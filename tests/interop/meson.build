@@ -11,7 +11,7 @@ test('kazoo', debian_python, args: [files('test_kazoo.py')], env: interop_env, d
 test('tls-clients', debian_python, args: [files('test_tls_clients.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
 test('stores', debian_python, args: [files('test_stores.py')], env: tool_env, depends: [pandod_exe, pando_exe],
-  suite: ['fast', 'interop', 'jars'], timeout: 600)
+  suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 test('yaml-scalars', debian_python, args: files('test_yaml_scalars.py'), env: tool_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
 test('zkcli', debian_python, args: [files('test_zkcli.py')], env: interop_env, depends: pandod_exe,
@@ -127,7 +127,7 @@ if with_etcd
       suite: ['fast', 'interop'] + (args == [] ? [] : ['big']), timeout: 600, priority: 1)
   endforeach
   test('etcd-access', debian_python, args: files('test_etcd_access.py'), env: tool_env,
-    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'slow'], timeout: 600)
   test('etcd-auth', debian_python, args: files('test_etcd_auth.py'), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop', 'asan'], timeout: 600)
   foreach name, args : {'revoked': [], 'revoked-consul': ['--consul-lock']}

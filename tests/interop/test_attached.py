@@ -106,7 +106,7 @@ def main():
     attached.need()
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     t.run("no command is left out", no_command_is_left_out)
     settings = ["audit.enable=true", "audit.keyFile=/etc/pando/backup.key"]
     tests = [*(("commands: " + name, run_twice, steps) for name, steps in read_steps().items()),

@@ -125,7 +125,7 @@ def main():
     attached.need()
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     # etcdctl takes its credentials only once, and is not one of the guide's programs.
     target = {"scheduler": True, "etcd": None}
     attached.run_in_turn(t, WITH_PASSWORD, **target)

@@ -128,7 +128,7 @@ def main():
     guide_programs.need()
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     cases = [(language, case) for language in attached.LEADERS
              for case in (outage_and_sigterm, counter_goes_back, sessions_expire)]
     with Deployment(t.server_class, 1) as d:

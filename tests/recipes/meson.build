@@ -73,7 +73,7 @@ recipes_line_exe = executable('recipes_line', 'line.c', dependencies: [recipes_d
 recipes_line = [files('test_line.py'), recipes_line_exe]
 recipes_line_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}
 test('recipes-line', debian_python, args: recipes_line, env: recipes_line_env, depends: [pandod_exe, pando_exe],
-  suite: ['fast', 'recipes', 'big'], timeout: 900)
+  suite: ['fast', 'recipes', 'big', 'slow'], timeout: 900)
 test('recipes-line-zookeeper', debian_python, args: recipes_line + '--zookeeper', env: recipes_line_env,
   depends: pando_exe, suite: ['long', 'recipes', 'interop'], timeout: 900)
 
@@ -93,7 +93,7 @@ test('recipes-mixed', debian_python, args: [files('../interop/test_recipes_mixed
   env: recipes_env,
   depends: [pandod_exe, pando_exe, recipes_lib], suite: ['fast', 'recipes', 'interop', 'jars'], timeout: 900)
 test('recipes-shared-paths', debian_python, args: files('../interop/test_recipes_shared_paths.py'), env: recipes_env,
-  depends: [pandod_exe, pando_exe, recipes_lib], suite: ['fast', 'recipes', 'interop', 'jars'], timeout: 900)
+  depends: [pandod_exe, pando_exe, recipes_lib], suite: ['fast', 'recipes', 'interop', 'jars', 'slow'], timeout: 900)
 test('recipes-shared-paths-zookeeper', debian_python, args: [files('../interop/test_recipes_shared_paths.py'),
   '--zookeeper'],
   env: recipes_env, depends: [pando_exe, recipes_lib], suite: ['long', 'recipes', 'interop', 'jars'], timeout: 900)

@@ -3,6 +3,7 @@
 
 import contextlib
 import io
+import os
 import pathlib
 import sys
 import types
@@ -30,3 +31,6 @@ assert outcome(lambda t: pandotest.count_check()) == (0, "1 passed, 0 failed, 0 
 assert outcome(lambda t: t.ok(True, ""), lambda t: t.only_pandod()) == (0, "1 passed, 0 failed, 1 skipped")
 assert outcome(lambda t: t.only_pandod()) == (pandotest.SKIP, "0 passed, 0 failed, 1 skipped")
 assert outcome(lambda t: t.ok(False, "") or t.skip("too late")) == (1, "0 passed, 1 failed, 0 skipped")
+for in_ci, wanted in ("", (0, "1 passed, 0 failed, 1 skipped")), ("1", (1, "1 passed, 1 failed, 0 skipped")):
+    os.environ["PANDO_CI"] = in_ci
+    assert outcome(lambda t: pandotest.lacks_privilege("not root"), lambda t: t.ok(True, "")) == wanted

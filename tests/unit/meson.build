@@ -110,11 +110,11 @@ unit_tests = {
   'store/test_founding': [[data_dep]],
   'store/test_log': [[threads_dep, store_dep], 'store'],
   'store/test_log_blocks': [[threads_dep, store_dep], 'store'],
-  'store/test_log_crash': [[threads_dep, store_dep], 'store'],
+  'store/test_log_crash': [[threads_dep, store_dep], ['store', 'slow']],
   'store/test_log_mend': [[threads_dep, store_dep], 'store'],
   'store/test_log_read': [[threads_dep, store_dep], 'store'],
   'store/test_sim_disk': [[store_dep]],
-  'store/test_start': [[data_dep], 'store'],
+  'store/test_start': [[data_dep], ['store', 'slow']],
   'store/test_workers': [[data_dep], 'store'],
 }
 

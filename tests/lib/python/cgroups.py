@@ -51,7 +51,7 @@ def create(controller: str, configure: Callable[[Cgroup], None]) -> Iterator[Cgr
             stack.callback(group.path.rmdir)
             configure(group)
         except OSError as error:
-            pandotest.skip(f"cannot create a cgroup below {own_path(controller)}: {error}")
+            pandotest.lacks_privilege(f"cannot create a cgroup below {own_path(controller)}: {error}")
         yield group
 
 

@@ -16,7 +16,7 @@ def small_disk(megabytes, options=""):
                            "pando-test", folder], stderr=subprocess.PIPE, check=False)
     if done.returncode != 0:
         os.rmdir(folder)
-        pandotest.skip("no filesystem may be mounted here: %s" % done.stderr.decode().strip())
+        pandotest.lacks_privilege("no filesystem may be mounted here: %s" % done.stderr.decode().strip())
     try:
         yield folder
     finally:

@@ -22,7 +22,7 @@ def isolate():
     try:
         wires.enter()
     except wires.NotPermitted as why:
-        pandotest.skip("Kubernetes runs only in a network namespace: %s" % why)
+        pandotest.lacks_privilege("Kubernetes runs only in a network namespace: %s" % why)
 
 
 def configmap(name, value="1"):

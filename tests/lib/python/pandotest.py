@@ -373,6 +373,16 @@ def skip(reason):
     sys.exit(SKIP)
 
 
+def lacks_privilege(reason):
+    """Skips the running case, or else the program. In CI it is a failure."""
+    if os.environ.get("PANDO_CI") == "1":
+        raise PermissionError(reason)
+    if Runner.current is not None and Runner.current.in_case:
+        raise Skipped(reason)
+    print("SKIPPED: %s" % reason, flush=True)
+    sys.exit(1 if Runner.current is not None and Runner.current.failed_tests else SKIP)
+
+
 def arguments(description, more=None):
     """Reads the command line and returns (options, server class)."""
     parser = argparse.ArgumentParser(description=description)
@@ -421,6 +431,7 @@ class Runner:
         self.checks = self.tests = self.failed_tests = self.skipped_tests = 0
         self.failures = []
         self.name = ""
+        self.in_case = False
 
     def server(self, settings=None, **kwargs):
         return self.server_class(settings, **kwargs)
@@ -473,6 +484,7 @@ class Runner:
         self.tests += 1
         self.failures = []
         before, begun = self.checks, time.monotonic()
+        self.in_case = True
         try:
             function(self, *args)
             if self.checks == before and not self.failures:
@@ -485,6 +497,8 @@ class Runner:
         except Exception as error:  # pylint: disable=broad-except
             trace = traceback.format_exc().rstrip().replace("\n", "\n#   ")
             self.failures.append("%s: %s\n#   %s" % (type(error).__name__, error, trace))
+        finally:
+            self.in_case = False
         print("%s %d - %s (%d checks, %.2f s)"
               % ("not ok" if self.failures else "ok", self.tests, name,
                                                  self.checks - before, time.monotonic() - begun))

@@ -56,7 +56,7 @@ class Disk:
     def __init__(self, kind="xfs"):
         mkfs, self._options = FILESYSTEMS[kind]
         if not shutil.which(mkfs[0]) or not has_own_mounts():
-            pandotest.skip(f"a power cut needs root and {mkfs[0]}")
+            pandotest.lacks_privilege(f"a power cut needs root and {mkfs[0]}")
         subprocess.run(["mount", "--make-rslave", "/"], check=True)
         self._home = pathlib.Path(tempfile.mkdtemp(prefix="pando-test-")).resolve()
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "pando-test", self._home], check=True)
@@ -69,7 +69,7 @@ class Disk:
             self._mount()
         except subprocess.CalledProcessError:
             self.__exit__()
-            pandotest.skip(f"{kind} cannot be mounted on a loop device here")
+            pandotest.lacks_privilege(f"{kind} cannot be mounted on a loop device here")
 
     def __enter__(self):
         return self

@@ -155,7 +155,7 @@ def main():
         "--adopted", action="store_true", help="the cases that restart the members instead")))
     ensemble.enter()
     if ensemble.uncuttable is not None:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     if t.options.adopted:
         t.run("an adopted ensemble replaces a member by restarts", adopted)
         t.run("a move whose reconfig is refused leaves the member running", a_refused_move)

@@ -410,7 +410,7 @@ def main():
             runner.run("doctor knows an outdated copy of the directory", outdated, d)
             runner.run("doctor compares the directory with what runs", not_installed, d)
     elif not runner.failed_tests:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     runner.finish()
 
 

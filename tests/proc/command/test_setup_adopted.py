@@ -127,7 +127,7 @@ def main():
         "--long", action="store_true", help="the slower cases")))
     ensemble.enter()
     if ensemble.uncuttable is not None:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     if t.options.long:
         for case in (("etc/company", "serverAuth", "quorum.secretFile"),
                      ("etc/pando", "serverAuth", "quorum.secretFile"),

@@ -202,7 +202,7 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
     ensemble.enter()
     if ensemble.uncuttable is not None:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
 
     def on_hosts(t, case, count):
         with LightHosts(t.server_class, count, t.options.filesystem) as d:

@@ -180,7 +180,7 @@ def main():
         "--long", action="store_true", help="the slower cases")))
     ensemble.enter()
     if ensemble.uncuttable is not None:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     if t.options.long:
         t.run("adoption, with a dynamicConfigFile", adopting, True)
         t.run("a standalone server is adopted and secured", standalone)

@@ -92,7 +92,7 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, lambda p: p.add_argument("--record", metavar="VERSION")))
     ensemble.enter()
     if ensemble.uncuttable is not None:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     if t.options.record:
         with LightHosts(t.server_class, 1) as d:
             d.run(RECORD.format(host=d[1].host, archive=archive(t.options.record)))

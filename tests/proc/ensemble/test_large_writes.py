@@ -122,7 +122,7 @@ def main():
         ensemble.enter()
         os.environ["PATH"] += ":/usr/sbin:/sbin"
         if ensemble.uncuttable:
-            pandotest.skip(ensemble.uncuttable)
+            pandotest.lacks_privilege(ensemble.uncuttable)
         if subprocess.run(shaping("lo"), check=False).returncode != 0:
             pandotest.skip("this kernel cannot shape traffic")
         runner.run("a write that takes longer than the election timeout", slow_link)

@@ -95,7 +95,7 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     with Deployment(t.server_class, STANDBY) as d:
         t.run("the promoted standby serves what it had", lose_site, d)
         t.run("the old site can neither stop nor overwrite it", old_site_wakes, d)

@@ -149,7 +149,7 @@ def main():
         pandotest.skip("there is no nft command (package nftables)")
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     runner = pandotest.Runner(options, server_class)
     runner.run("a firewall that rejects a member's peer traffic hastens no expiry", rejecting_firewall)
     runner.run("a killed proxy hastens no expiry", killed_proxy)

@@ -88,7 +88,7 @@ def main():
                 (etc / name).write_text(text)
                 subprocess.run(["mount", "--bind", etc / name, f"/etc/{name}"], check=True)
         except (wires.NotPermitted, subprocess.CalledProcessError) as why:
-            pandotest.skip(str(why))
+            pandotest.lacks_privilege(str(why))
         runner = pandotest.Runner(options, server_class)
         for purpose, hosts in (("other servers", ("me.test", "127.0.0.1")), ("clients", ("127.0.0.1", "me.test"))):
             runner.run(f"the name for {purpose} appears later", appears_later, etc, purpose, hosts)

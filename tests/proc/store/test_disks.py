@@ -144,7 +144,7 @@ def btrfs():
             for command in (["mkfs.btrfs", "-q", "-m", "single", image], ["mount", "-o", "loop", image, disk]):
                 subprocess.run(command, check=True, capture_output=True)
         except (OSError, subprocess.CalledProcessError) as error:
-            pandotest.skip("cannot mount btrfs here: %s" % error)
+            pandotest.lacks_privilege("cannot mount btrfs here: %s" % error)
         try:
             yield disk
         finally:

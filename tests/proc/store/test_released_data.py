@@ -501,7 +501,7 @@ def main():
         # The data name the members' addresses, which only a private network can provide.
         ensemble.enter()
         if ensemble.uncuttable:
-            pandotest.skip(ensemble.uncuttable)
+            pandotest.lacks_privilege(ensemble.uncuttable)
     if options.record:
         with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
             with server_class(with_key(RECORDING, folder), start=False) as server:

@@ -329,7 +329,7 @@ def main():
         "--all", action="store_true", help="every point of interruption, and other layouts")))
     ensemble.enter()
     if ensemble.uncuttable:
-        pandotest.skip(ensemble.uncuttable)
+        pandotest.lacks_privilege(ensemble.uncuttable)
     if not t.options.all:
         run(t, "three hosts", [[a_new_key], [refusals], [no_route_to_the_client_port], [subtree],
                                [interruptions, [18]]], 3)
