@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import termios
 
 sys.dont_write_bytecode = True
@@ -30,9 +31,10 @@ NEW = INSTALL.strip() + ",bootstrap=true,settings.maxSessionTimeout=10000"
 PANDO = "pando --timeout 60s -s pando"
 # Stands in for kubectl and helm. At the call that matches $STEP, it waits until the test has removed its file.
 PAUSING = """#!/bin/bash
-[[ $* =~ $STEP && $* != *--dry-run* && ! -e passed ]] || exec {0} "$@"
-touch passed paused
-while [ -e paused ]; do sleep 0.1; done
+here=${{0%/*}}
+[[ $* =~ $STEP && $* != *--dry-run* && ! -e $here/passed ]] || exec {0} "$@"
+touch "$here/passed" "$here/paused"
+while [ -e "$here/paused" ]; do sleep 0.1; done
 exec {0} "$@"
 """
 
@@ -40,20 +42,20 @@ exec {0} "$@"
 @contextlib.contextmanager
 def paused_at(k, script, step):
     """Runs it on a terminal, up to that call. Yields its process and the terminal's master."""
+    folder = pathlib.Path(tempfile.mkdtemp(dir=k.folder))
     for name in "kubectl", "helm":
-        kubelet.write(k.folder / "pausing" / name, PAUSING.format(shutil.which(name))).chmod(0o755)
-    (k.folder / "passed").unlink(missing_ok=True)
+        kubelet.write(folder / name, PAUSING.format(shutil.which(name))).chmod(0o755)
     master, slave = pty.openpty()
     with open(master, "rb", 0) as terminal, subprocess.Popen(
-            ["bash", "-c", f"PATH=$PWD/pausing:$PATH STEP='{step}' exec {script}"], stdin=slave, stdout=slave,
+            ["bash", "-c", f"PATH={folder}:$PATH STEP='{step}' exec {script}"], stdin=slave, stdout=slave,
             stderr=slave, start_new_session=True, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY), **k.place
     ) as process:
         os.close(slave)
         try:
-            until(step, lambda: (k.folder / "paused").exists() or process.poll() is not None)
+            until(step, lambda: (folder / "paused").exists() or process.poll() is not None)
             assert process.poll() is None, f"{script} has ended before {step}: {terminal.read(10000)}"
             yield process, terminal
-            (k.folder / "paused").unlink()
+            (folder / "paused").unlink()
             process.wait(PATIENCE)
         finally:
             with contextlib.suppress(ProcessLookupError):
@@ -95,6 +97,8 @@ def interrupted_restores(t, k):
     with going_back(t, k, "kill"):
         kill(k, restore(), " scale ", " create -f -$", "--check-data", "volume-1.*--set-aside")
         k.refuses(t, "members=3", "finish it with manage restore")
+        expect(t, k.shell(f"{MANAGE} restore --yes pando-1:/mistyped"), 1, "cannot be restored")
+        t.ok("mistyped" not in k.kubectl("get", "-oyaml", "configmap/pando-restore"), "the record is unchanged")
         with paused_at(k, restore(), " --restore ") as (overtaken, _):
             kill(k, restore(), "--replicas 3", "op: remove")
             expect(t, k.shell(restore()), 0, "only finishes it", "pando-0:/data/aside-2")
@@ -145,6 +149,7 @@ def values(t, k):
                           ("backup --key-file missing file", 1), ("restore pando-9:/data/aside-1", 1)):
         print("#", k.changes_nothing(t, f"{MANAGE} {words}", status).strip())
     k.changes_nothing(t, r"change 'image.tag=20261231,podAnnotations.a\.b/c=true,updateStrategy=OnDelete'", 0)
+    k.changes_nothing(t, guide("manage backup") + restore(), 1, "no ready member has the latest change")
     hang_up(k, f"{MANAGE} set updateStrategy=RollingUpdate", " upgrade ", "rollout")
     k.must("change updateStrategy=RollingUpdate")
     pod = k.pods()["pando-0"]

@@ -23,11 +23,11 @@ age_in() {
 }
 
 # Prints the serving member with the highest zxid, which has every write that any had acknowledged by now. Prints
-# nothing unless all answer: releases before 0.8.0 have neither this command nor backups on request.
+# nothing if none answers: releases before 0.8.0 have neither this command nor backups on request.
 newest_member() {
 	local pod zxids=''
 	for pod in $(list_pods "$LABEL=$name" | sed -n 's/ ready$//p'); do
-		zxids+=$'\n'$(kubectl exec "$pod" -- pando setup-look 2>/dev/null | sed -n "s/^zxid/$pod/p") || return 0
+		zxids+=$'\n'$(kubectl exec "$pod" -- pando setup-look 2>/dev/null | sed -n "s/^zxid/$pod/p") || true
 	done
 	sort -k 2n <<<"$zxids" | sed -n '$s/ .*//p'
 }
@@ -41,9 +41,11 @@ HOURLY_BACKUP='files=("${PANDO_CFG_BACKUP_DIR:?backupDir is not set}"/pando-*.ba
 
 command_backup() {
 	local pod report obstacle=''
-	[[ -w $(dirname -- "$1") && ! -d $1 ]] || die "$1: expected a file in a directory that you can write to"
+	[[ -w $(dirname -- "$1") && (! -e $1 || -f $1) && $1 != /dev/std* ]] ||
+		die "$1: expected a file in a directory that you can write to"
 	require_statefulset
 	pod=$(newest_member)
+	[ -z "$pod" ] || say "Waiting for $pod to take a backup." >&2
 	if [ -z "$pod" ]; then
 		obstacle="that needs serving members of pando 0.8.0 or later"
 	elif ! kubectl exec "$pod" -- bash -ec "$FRESH_BACKUP" >"$work/new"; then

@@ -50,7 +50,12 @@ store_secret() {
 await_revocations() {
 	local pod pods end=$((SECONDS + POD_PATIENCE_S))
 	pods=$(started_members)
-	[ -n "$pods" ] && grep -q "X509 CRL" "$work/server-ca.crt" || return 0
+	grep -q "X509 CRL" "$work/server-ca.crt" || return 0
+	if [ -z "$pods" ]; then
+		say "manage: warning: no member of $name runs in the namespace $namespace of $context, so the" \
+			"revocations have reached none. If you meant another ensemble, check -n and --release" >&2
+		return
+	fi
 	say "Waiting for the members to get the revocations."
 	for pod in $pods; do
 		until kubectl exec "$pod" -- cat /tls/ca.crt 2>/dev/null | cmp -s - "$work/server-ca.crt"; do

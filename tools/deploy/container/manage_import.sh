@@ -43,7 +43,7 @@ command_import() {
 		say "Stopping the members."
 		scale_to_zero
 		await_none "$LABEL=$name" || die "$remaining has not stopped; repair its node, and run this again"
-		kubectl apply -f "$1"
+		amend "metadata: {$(owners)}" <"$1" | kubectl apply -f -
 		await_job "$job"
 		succeeded=$(field "$job" .status.succeeded)
 	fi

@@ -6,12 +6,13 @@ LABEL=app.kubernetes.io/name
 RUN_LABEL=pando/run
 POD_PATIENCE_S=300
 
-# list_pods SELECTOR: prints each pod's name, and ready, running, terminating, or else why it does not run.
+# list_pods SELECTOR: prints each pod's name, and ready, running, restarting, terminating, or else why it does not run.
 list_pods() {
 	local line='{.metadata.name}|{.metadata.deletionTimestamp}|{.status.phase}|{.status..waiting.reason}|'
 	line+='{.status.conditions[?(@.type=="Ready")].status}{"\n"}'
 	kubectl get pods -l "$1" -o "jsonpath={range .items[*]}$line{end}" | awk -F '|' '
-		{ print $1, $2 ? "terminating" : $5 == "True" ? "ready" : $3 == "Running" ? "running" : $4 ? $4 : $3 }'
+		{ print $1, $2 ? "terminating" : $5 == "True" ? "ready" : $3 != "Running" ? ($4 ? $4 : $3) : \
+			$4 ? "restarting" : "running" }'
 }
 
 # state_in LIST POD: empty if it does not exist.
@@ -34,7 +35,7 @@ find_reconciler() {
 # Scaling makes kubectl the owner of the field, which Helm 4 would then refuse to change.
 scale_members() {
 	local index entry
-	kubectl scale "statefulset/$name" --replicas "$1" >/dev/null
+	kubectl scale "statefulset/$name" --replicas "$1" >/dev/null || exit 1
 	# The controller's updates of the status can reorder the entries.
 	for _ in {1..10}; do
 		index=$(field_managers | sed -n '/^kubectl[^|]*|scale|/=' | tail -n 1)

@@ -90,6 +90,8 @@ step_back() { back="${back:+$back }$1:$2"; }
 step_record() {
 	local verb=${record_version:+replace} version
 	outlive_hang_up
+	# The record of a half-done restore must not give way to a source that is of no use.
+	$verified || [[ $2 != replace* ]] || stop_members
 	read -r phase zxid was_lost <<<"$2"
 	first=${1#-} recorded_source=$identity
 	[ "$phase" != stop ] || back=''
@@ -134,7 +136,7 @@ gather_facts() {
 		state=$(state_in "$pods" "$pod")
 		case $state in
 		ready) echo "state serving" ;;
-		running | terminating) echo "state waiting" ;;
+		running | restarting | terminating) echo "state waiting" ;;
 		*) echo "state stopped" ;;
 		esac
 		# Where none is ready, or they are being started, a pod that does not run says nothing about its volume.
@@ -188,8 +190,10 @@ stop_members() {
 		[[ $creator == '!'* ]] || create_volume_pod "$pod"
 	done
 	for pod in $members; do
-		volumes[$pod]=$(await_volume_pod "$pod" "$creator") ||
-			unreachable "$pod" "has a volume that cannot be mounted"
+		volumes[$pod]=$(await_volume_pod "$pod" "$creator") || {
+			kubectl events --types=Warning | grep -F "/$name-volume-${pod##*-}-" >&2 || true
+			unreachable "$pod" "has a volume on which no pod starts"
+		}
 	done
 	$verified || verify_on "${volumes[$source_pod]}"
 }
@@ -216,10 +220,9 @@ give_up() {
 	[[ $phase == stop && $parting == "No data"* ]] && (require_latest_run) 2>/dev/null || return 0
 	if [ -n "$reconciler" ] || is_in_maintenance true; then
 		parting+=" To give up, set maintenance=false."
-	elif $was_running && (remove_volume_pods && scale_members "$(wc -l <<<"$lines")"); then
-		parting="No data were touched, and the members are starting again."
-	else
-		remove_volume_pods || true
+	elif remove_volume_pods && { ! $was_running || (scale_members "$(wc -l <<<"$lines")"); }; then
+		! $was_running || parting="No data were touched, and the members are starting again."
+		kubectl delete "configmap/$name-restore" >/dev/null || true
 	fi
 }
 
@@ -236,12 +239,25 @@ check_rights() {
 		return
 	fi
 	kubectl auth can-i -q delete pods || die "you need the right to delete pods"
+	kubectl auth can-i -q patch "statefulset/$name" || die "you need the right to patch statefulset/$name"
 	kubectl scale --dry-run=server "statefulset/$name" --replicas 0 >/dev/null
+}
+
+# All pods will be made anew, so a mistake that has reached none of them would keep the ensemble from coming back.
+check_template() {
+	local revision pods
+	revision=$(field "statefulset/$name" .status.updateRevision)
+	pods=$(list_pods "$LABEL=$name")
+	[[ $pods != *" ready"* || $(list_pods "controller-revision-hash=$revision") == *" ready"* ]] ||
+		die "no ready member has the latest change of statefulset/$name; roll that out, or take it back"
 }
 
 # The planner checks each member that takes part, before its first other step.
 step_check() {
-	[ -n "$members" ] || check_rights
+	if [ -z "$members" ]; then
+		check_rights
+		check_template
+	fi
 	members+=" $1"
 	kubectl get "pvc/data-$1" >/dev/null || unreachable "$1" "has no volume"
 	! $creates_pods || { require_admission member_pod "$1" && require_admission volume_pod "$1"; }
@@ -315,7 +331,6 @@ command_restore() {
 	require_statefulset
 	list_members
 	reconciler=$(find_reconciler)
-	service_uid=$(field "service/$name" .metadata.uid)
 	read_record
 	[[ $phase == stop || $(field "statefulset/$name" .spec.replicas) != 0 ]] || was_running=false
 	on_failure=give_up
