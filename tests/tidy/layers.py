@@ -21,7 +21,11 @@ THREADS = ["daemon/%s/%s_thread.%s" % (folder, folder.split("/")[-1], kind)
 ANY_SYSTEM = None
 # The command has three floors: its frame, its library, and the families of commands, which do not know one another.
 FRAME = FLOOR + ["tools/pando/cli/", "tools/config_file/config_file.h", "pando/", "libclient/tls/", "config.h", KEYS]
-LIBRARY = FRAME + ["tools/pando/lib/"]
+LIB = "tools/pando/lib/"
+LIBRARY = FRAME + [LIB]
+# The library's directories and loose files, lowest first. None may include a later one.
+LIB_ORDER = ["plan/", "wire/", "four.", "cons.", "config_author.", "setup/", "job/", "secrets/", "tree/", "history/",
+             "keyspace/", "access/", "dispatch."]
 
 # Folder: what it may include of the project (a folder ends in /) beside itself, and of the system. The most
 # special folder counts. A name in QUOTES without a folder is looked for beside the file.

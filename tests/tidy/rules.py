@@ -54,6 +54,11 @@ def matches(name, patterns):
     return any(name.startswith(p) if p.endswith("/") else name == p for p in patterns)
 
 
+def lib_rank(path):
+    """The file's index in LIB_ORDER, or -1."""
+    return next((i for i, part in enumerate(layers.LIB_ORDER) if path.startswith(layers.LIB + part)), -1)
+
+
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.M)
 
 
@@ -63,6 +68,9 @@ def includes(path, text):
     if not folder:
         return
     project, system = layers.LAYERS[folder]
+    rank = lib_rank(path)
+    if path.startswith(layers.LIB) and rank < 0:
+        yield path, 1, "layers", "give this file or its directory a place in LIB_ORDER in tests/tidy/layers.py"
     for m in INCLUDE.finditer(strip_c(text, keep_strings=True)):
         line, name = line_of(text, m.start()), m[2]
         if m[1] == '"':
@@ -75,6 +83,8 @@ def includes(path, text):
                 yield path, line, "private header", "%s is for its own folder only; include the module's face" % name
             elif not same and not matches(name, project):
                 yield path, line, "layers", "%s may not include %s; see LAYERS in tests/tidy/layers.py" % (folder, name)
+            elif 0 <= rank < lib_rank(name):
+                yield path, line, "layers", "%s is above this file; see LIB_ORDER in tests/tidy/layers.py" % name
             continue
         if system is not None and name not in system and not matches(name, project):
             yield path, line, "layers", "%s is pure and may not include <%s>; take what it needs as an argument" % (

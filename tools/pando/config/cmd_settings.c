@@ -18,7 +18,7 @@
 #include "tools/pando/config/import_secrets.h"
 #include "tools/pando/config/spring_import.h"
 #include "tools/pando/lib/config_author.h"
-#include "tools/pando/lib/secrets/clear_copies.h"
+#include "tools/pando/lib/history/clear_copies.h"
 #include "tools/pando/lib/secrets/secrets.h"
 
 enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };

@@ -6,7 +6,7 @@
 #include "schema/runtime/rt_array.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
-#include "tools/pando/lib/secrets/clear_copies.h"
+#include "tools/pando/lib/history/clear_copies.h"
 
 /* A layer that changes. */
 struct step {

@@ -8,9 +8,9 @@
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/history/restore.h"
 #include "tools/pando/history/reversal.h"
-#include "tools/pando/lib/access/subtrees.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
 
 enum { LISTING_BYTES_MAX = 256 << 20 };

@@ -5,7 +5,7 @@
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/keyspace/keyspace_import.h"
 #include "tools/pando/lib/access/shut_out.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"

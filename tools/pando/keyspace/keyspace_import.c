@@ -4,7 +4,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/etcd_export.h"
 #include "tools/pando/lib/history/record.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/tree.h"
 

@@ -5,9 +5,9 @@
 #include <pando/grant.h>
 
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/hold.h"
 #include "tools/pando/locks/holders.h"

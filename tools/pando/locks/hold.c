@@ -7,7 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/last_run.h"
 #include "tools/pando/locks/release.h"

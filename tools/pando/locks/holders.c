@@ -5,8 +5,8 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/threaded.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/locks/census.h"
 #include "tools/pando/locks/lock_metrics.h"

@@ -5,7 +5,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/keyspace_list.h"
-#include "tools/pando/lib/access/subtrees.h"
+#include "tools/pando/lib/tree/subtrees.h"
 
 static bool is_named_after_login(const char *path, const struct pando_reply *logins)
 {

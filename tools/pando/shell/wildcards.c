@@ -7,9 +7,9 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/shell_state.h"
-#include "tools/pando/lib/access/subtrees.h"
 #include "tools/pando/lib/dispatch.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
 
 #define WILDCARDS "*?["

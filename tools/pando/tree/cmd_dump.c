@@ -7,7 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/tree.h"

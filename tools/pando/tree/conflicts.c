@@ -2,7 +2,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/record.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
 
 enum { NAMED_MAX = 20 };

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "tools/pando/cli/text.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 #define TYPE(t) (1U << (t))
 

@@ -6,9 +6,9 @@
 
 #include "common/history/past.h"
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/access/subtrees.h"
 #include "tools/pando/lib/history/view.h"
 #include "tools/pando/lib/tree/node.h"
+#include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/watching.h"
 

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
 #include "tools/pando/lib/secrets/secrets.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/tree/builtin.h"

@@ -1,7 +1,7 @@
 #include "tools/pando/tree/surplus.h"
 
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/put.h"
 #include "tools/pando/lib/tree/tree.h"
 

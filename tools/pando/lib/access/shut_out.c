@@ -2,7 +2,7 @@
 
 #include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/users.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/path_set.h"
 
 enum { NAMED_MAX = 20 };

@@ -3,8 +3,8 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/cli/threaded.h"
-#include "tools/pando/lib/access/subtrees.h"
 #include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
 
 enum {

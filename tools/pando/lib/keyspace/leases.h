@@ -3,7 +3,7 @@
 #define PANDO_TOOL_LEASES_H
 
 #include "common/locks/lock_guess.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 struct lease_name {
 	int64_t owner;

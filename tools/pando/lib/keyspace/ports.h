@@ -4,7 +4,7 @@
 #define PANDO_TOOL_PORTS_H
 
 #include "tools/pando/lib/four.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 /* Finds a port's keyspace in the server's configuration, or else among those that exist, or else gives the default. */
 struct keyspace port_keyspace(

@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_SPELLING_H
 #define PANDO_TOOL_SPELLING_H
 
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 /* The path without slashes at its end, for rt_free. */
 char *spelling_trimmed(const char *path);

@@ -11,7 +11,7 @@
 #include "common/text/base64.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/lines.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 /* ---- Stat ---- */
 

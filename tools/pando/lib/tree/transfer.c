@@ -5,7 +5,7 @@
 
 #include "common/secrets/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
 

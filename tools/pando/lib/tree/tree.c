@@ -5,7 +5,7 @@
 
 #include "common/text/path.h"
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 bool tree_is_own(const char *path)
 {

@@ -16,7 +16,7 @@
 
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
 
 enum {

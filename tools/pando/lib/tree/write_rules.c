@@ -5,7 +5,7 @@
 #include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/confirm.h"
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
 
 /* ---- Locks and sessions ---- */

@@ -1,4 +1,4 @@
-#include "tools/pando/lib/keyspace/keyspaces.h"
+#include "tools/pando/lib/tree/keyspaces.h"
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/transfer.h"

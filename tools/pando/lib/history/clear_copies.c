@@ -1,4 +1,4 @@
-#include "tools/pando/lib/secrets/clear_copies.h"
+#include "tools/pando/lib/history/clear_copies.h"
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"

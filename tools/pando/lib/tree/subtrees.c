@@ -1,4 +1,4 @@
-#include "tools/pando/lib/access/subtrees.h"
+#include "tools/pando/lib/tree/subtrees.h"
 
 #include "common/policy/policy.h"
 #include "common/text/path.h"
