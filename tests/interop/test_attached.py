@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Administers an ensemble from `pando setup` while the applications of tests/lib/python/attached.py use it."""
+"""Administers an ensemble from `pando setup` while the applications of tests/lib/python/attached.py use it.
+
+It runs each line of commands.txt twice, and fails if a command of `pando help all` has no line."""
 
 import pathlib
 import re

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The guide's programs live through the events of a year.
+"""The guide's programs live through the events of a year: new passwords and certificates, a deployment, a long outage,
+a restore and a promotion.
 
 After each, one of them must lead within a minute, the cron line must run once, and the standby must be able to take
 over. Only their supervisors restart them."""

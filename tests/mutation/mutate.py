@@ -1,10 +1,18 @@
 #!/usr/bin/env python3
 """Measures what share of random one-line defects the fast tests and the simulator catch, and lists the survivors.
 
-It draws mutants of the pure modules and the recipes, and skips those that do not compile or leave the object code as
-it was. One survey with probes then finds out which tests and which seeds reach each mutated line. Only those run on
-that mutant, until one fails or the budget is spent. Neither the source nor the build is changed, and neither may
-change meanwhile. docs/internals/testing.md has the latest result.
+It draws lines uniformly from the subjects that you name, or else from all pure modules and recipes. In each it swaps an
+operator or a constant, drops an operand, disables a condition or deletes the statement. Assertions are not mutated, and
+mutants that do not compile or leave the object code unchanged are skipped. One survey with probes then finds out which
+tests and which seeds reach each mutated line. Only those run on that mutant, until one fails or the budget is spent.
+
+It needs an optimised build, and is not part of CI. Neither the source nor the build is changed, and neither may change
+meanwhile. docs/internals/testing.md has the latest result.
+
+    mutate.py --files daemon/core/raft --report sample.jsonl    one module
+    mutate.py --retry sample.jsonl                              only the survivors, after the tests have been improved
+
+Close a gap with a workload or an invariant, and not with a case for that mutant.
 """
 import argparse
 import array

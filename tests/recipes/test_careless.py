@@ -1,6 +1,11 @@
 #!/usr/bin/env python3
 """test_careless.py [--seed N] [--count N] PROGRAM: seeded programs that call the C libraries as carelessly as their
-headers allow; see careless/careless.h."""
+headers allow; see careless/careless.h.
+
+The programs are drawn from every function of the public headers. They call from four threads or an event loop, from
+each callback and under their own mutex, through outages and expiries. None may hang, leak memory or a node, miss a
+callback or write in an old tenure. A new function needs an action in careless/, or this test fails. CI runs a few seeds
+under each sanitizer; for more, give a --seed and a --count."""
 
 import os
 import pathlib

@@ -10,8 +10,13 @@
 
 `with attached.deployed(t) as (deployment, apps)` also makes the ensemble, with `pando setup`.
 
-They are the programs of docs/use/recipes.md, from guide_programs.py, and `etcdctl lock`. Each runs twice, under
-supervisors. A writer keeps creating nodes, which Curator and kazoo cache; those three are in tests/lib/applications.
+They are `etcdctl lock` and the programs of docs/use/recipes.md, from guide_programs.py: the command lines of its unit
+and its cron job, the programs in Python, Java and Go, and on request scheduler.c. Each has a leader and a standby,
+which supervisors restart when they exit. A writer keeps creating nodes, which Curator and kazoo cache; those three are
+in tests/lib/applications. `etcdctl watch` follows a key.
+
+They are unharmed if the leaders are the same and alone pass the fence, the cron job runs once, the caches are current,
+and all acknowledged writes are there. See also check_after_stop() and hand_over().
 """
 
 import base64

@@ -6,6 +6,10 @@
             ...                                  start a client on site.cluster.endpoints
         drill.run(t, site, {"my client": check})
 
+The faults are a rolling restart, a wiped member, a follower whose disk hangs, and 20 seconds without a quorum.
+tests/interop/test_drill.py drills the attached applications and the other libraries and shells, and tests/apps the
+larger applications. With --zookeeper, --etcd or --consul, the real server is the control.
+
 A check takes a word that is new each time, and raises unless its client does its job: sees a change, passes a lock on,
 fails over. It leaves the client idle for the next fault. All checks run at once, and also before the first fault.
 """
