@@ -27,6 +27,7 @@ pre {{ background: #8882; padding: .75rem; overflow-x: auto; tab-size: 4 }}
 table {{ border-collapse: collapse; display: block; overflow-x: auto; margin: 1rem 0 }}
 th, td {{ border: 1px solid #8886; padding: .25rem .5rem; text-align: left; vertical-align: top }}
 img {{ max-width: 100% }}
+.option {{ white-space: nowrap }}
 </style>
 <nav><a href="{top}/index.html">pando {version}</a> | <a href="{top}/man/index.html">Manual pages</a></nav>
 <main>
@@ -87,6 +88,8 @@ def render(path: pathlib.Path, version: str) -> tuple[str, set[pathlib.Path]]:
 
     body = subprocess.check_output(["cmark-gfm", "-e", "table"], input=markdown_of(path), encoding="utf-8")
     body = with_anchors(re.sub(r'(<a href="|<img src=")([^"#:]+)(?=["#])', relink, body))
+    # A browser would break a line after any hyphen, even the one that begins an option.
+    body = re.sub(r"<code>(?=-[^\s<]*</code>)", '<code class="option">', body)
     return PAGE.format(title=without_tags(body.partition("\n")[0]), top=os.path.relpath(".", here), version=version,
                        body=body), targets
 
