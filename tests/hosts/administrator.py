@@ -127,3 +127,23 @@ def complaints(admin):
     findings = json.loads(admin.run(SECURED + "pando -o json doctor 2>/dev/null", USER)[1])["findings"]
     return [f"{f['message']}; {f['remedy']}" for f in findings
             if f["check"] in ("setup", "configuration", "security") and f["verdict"] != "ok"]
+
+
+def edited(text, settings):
+    """The configuration with each KEY=VALUE of that list set, and each bare KEY removed."""
+    keys = {line.split("=")[0] for line in settings if line}
+    kept = [line for line in text.splitlines() if line.split("=")[0] not in keys]
+    return "\n".join(kept + [line for line in settings if "=" in line]) + "\n"
+
+
+class Shell(contextlib.ExitStack):
+    """The base of fixtures that run the administrator's scripts on their host `admin`."""
+
+    # What the administrator's shell has run before each script.
+    profile = SECURED
+
+    def run(self, script):
+        return self.admin.run(self.profile + script, USER)
+
+    def must(self, script):
+        return self.admin.must(self.profile + script, USER)

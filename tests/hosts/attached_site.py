@@ -11,7 +11,7 @@ import shlex
 
 import attached
 import machines
-from administrator import SECURED, USER, blocks, complaints, fresh_hosts, home, in_sync
+from administrator import USER, Shell, blocks, complaints, edited, fresh_hosts, home, in_sync
 from command import expect
 from machines import until
 
@@ -24,32 +24,17 @@ def addresses(names, port):
     return ",".join(f"{name}:{port}" for name in names)
 
 
-def edited(text, settings):
-    keys = {line.split("=")[0] for line in settings.splitlines() if line}
-    kept = [line for line in text.splitlines() if line.split("=")[0] not in keys]
-    return "\n".join(kept + [line for line in settings.splitlines() if "=" in line]) + "\n"
-
-
 def printed_commands(advice):
     """The next steps in the output of `pando setup`. doctor's status would depend on the machine's speed."""
     return "\n".join(re.findall(r"^  (?!pando doctor)(.*)", advice, re.M))
 
 
-class Site(contextlib.ExitStack):
-    # What the administrator's shell has run before each script.
-    profile = SECURED
-
+class AttachedEnsemble(Shell):
     def __init__(self, t, admin, hosts):
         super().__init__()
         self.t, self.admin, self.apps, self.rounds = t, admin, None, 0
         self.members, self.spare = hosts[:3], hosts[3] if hosts[3:] else None
         machines.call("mount", "--bind", admin.root / "etc/hosts", "/etc/hosts")
-
-    def run(self, script):
-        return self.admin.run(self.profile + script, USER)
-
-    def must(self, script):
-        return self.admin.must(self.profile + script, USER)
 
     def answer(self, script, reply="y"):
         """Runs it at a terminal, where install asks before it removes a voter."""
@@ -61,7 +46,7 @@ class Site(contextlib.ExitStack):
     def configure(self, settings):
         """Puts these lines into ensemble.conf, in place of those with the same keys. A bare key is only removed."""
         conf = home(self.admin) / "prod/ensemble.conf"
-        conf.write_text(edited(conf.read_text(), settings))
+        conf.write_text(edited(conf.read_text(), settings.splitlines()))
 
     def metrics(self, name):
         """Its value on each member."""
@@ -129,8 +114,8 @@ class Site(contextlib.ExitStack):
 
 @contextlib.contextmanager
 def deployed(t, work, hosts=3, options="--etcd", settings=()):
-    """A Site with three voters and the guide's teams. A fourth host is its spare. `settings` go into ensemble.conf."""
-    with fresh_hosts(work, hosts) as (admin, members), Site(t, admin, members) as s:
+    """Three voters and the guide's teams. A fourth host is its spare. `settings` go into ensemble.conf."""
+    with fresh_hosts(work, hosts) as (admin, members), AttachedEnsemble(t, admin, members) as s:
         admin.must(f"pando setup prod {options} {' '.join(VOTERS)}", USER)
         with open(home(admin) / "prod/ensemble.conf", "a", encoding="utf-8") as conf:
             conf.writelines(line + "\n" for line in settings)

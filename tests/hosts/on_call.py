@@ -19,7 +19,7 @@ import attached
 import machines
 import pages
 import zkwire
-from administrator import SECURED, USER, blocks, home
+from administrator import USER, Shell, blocks, edited, home
 from command import DEGRADED, NO_SERVER, expect
 from programs import Service
 
@@ -72,7 +72,7 @@ class Procedure:
         return ".*".join(map(re.escape, re.split(r"\bN\b|ADDRESS|\.\.\.", line)))
 
 
-class Site(contextlib.ExitStack):
+class MonitoredEnsemble(Shell):
     """Fresh hosts, each with a small disk of its own. The first member is the one that `one_down` stops."""
 
     def __init__(self, t, work, count=3):
@@ -140,12 +140,6 @@ class Site(contextlib.ExitStack):
 
     # The administrator's actions
 
-    def run(self, script):
-        return self.admin.run(SECURED + script, USER)
-
-    def must(self, script):
-        return self.admin.must(SECURED + script, USER)
-
     def until(self, script, *texts, status=0):
         return eventually(script, lambda: self.run(script),
                           lambda result: result[0] == status and all(text in result[1] for text in texts))[1]
@@ -153,9 +147,7 @@ class Site(contextlib.ExitStack):
     def edit(self, *settings, host=None):
         """Sets each KEY=VALUE and removes each KEY, in ensemble.conf or among that host's own settings."""
         path = self.directory / (f"hosts/{name_of(host)}/pando.conf" if host else "ensemble.conf")
-        keys = {setting.split("=")[0] for setting in settings}
-        kept = [line for line in path.read_text().splitlines() if line.split("=")[0] not in keys]
-        path.write_text("\n".join(kept + [setting for setting in settings if "=" in setting]) + "\n")
+        path.write_text(edited(path.read_text(), settings))
 
     def change(self, *settings, host=None):
         self.edit(*settings, host=host)
@@ -350,7 +342,7 @@ def narrow_link(host, rate):
     machines.call("tc", "qdisc", "delete", "dev", host.name, "root")
 
 
-def main(description, cases, deploy=Site.deploy, alone=()):
+def main(description, cases, deploy=MonitoredEnsemble.deploy, alone=()):
     """The cases share an ensemble until one fails. `alone` has (case, number of hosts) for those that deploy one."""
     machines.need("prometheus", "tc")
     t, work = administrator.start(description)
@@ -359,7 +351,7 @@ def main(description, cases, deploy=Site.deploy, alone=()):
     def run(t, case, count):
         nonlocal site
         if site is None:
-            site = Site(t, work / case.__name__, count or 3)
+            site = MonitoredEnsemble(t, work / case.__name__, count or 3)
             site.boot()
             if not count:
                 deploy(site)

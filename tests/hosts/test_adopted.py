@@ -17,7 +17,7 @@ import pages  # noqa: E402
 import pki  # noqa: E402
 from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, fresh_hosts, give_packages, home  # noqa: E402
 from administrator import in_sync, install, start  # noqa: E402
-from attached_site import APPLY, VOTERS, Site  # noqa: E402
+from attached_site import APPLY, VOTERS, AttachedEnsemble  # noqa: E402
 from command import expect  # noqa: E402
 from machines import address, call, until  # noqa: E402
 
@@ -46,7 +46,7 @@ def line(number, host):
     return f"server.{number}={name_of(host)}:3181:4181;{address(host.name)}:2181"
 
 
-class Company(Site):
+class Company(AttachedEnsemble):
     profile = LOGIN
 
     def __init__(self, t, admin, hosts, work):

@@ -12,9 +12,9 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 
 import attached  # noqa: E402
 import debian  # noqa: E402
-from administrator import RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, fresh_hosts  # noqa: E402
+from administrator import RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, edited, fresh_hosts  # noqa: E402
 from administrator import give_packages, home, in_sync, install, start, sudo_without_password  # noqa: E402
-from attached_site import APPLY, AT_ADMIN, VOTERS, Site, addresses, edited  # noqa: E402
+from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble, addresses  # noqa: E402
 from command import expect  # noqa: E402
 from machines import ASKS_FOR_PASSWORD, until  # noqa: E402
 
@@ -34,14 +34,14 @@ ERASE = "systemctl stop pandod; pandod --set-aside /var/lib/pando"
 def edit(hosts, settings):
     for host in hosts:
         conf = host.root / "etc/pando/pando.conf"
-        conf.write_text(edited(conf.read_text(), settings))
+        conf.write_text(edited(conf.read_text(), settings.splitlines()))
 
 
 def list_members(host):
     edit([host], APIS + PLAIN.replace("serverId=1", "serverId=" + host.name[-1]))
 
 
-class HandMade(Site):
+class HandMade(AttachedEnsemble):
     profile = f"export PANDO_SERVERS={addresses(VOTERS, 2181)}\n"
 
     def attach(self, names=VOTERS, **tls):

@@ -14,7 +14,7 @@ import debian  # noqa: E402
 import machines  # noqa: E402
 from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, complaints, drop_in, fresh_hosts  # noqa: E402
 from administrator import give_packages, home, in_sync, install, start, sudo_without_password  # noqa: E402
-from attached_site import APPLY, AT_ADMIN, VOTERS, Site  # noqa: E402
+from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble  # noqa: E402
 from command import expect  # noqa: E402
 from machines import until  # noqa: E402
 from programs import Service  # noqa: E402
@@ -154,7 +154,7 @@ def moving_to_another_address(t, s):
 def main():
     t, work = start(__doc__)
     machines.need("prometheus")
-    with fresh_hosts(work, 4) as (admin, hosts), Site(t, admin, hosts) as s:
+    with fresh_hosts(work, 4) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
         give_packages(admin, debian.released_packages(RELEASE_COMMIT))
         with sudo_without_password(hosts):
             admin.must(RELEASED_SETUP, USER)

@@ -11,7 +11,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 import pages  # noqa: E402
 from administrator import (SECURED, USER, blocks, complaints, fresh_hosts, home, in_sync, install,  # noqa: E402
                            set_sudo, start, sudo_without_password)
-from attached_site import VOTERS, Site, printed_commands  # noqa: E402
+from attached_site import VOTERS, AttachedEnsemble, printed_commands  # noqa: E402
 from command import expect  # noqa: E402
 from machines import ASKS_FOR_PASSWORD, call, until  # noqa: E402
 
@@ -140,7 +140,7 @@ def the_service_with_standbys(t, admin, members):
 def adding_a_member_from_source(t, admin, hosts):
     """Without optimisation, which would take most of the time."""
     (from_source,) = blocks("deploying", "Installing from source")
-    with Site(t, admin, hosts) as s:
+    with AttachedEnsemble(t, admin, hosts) as s:
         call("sh", "-c", 'git ls-files -co --exclude-standard | tar -cT - | tar -xC "$0"', home(s.spare),
              cwd=pages.ROOT)
         s.spare.must(f"chown -R {USER} ~{USER}; echo 'APT::Get::Assume-Yes true;' >/etc/apt/apt.conf.d/yes")

@@ -8,7 +8,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
 
 from administrator import USER, blocks, fresh_hosts, in_sync, start  # noqa: E402
-from attached_site import APPLY, VOTERS, Site  # noqa: E402
+from attached_site import APPLY, VOTERS, AttachedEnsemble  # noqa: E402
 from command import expect  # noqa: E402
 from machines import until  # noqa: E402
 
@@ -187,7 +187,7 @@ def a_promoted_standby(t, s):
 
 def main():
     t, work = start(__doc__)
-    with fresh_hosts(work, 4) as (admin, hosts), Site(t, admin, hosts) as s:
+    with fresh_hosts(work, 4) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
         t.run(f"the_first_day, before {t.options.only or 'the rest'}", the_first_day, s)
         s.go_through(adding_and_removing, changes_that_would_cost_the_quorum, a_list_that_has_changed_otherwise,
                      an_outdated_copy, replacing_a_host, another_name_for_a_host, an_archive_under_red_hats_sudo,

@@ -11,7 +11,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
 
 from administrator import USER, blocks, fresh_hosts, in_sync, start, sudo_without_password  # noqa: E402
-from attached_site import APPLY, VOTERS, Site, printed_commands  # noqa: E402
+from attached_site import APPLY, VOTERS, AttachedEnsemble, printed_commands  # noqa: E402
 from command import expect  # noqa: E402
 from machines import until  # noqa: E402
 
@@ -150,7 +150,7 @@ def changing_a_role(t, s):
 
 def main():
     t, work = start(__doc__)
-    with fresh_hosts(work) as (admin, hosts), Site(t, admin, hosts) as s:
+    with fresh_hosts(work) as (admin, hosts), AttachedEnsemble(t, admin, hosts) as s:
         t.run(f"one_host_grows_to_three, before {t.options.only or 'the rest'}", one_host_grows_to_three, s)
         in_sync(admin)
         s.go_through(wrong_settings, settings_made_on_a_host, a_server_that_does_not_start, a_stopped_member,
