@@ -28,22 +28,14 @@ NO_PASSWORD = ["-J-Dkeystore.pkcs12.%sAlgorithm=NONE" % name for name in ("certP
 LENIENT = {"openssl-cas.p12": "two-cas.pem", "empty-password.p12": "chain.p12"}
 
 
-class Site:
+class StoreMaker(pki.Certificates):
     def __init__(self, folder):
-        self.folder = folder
-        self.ca, self.other = pki.CA(folder), pki.CA(folder, "other")
+        super().__init__(folder)
         self.below = pki.CA(folder, "below", self.ca)
-        self.server = self.ca.member("server")
         self.expired = self.ca.member("expired", subject="/CN=server", dates=pki.EXPIRED)
         self.early = self.ca.member("early", subject="/CN=server", dates=pki.NOT_YET_VALID)
         self.admin = self.ca.client("admin")
-        self.probes = [self.admin, self.other.client("stranger"), self.below.client("grandchild"), self.server]
-
-    def path(self, name):
-        return os.path.join(self.folder, name)
-
-    def joined(self, name, *parts):
-        return pki.write(self.path(name), b"".join(map(pki.read, parts)))
+        self.probes = [self.admin, self.other_ca.client("stranger"), self.below.client("grandchild"), self.server]
 
     def openssl(self, name, who, *options, password=WORD):
         """A key with its chain."""
@@ -76,7 +68,7 @@ def make_stores(site):
     """(path, the password to open it with)"""
     ca, server = site.ca, site.server
     chain = site.openssl("chain.p12", server)
-    two_cas = site.joined("two-cas.pem", ca.cert, site.other.cert)
+    two_cas = site.joined("two-cas.pem", ca.cert, site.other_ca.cert)
     plain = ("-nomac", "-certpbe", "NONE", "-keypbe", "NONE")
     stores = [
         chain, site.openssl("rc2.p12", server, "-legacy"), site.openssl("no-mac.p12", server, "-nomac"),
@@ -84,11 +76,11 @@ def make_stores(site):
         site.openssl("wrong-no-mac.p12", server, "-nomac", "-certpbe", "AES-128-CBC", password="other"),
         pki.write(site.path("openssl-cas.p12"),
                   pki.openssl("pkcs12", "-export", "-nokeys", "-in", two_cas, "-passout", "pass:" + WORD)),
-        site.keytool("cas.p12", trusting(site.below), trusting(site.other)),
+        site.keytool("cas.p12", trusting(site.below), trusting(site.other_ca)),
         site.keytool("no-password.p12", trusting(ca) + NO_PASSWORD),
         site.keytool("legacy.p12", trusting(ca) + ["-J-Dkeystore.pkcs12.legacy"]),
         site.keytool("key-and-its-ca.p12", trusting(ca), start=chain),
-        site.keytool("key-and-other-ca.p12", trusting(site.other), start=chain),
+        site.keytool("key-and-other-ca.p12", trusting(site.other_ca), start=chain),
         site.keytool("generated.p12", ["-genkeypair", "-keyalg", "EC", "-dname", "CN=self"],
                      ["-genseckey", "-keyalg", "AES", "-keysize", "128", "-alias", "secret"], trusting(ca)),
         site.with_server_key("expired-first.p12", site.expired), site.with_server_key("early-first.p12", site.early),
@@ -184,8 +176,8 @@ def client_key(t, site):
 
 def on_both_servers(t, site):
     """One file is both stores, and clients must log in with a certificate."""
-    store = site.keytool("both.p12", trusting(site.other), start=site.openssl("own.p12", site.server)), WORD
-    nameless = site.other.client("nameless", subject="/", hosts=["app.example.net"])
+    store = site.keytool("both.p12", trusting(site.other_ca), start=site.openssl("own.p12", site.server)), WORD
+    nameless = site.other_ca.client("nameless", subject="/", hosts=["app.example.net"])
     settings = {**site.settings(keyStore=store, trustStore=store), "ssl.hostnameVerification": "false",
                 "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
                 "enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"}
@@ -233,21 +225,21 @@ def probe(number, context):
 
 def force_https(t, site):
     """Clients and members have different CAs."""
-    number, member = pandotest.free_port(), site.other.member("member")
+    number, member = pandotest.free_port(), site.other_ca.member("member")
     https = {"admin.enableServer": "true", "admin.serverPort": number, "admin.serverAddress": web.HOST,
              "admin.forceHttps": "true", "4lw.commands.whitelist": "*"}
     quorum = {"ssl.quorum.keyStore.location": member.pkcs12(WORD), "ssl.quorum.keyStore.password": WORD,
-              "ssl.quorum.trustStore.location": site.other.cert, "ssl.quorum.trustStore.type": "PEM"}
+              "ssl.quorum.trustStore.location": site.other_ca.cert, "ssl.quorum.trustStore.type": "PEM"}
     clients = site.settings(keyStore=(site.server.pem(),), trustStore=(site.ca.cert,))
     fine, need = {"command": "ruok", "error": None}, {"admin.needClientAuth": "true"}
-    for server_class, settings, ca in ((AdminServer, quorum, site.other), (t.server_class, quorum, site.other),
-                                       (t.server_class, {**quorum, **clients}, site.other),
+    for server_class, settings, ca in ((AdminServer, quorum, site.other_ca), (t.server_class, quorum, site.other_ca),
+                                       (t.server_class, {**quorum, **clients}, site.other_ca),
                                        (t.server_class, clients, site.ca)):
         with server_class({**https, **settings}):
             t.ok(pandotest.wait_until(lambda ca=ca: probe(number, ca.context()) == fine, "an answer", pause=0.1),
                  "a probe without a certificate")
     with t.server({**https, **quorum, **clients, **need}):
-        t.eq([probe(number, site.other.context(who)) for who in (None, site.admin, site.probes[1])],
+        t.eq([probe(number, site.other_ca.context(who)) for who in (None, site.admin, site.probes[1])],
              [None, None, fine], "admin.needClientAuth")
     for mode, anonymous in (("need", None), ("none", fine)):
         with t.server({**https, **quorum, **clients, "httpsClientAuth": mode}):
@@ -265,7 +257,7 @@ def main():
     if jvm.missing():
         pandotest.skip("Java's answers need %s" % jvm.missing())
     with tempfile.TemporaryDirectory(prefix="pando-stores-") as folder:
-        site = Site(folder)
+        site = StoreMaker(folder)
         runner.run("stores are read as Java reads them", table, site)
         runner.run("a client presents its renewed key", client_key, site)
         runner.run("one store for both, and a certificate without a subject", on_both_servers, site)

@@ -174,3 +174,23 @@ class CA:
         if who:
             context.load_cert_chain(who.cert, who.key)
         return context
+
+
+class Certificates:
+    """What the cases of a TLS test share: a CA, a server's certificate from it, an unrelated CA, and files."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.ca, self.other_ca = CA(folder), CA(folder, "other")
+        self.server = self.ca.member("server")
+
+    def path(self, name):
+        return os.path.join(self.folder, name)
+
+    def file(self, name, data):
+        """Writes it; the path."""
+        return write(self.path(name), data)
+
+    def joined(self, name, *parts):
+        """Concatenates those files; the path."""
+        return self.file(name, b"".join(map(read, parts)))

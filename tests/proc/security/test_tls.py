@@ -28,22 +28,18 @@ PREFIX = "zk_pando_tls_client_"
 VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
 
 
-class Site:
-    """The certificates that all cases share."""
+class ClientCertificates(pki.Certificates):
+    """Good and bad certificates for the client port."""
 
     def __init__(self, folder):
-        self.folder = folder
-        self.ca, self.other_ca = pki.CA(folder), pki.CA(folder, "other")
-        self.server, self.renewed = self.ca.member("server"), self.ca.member("renewed")
+        super().__init__(folder)
+        self.renewed = self.ca.member("renewed")
         self.alice, self.bob = self.ca.client("alice"), self.ca.client("bob")
         self.admin = self.ca.client("admin", subject="/O=Example, Inc./CN=admin")
         self.stranger = self.other_ca.client("alice")
         self.expired = self.ca.issue("expired", pki.LOOPBACK, dates=pki.EXPIRED)
         self.revoked = self.ca.client("revoked")
         self.crl = self.file("first.crl", pki.read(self.ca.crl(self.revoked)))
-
-    def file(self, name, data):
-        return pki.write(os.path.join(self.folder, name), data)
 
     def settings(self, **more):
         return {"secureClientPort": free_port(), "secureClientPortAddress": "127.0.0.1",
@@ -360,7 +356,7 @@ def hang_up_without_tls(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
-        site = Site(folder)
+        site = ClientCertificates(folder)
         with runner.server({**site.settings(crlFile=site.crl), "ioThreads": 2, "handshakeTimeoutMs": "10m",
                             "X509AuthenticationProvider.superUser": r"CN=admin,O=Example\, Inc."}) as server:
             runner.run("each bad client is refused and counted", each_refusal, site, server)

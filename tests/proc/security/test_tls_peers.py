@@ -25,21 +25,17 @@ QUORUM = "ssl.quorum."
 WARNING = "peers are not authenticated"
 
 
-class Site:
+class PeerCertificates(pki.Certificates):
     """Member N is at 127.0.0.N+1 and has a certificate for that address alone. Its connections come from
     127.0.0.1, so they pass only if the configured host is what counts."""
 
     def __init__(self, folder):
-        self.folder = folder
-        self.ca, self.next_ca = pki.CA(folder), pki.CA(folder, "next")
+        super().__init__(folder)
         self.members = {n: self.ca.member("member%d" % n, [self.host(n)]) for n in (1, 2, 3, 4)}
 
     @staticmethod
     def host(number):
         return "127.0.0.%d" % (number + 1)
-
-    def file(self, name, data):
-        return pki.write(os.path.join(self.folder, name), data)
 
     def add(self, e, number):
         server = e.add(number)
@@ -110,7 +106,7 @@ def certificates(t, site):
         start(e)
         good = e[3].own
         for who, reason, message in (
-                (site.next_ca.member("stranger", host), "untrusted", "CN=stranger"),
+                (site.other_ca.member("stranger", host), "untrusted", "CN=stranger"),
                 (ca.member("expired", host, dates=pki.EXPIRED), "expired", "has expired"),
                 (revoked, "revoked", "certificate revoked"),
                 (ca.client("client", hosts=host), "purpose", "CN=client"),
@@ -209,9 +205,9 @@ def rolling_certificates(t, site):
     """From plain to TLS, then to another CA without a restart, with clients on TLS throughout."""
     trust = site.file("trust.pem", pki.read(site.ca.cert))
     stores = {n: site.file("store%d.pem" % n, pki.read(site.members[n].pem())) for n in (1, 2, 3)}
-    context = site.ca.context(site.next_ca.client("user"))
-    context.load_verify_locations(site.next_ca.cert)
-    with site.ensemble(t, {QUORUM + "trustStore.location": trust, "ssl.caFile": site.next_ca.cert}) as e:
+    context = site.ca.context(site.other_ca.client("user"))
+    context.load_verify_locations(site.other_ca.cert)
+    with site.ensemble(t, {QUORUM + "trustStore.location": trust, "ssl.caFile": site.other_ca.cert}) as e:
         for server in e:
             server.own = {"secureClientPort": free_port(), "secureClientPortAddress": server.host,
                           "ssl.keyStore.location": stores[server.number],
@@ -220,12 +216,12 @@ def rolling_certificates(t, site):
         secure = [zkwire.TlsAddress((server.host, server.own["secureClientPort"]), context) for server in e]
         with Load(e, clients=2, pause=0.02, addresses=secure) as load:
             move_to_tls(e, load)
-            pki.write(trust, pki.read(site.ca.cert) + pki.read(site.next_ca.cert))
+            pki.write(trust, pki.read(site.ca.cert) + pki.read(site.other_ca.cert))
             reload_all(e, "peer")
-            renewed = {n: site.next_ca.member("member%d" % n, [site.host(n)]) for n in stores}
+            renewed = {n: site.other_ca.member("member%d" % n, [site.host(n)]) for n in stores}
             for number, who in renewed.items():
                 pki.write(stores[number], pki.read(who.pem()))
-            pki.write(trust, pki.read(site.next_ca.cert))
+            pki.write(trust, pki.read(site.other_ca.cert))
             reload_all(e, "peer", "client")
             for number, address in enumerate(secure, 1):
                 with zkwire.connect(address) as sock:
@@ -248,7 +244,7 @@ def warning(t, site):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
-        site = Site(folder)
+        site = PeerCertificates(folder)
         runner.run("only a member's own certificate admits it", certificates, site)
         runner.run("a move to a shared secret and its rotation lose no session", rolling_secret, site)
         runner.run("a move to certificates and to a new CA lose no session", rolling_certificates, site)

@@ -30,14 +30,7 @@ def date(seconds):
     return time.strftime("%Y%m%d%H%M%SZ", time.gmtime(seconds))
 
 
-class Site:
-    def __init__(self, folder):
-        self.folder, self.ca = folder, pki.CA(folder)
-        self.server = self.ca.member("server")
-
-    def joined(self, name, *parts):
-        return pki.write(os.path.join(self.folder, name), b"".join(map(pki.read, parts)))
-
+class TrustFiles(pki.Certificates):
     def settings(self, trusted, crls=()):
         """A member that is alone, with the same files on its three TLS ports and metrics on a plain one."""
         files = {"certFile": self.server.cert, "keyFile": self.server.key,
@@ -228,7 +221,7 @@ def failed_reload(t, site):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with tempfile.TemporaryDirectory(prefix="pando-trust-") as folder:
-        site = Site(folder)
+        site = TrustFiles(folder)
         runner.run("every CRL of a CA counts, complete or delta", several_crls, site)
         runner.run("a delta CRL needs its base", delta_alone, site)
         runner.run("no CRL in a file is overlooked", overlooked_crls, site)
