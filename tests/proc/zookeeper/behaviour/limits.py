@@ -16,12 +16,12 @@ MB = 1000000
 
 
 def limit(name):
-    """Registers a test for pandod alone: ZooKeeper has few of these limits, and other metrics."""
+    """Registers a test for pandod alone."""
     def register(function):
         @functools.wraps(function)
         def run(t):
-            if not t.real:
-                function(t)
+            t.only_pandod("ZooKeeper has few of these limits, and other metrics")
+            function(t)
         return rule("limits: " + name, own_server=True)(run)
     return register
 

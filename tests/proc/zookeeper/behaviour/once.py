@@ -47,10 +47,10 @@ def results(client, session, first=1, password=None):
 
 
 def if_pando(function):
-    """ZooKeeper knows nothing of all this."""
+    """Marks a test of an extension."""
     def run(t, s):
-        if not s.real:
-            function(t, s)
+        t.only_pandod("ZooKeeper lacks this extension")
+        function(t, s)
     return run
 
 
