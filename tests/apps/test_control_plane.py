@@ -99,7 +99,7 @@ class Traffic:
         pandotest.wait_until(lambda: self.count >= goal, "more requests", kube.PATIENCE, pause=0.1)
 
 
-class Site(drill.Etcd):
+class StoreServers(drill.Etcd):
     def wipe(self, member):
         """For pando's members, which rejoin by themselves."""
         shutil.rmtree(member.data)
@@ -200,7 +200,7 @@ def relists_in(t, plane, fault):
     """How many watch caches have listed their keys again because of that fault of the drill."""
     before = plane.cache_fills()
     t.ok(len(before) > 2 * len(plane.kinds), "every custom resource has a cache")
-    fault(t, Site(plane.store))
+    fault(t, StoreServers(plane.store))
     plane.check_it_works()
     relists = sum(plane.cache_fills()) - sum(before)
     report("relists", "%d of %d watch caches" % (relists, len(before)))

@@ -19,7 +19,7 @@ import pki  # noqa: E402
 from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
 
 
-class Site:
+class SecureServer:
     """A server with a plain port and a secure one that requires client certificates."""
 
     def __init__(self, runner, stack):
@@ -223,7 +223,7 @@ def main():
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
     runner = pandotest.Runner(options, server_class)
     with contextlib.ExitStack() as stack:
-        site = Site(runner, stack)
+        site = SecureServer(runner, stack)
         runner.run("libpando in each way of running", library, site, options.program)
         runner.run("every kind of connection that the command opens", commands, site)
         runner.run("a refused client is told why", refused_clients, site)

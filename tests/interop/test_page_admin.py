@@ -36,7 +36,7 @@ markup: %s
 PROPERTIES = "# Logs\nlog.dirs = /a,\\\n  not=a key\nlog.retention.hours=168\n"
 
 
-class Site:
+class PageEnsemble:
     """The ensemble, whose first member serves the page and the commands."""
 
     def __init__(self, t, page, ensemble):
@@ -425,7 +425,7 @@ def main():
             member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
             member.start()
         ensemble.wait_whole()
-        site = Site(t, page, ensemble)
+        site = PageEnsemble(t, page, ensemble)
         plant(site)
         with brokers(site):
             site.visit(site.team)

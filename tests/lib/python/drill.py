@@ -68,7 +68,7 @@ def _put_consul(member, key, value):
     return member.consul.call("PUT", "kv" + key, value).status == 200
 
 
-class Site:
+class Servers:
     """Three members in `cluster`, and what their operator does to them."""
 
     protocols = ()
@@ -107,7 +107,7 @@ class Site:
             self.faults.set("")
 
 
-class Pando(Site):
+class Pando(Servers):
     protocols = ("zookeeper", "etcd", "consul")
 
     def mend(self):
@@ -115,11 +115,11 @@ class Pando(Site):
         self.cluster.wait_whole()
 
 
-class ZooKeeper(Site):
+class ZooKeeper(Servers):
     protocols = ("zookeeper",)
 
 
-class GoSite(Site):
+class GoServers(Servers):
     @contextlib.contextmanager
     def hung_disk(self, member):
         """Go makes its own system calls, which no preloaded library sees."""
@@ -134,7 +134,7 @@ class GoSite(Site):
                 tracer.terminate()
 
 
-class Etcd(GoSite):
+class Etcd(GoServers):
     protocols = ("etcd",)
 
     def wipe(self, member):
@@ -148,7 +148,7 @@ class Etcd(GoSite):
         member.options += ["--initial-cluster-state", "existing"]
 
 
-class Consul(GoSite):
+class Consul(GoServers):
     protocols = ("consul",)
 
     def wipe(self, member):

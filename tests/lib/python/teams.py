@@ -8,7 +8,7 @@ from consul_cluster import b64
 from roles import SETTINGS, run_as
 
 
-class Site:
+class TeamServer:
     def __init__(self, t, more=None):
         self.t, self.etcd, self.consul, self.http = t, web.Port(), web.Port(), web.Port()
         self.server = t.server({**SETTINGS, "etcdAddress": self.etcd.address, "consulAddress": self.consul.address,

@@ -16,7 +16,7 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 import pandotest  # noqa: E402
 from command import TOOL, environment, expect, pando  # noqa: E402
 from pandotest import wait_until  # noqa: E402
-from teams import Site  # noqa: E402
+from teams import TeamServer  # noqa: E402
 from terminal import Terminal  # noqa: E402
 from zkwire import NONODE  # noqa: E402
 
@@ -460,7 +460,7 @@ def wildcards_match_keys(t, server, client):
 
 
 def a_team_starts_in_its_subtree(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         shop = s.team("shop")
         for line in "create /common", "access grant shop r /common", "access close":

@@ -15,7 +15,7 @@ from accounts import MARKING, PATH, basic, client, password, store, token  # noq
 from command import pando  # noqa: E402
 from consul_cluster import b64  # noqa: E402
 from logins import digest_id  # noqa: E402
-from teams import Site  # noqa: E402
+from teams import TeamServer  # noqa: E402
 from zkwire import BADARGUMENTS, NOAUTH, NODEEXISTS, OK  # noqa: E402
 
 ROOT, NO_PASSWORD = "root:secret", {"no_password": True}
@@ -28,7 +28,7 @@ def file_with(s, text):
 
 
 def an_unchanged_password(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         store(s.server, "user ann 1", password("old"), password("new"), token("x" * 20, "ci"))
         old, new = client(s.server, "ann:old"), client(s.server, "ann:new")
@@ -46,7 +46,7 @@ def an_unchanged_password(t):
 
 
 def invisible_characters(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         store(s.server, "user ann 1", password("pw "))
         s.run("user passwd ann -f %s" % file_with(s, "pw "), "with a blank")
@@ -57,7 +57,7 @@ def invisible_characters(t):
 
 
 def feature_version_7(t):
-    s = Site(t, {"entryLevel": 7})
+    s = TeamServer(t, {"entryLevel": 7})
     with s.server, s.server.client(timeout=600000):
         s.run("user add -g ann", "below feature version 8", "pando user map")
         for line in "token new ann ci", "user passwd -g --keep-old ann":
@@ -78,7 +78,7 @@ def grant(s, role, key, end):
 
 
 def closed_keys_in_every_mode(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         s.run("access close")
         shop, other = s.team("shop"), s.team("other")
@@ -112,7 +112,7 @@ def closed_keys_in_every_mode(t):
 
 
 def feature_version_8(t):
-    s = Site(t, {"entryLevel": 8})
+    s = TeamServer(t, {"entryLevel": 8})
     with s.server, client(s.server, ROOT) as root:
         t.eq(root.err("create", PATH, b"mode optional\nuser a 1\ncertificate a\n", MARKING), BADARGUMENTS, "a new line")
         s.run("access close --force")
@@ -130,7 +130,7 @@ def feature_version_8(t):
 
 
 def ranges_on_other_ports(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         s.run("access close")
         ann = "ann:" + s.run("user add -g ann").strip()
@@ -155,8 +155,8 @@ def ranges_on_other_ports(t):
 def common_names(t):
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
-        s = Site(t, {**ca.settings(ca.member("server")), "etcdTls": "true", "etcdClientAuth": "want",
-                     "consulTls": "true", "consulClientAuth": "want"})
+        s = TeamServer(t, {**ca.settings(ca.member("server")), "etcdTls": "true", "etcdClientAuth": "want",
+                           "consulTls": "true", "consulClientAuth": "want"})
         with s.server:
             s.run("access close")
             s.etcd.context = ca.context()
@@ -172,7 +172,7 @@ def common_names(t):
 
 
 def the_super_users_name(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         t.ok(b"superDigest" in s.call("auth/user/add", ROOT, name="root", password="other").body, "etcd's port")
         s.run("user add -g root", "superDigest")
@@ -181,7 +181,7 @@ def the_super_users_name(t):
 
 
 def computed_acls(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         old = s.team("solr")
         s.run("access close")
@@ -198,7 +198,7 @@ def computed_acls(t):
 
 
 def who_is_shut_out(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         s.run("user add -g idle")
         s.run("access close", "user:idle: no role")

@@ -16,12 +16,12 @@ from command import TOOL, pando  # noqa: E402
 from consul_cluster import b64  # noqa: E402
 from grpc_wire import Connection, framed  # noqa: E402
 from roles import ANN_HASH  # noqa: E402
-from teams import Site  # noqa: E402
+from teams import TeamServer  # noqa: E402
 from zkwire import BADARGUMENTS, NOAUTH, OK, i32  # noqa: E402
 
 
 def confinement(t, more):
-    s = Site(t, more)
+    s = TeamServer(t, more)
     with s.server:
         teams = {name: s.team(name) for name in ("a", "ab")}
         s.run("access close", "closed")
@@ -46,7 +46,7 @@ def confinement(t, more):
 
 
 def closing(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         def status(authorization):
             return s.etcd.request("POST", "/v3/kv/range", {"Authorization": authorization}, '{"key":"YQ=="}').status
@@ -75,7 +75,7 @@ def closing(t):
 
 
 def monitoring_without_a_login(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         s.run("access close")
         s.run("bench probe", "--root", status=1, who=None)
@@ -87,7 +87,7 @@ def monitoring_without_a_login(t):
 
 
 def words_in_a_session(t):
-    s = Site(t, {"4lw.commands.whitelist": "cons,conf,mntr,srvr,ruok"})
+    s = TeamServer(t, {"4lw.commands.whitelist": "cons,conf,mntr,srvr,ruok"})
     with s.server:
         a = s.team("a")
         s.run("access close")
@@ -106,7 +106,7 @@ def words_in_a_session(t):
 
 
 def listing_and_deleting(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         t.eq(s.run("team list"), "", "at first")
         a, b = s.team("a"), s.team("b")
@@ -132,7 +132,7 @@ def listing_and_deleting(t):
 
 
 def true_answers(t):
-    s = Site(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
+    s = TeamServer(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
     with s.server:
         a = s.team("a")
         s.run("access bind a digest:ann:" + ANN_HASH)
@@ -173,7 +173,7 @@ def true_answers(t):
 
 
 def first_keys_and_their_undo(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         a = s.team("a")
         s.run("access close")
@@ -190,7 +190,7 @@ def first_keys_and_their_undo(t):
 def a_key_before_the_switch(t):
     required = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user"}
     for more, status, count in ({}, 0, "1"), (required, 7, None):
-        s = Site(t, more)
+        s = TeamServer(t, more)
         with s.server:
             a = s.team("a")
             s.run("put /etcd/a/k 1", status=status, who=a)
@@ -200,7 +200,7 @@ def a_key_before_the_switch(t):
 
 
 def half_a_move(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         a = s.team("a")
         s.run("access close")
@@ -224,7 +224,7 @@ def half_a_move(t):
 
 
 def the_guide_twice(t):
-    s = Site(t)
+    s = TeamServer(t)
     guide = pathlib.Path(pandotest.ROOT, "docs/operate/security.md").read_text(encoding="utf-8")
     loop, = [line for line in guide.splitlines() if line.startswith("for team in")]
     with s.server:
@@ -235,7 +235,7 @@ def the_guide_twice(t):
 
 
 def http_sessions(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         old = s.team("a")
         s.run("access close")
@@ -259,7 +259,7 @@ def http_sessions(t):
 
 
 def the_thousandth(t):
-    s = Site(t)
+    s = TeamServer(t)
     with s.server:
         s.team("team-000")
         with client(s.server, "root:secret") as root:
