@@ -247,7 +247,11 @@ def others(t, s):
 
 @rule("words: read-only clients need no isro in the whitelist", own_server=True)
 def implied_isro(t):
-    with t.server({"4lw.commands.whitelist": "ruok", "readonlymode.enabled": "true"}) as s:
+    class ReadOnly(t.server_class):
+        # ZooKeeper reads only this Java property. A key in zoo.cfg would get the prefix "zookeeper.".
+        java = ["-Dreadonlymode.enabled=true"]
+
+    with ReadOnly({"4lw.commands.whitelist": "ruok", "readonlymode.enabled": "true"}) as s:
         t.eq(s.word("isro"), "rw", "isro")
 
 
