@@ -100,7 +100,7 @@ def interrupted_restores(t, k):
         expect(t, k.shell(f"{MANAGE} restore --yes pando-1:/mistyped"), 1, "cannot be restored")
         t.ok("mistyped" not in k.kubectl("get", "-oyaml", "configmap/pando-restore"), "the record is unchanged")
         with paused_at(k, restore(), " --restore ") as (overtaken, _):
-            kill(k, restore(), "--replicas 3", "op: remove")
+            kill(k, restore(), "--replicas 3")
             expect(t, k.shell(restore()), 0, "only finishes it", "pando-0:/data/aside-2")
         t.eq(overtaken.returncode, 1, "the status of a run that another has overtaken")
     k.must("change replicas=0")
@@ -160,12 +160,12 @@ def values(t, k):
     with k.waiting("change members=1 | tee said; exit $PIPESTATUS", "delete secret") as process:
         k.must(*commands_in((k.folder / "said").read_text()))
         t.eq(process.wait(PATIENCE), 0, "the status, once the record of the killed Helm is gone")
-    hang_up(k, guide("manage resize"), " patch ", "orphan")
-    k.get("statefulset/pando")
-    k.changes_nothing(t, guide("manage resize"), 0)
     hang_up(k, f"{MANAGE} scale 2", " upgrade ", " wait ", "set replicas=2")
     k.must(f"{MANAGE} scale 2")
     k.wait_for_voters(2, PANDO)
+    hang_up(k, guide("manage resize"), " patch ", "orphan")
+    k.get("statefulset/pando")
+    k.changes_nothing(t, guide("manage resize"), 0)
     hang_up(k, guide("manage backup"), "backup.request")
     t.ok("warning" not in k.must(guide("manage backup")), "the backup is fresh")
 
@@ -194,9 +194,11 @@ def second_import(t, k):
     for mistake, says in (("s/zookeeper-0/mistyped/", "correct the claim"), ("/image:/s/$/-mistyped/", "-mistyped")):
         expect(t, k.shell(f"sed '{mistake}' kubernetes-import.yaml >wrong.yaml; {MANAGE} import wrong.yaml"), 1, says)
     hang_up(k, f"{MANAGE} import wrong.yaml", "job-name")
-    hang_up(k, guide("manage import"), " apply ", " logs ", " delete job")
-    k.must(guide("manage import"))
+    k.must("change replicas=0")
+    hang_up(k, guide("manage import"), " apply ", " logs ", "op: remove", " delete job")
+    expect(t, k.shell(guide("manage import")), 0, "still say replicas=0")
     t.ok(len(k.must(f"{PANDO} ls /").split()) > 1, "the imported tree")
+    k.must("change replicas=0")
 
 
 def released_ensemble(t, k):

@@ -49,6 +49,7 @@ command_import() {
 	fi
 	kubectl logs --pod-running-timeout=1s "$job" || true
 	scale_members "$members"
+	warn_if_values_stop
 	kubectl delete "$job"
 	[ "$succeeded" = 1 ] || die "nothing was imported; correct what the log above reports, and run this again"
 	await_rollout

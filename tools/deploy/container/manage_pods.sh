@@ -32,7 +32,7 @@ find_reconciler() {
 		paste -sd,
 }
 
-# Scaling makes kubectl the owner of the field, which Helm 4 would then refuse to change.
+# Scaling can make kubectl the owner of the field, which Helm 4 would then refuse to change.
 scale_members() {
 	local index entry
 	kubectl scale "statefulset/$name" --replicas "$1" >/dev/null || exit 1
@@ -45,6 +45,11 @@ scale_members() {
 			-p "[{op: test, path: $entry/subresource, value: scale}, {op: remove, path: $entry}]" || true
 	done
 	die "cannot give the number of replicas back to Helm: $(<"$work/error")"
+}
+
+warn_if_values_stop() {
+	! helm get values "$release" 2>/dev/null | grep -qx 'replicas: 0' ||
+		say "The values still say replicas=0. Change that, or Helm's next upgrade stops the members."
 }
 
 # Empty members must not bootstrap when they start again.

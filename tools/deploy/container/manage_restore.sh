@@ -204,8 +204,7 @@ start_members() {
 	[ -n "$reconciler" ] || remove_volume_pods
 	if [ -z "$reconciler$deployments" ]; then
 		scale_members "$(wc -l <<<"$lines")"
-		! helm get values "$release" 2>/dev/null | grep -qx 'replicas: 0' ||
-			say "The values still say replicas=0. Change that, or Helm's next upgrade stops the members."
+		warn_if_values_stop
 	elif [ -z "$reconciler" ] && is_own_release; then
 		step maintenance=false
 	else
