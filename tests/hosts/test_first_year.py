@@ -5,6 +5,7 @@ Applications stay attached. The ensemble and its setup directory come from the l
 
 import json
 import pathlib
+import re
 import sys
 
 sys.dont_write_bytecode = True
@@ -12,6 +13,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 
 import debian  # noqa: E402
 import machines  # noqa: E402
+import pages  # noqa: E402
 from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, complaints, drop_in, fresh_hosts  # noqa: E402
 from administrator import give_packages, home, in_sync, install, start, sudo_without_password  # noqa: E402
 from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble  # noqa: E402
@@ -45,7 +47,8 @@ def upgrading(t, s):
     t.eq(s.must("pando status").count(RELEASE), 3, "all have gone back")
     s.configure("entryLevel")
     s.must(upgrade)
-    until("the feature version rises", lambda: old_versions[0] not in s.metrics("zk_pando_entry_level"))
+    newest = re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1]
+    until("the newest feature version", lambda: set(s.metrics("zk_pando_entry_level")) == {newest})
     expect(t, s.run("prod/install old/*.deb"), 1, "Keeping a way back")
     t.ok(RELEASE not in s.must("pando status"), "all are upgraded")
     s.members[1].must("pando status", USER)

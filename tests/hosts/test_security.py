@@ -122,7 +122,7 @@ def renewing(t, s):
     # pandod would keep its old certificate if the new one had expired already.
     for host, name in zip(s.members, VOTERS):
         s.must("pando setup prod --renew --lifetime 15s")
-        host.write("/etc/pando/server.crt", s.must(f"cat prod/hosts/{name}/server.crt"))
+        host.write("/etc/pando/server.crt", s.must(f"cat prod/hosts/{name}/server.crt") + "\n")
     until("they have expired", lambda: "admin.crt expired" in s.run("pando doctor")[1])
     expect(t, s.run(APPLY), 1, "--renew")
     expect(t, s.run(RENEW), 0, "kafka.crt; give it to its client")
