@@ -23,11 +23,11 @@ age_in() {
 }
 
 # Prints the serving member with the highest zxid, which has every write that any had acknowledged by now. Prints
-# nothing if none answers: releases before 0.8.0 have neither this command nor backups on request.
+# nothing if none answers: a server before 0.8.0 takes no backup on request, and is left out.
 newest_member() {
-	local pod zxids=''
+	local pod zxids='' look='[[ $(pandod --version) != "pandod 0."[1-7].* ]] && pando setup-look'
 	for pod in $(list_pods "$LABEL=$name" | sed -n 's/ ready$//p'); do
-		zxids+=$'\n'$(kubectl exec "$pod" -- pando setup-look 2>/dev/null | sed -n "s/^zxid/$pod/p") || true
+		zxids+=$'\n'$(kubectl exec "$pod" -- bash -c "$look" 2>/dev/null | sed -n "s/^zxid/$pod/p") || true
 	done
 	sort -k 2n <<<"$zxids" | sed -n '$s/ .*//p'
 }
