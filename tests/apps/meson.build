@@ -7,7 +7,7 @@ foreach name : ['consul_programs', 'patroni', 'spark', 'vault']
 endforeach
 foreach name : ['control_plane', 'etcd_snapshot', 'guard', 'helm', 'kubeadm', 'kubernetes']
   test(name, debian_python, args: files('test_@0@.py'.format(name)), env: tool_env, depends: [pandod_exe, pando_exe],
-    suite: name == 'helm' ? ['apps', 'ci'] : 'apps', timeout: 1800, is_parallel: name != 'control_plane')
+    suite: 'apps', timeout: 1800, is_parallel: name != 'control_plane')
 endforeach
 
 # The comparisons with etcd once more, with release 3.5 as the judge.
