@@ -132,8 +132,7 @@ def main() -> None:
     if runner.real:
         ensemble.enter()
         if ensemble.uncuttable:
-            print("SKIPPED: " + ensemble.uncuttable)
-            sys.exit(pandotest.SKIP)
+            pandotest.lacks_privilege(ensemble.uncuttable)
         runner.run("a leader gets 600 locks through a slow link, and still leads", many_locks, options.holder)
         runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
     else:

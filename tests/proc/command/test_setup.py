@@ -409,8 +409,8 @@ def main():
             runner.run("a member refuses all certificates of a revoked key, without a restart", revoked_keys, d)
             runner.run("doctor knows an outdated copy of the directory", outdated, d)
             runner.run("doctor compares the directory with what runs", not_installed, d)
-    elif not runner.failed_tests:
-        pandotest.lacks_privilege(ensemble.uncuttable)
+    else:
+        runner.run("the cases with an ensemble", lambda t: pandotest.lacks_privilege(ensemble.uncuttable))
     runner.finish()
 
 

@@ -493,9 +493,8 @@ def names_with_two_addresses(t, server):
     done = subprocess.run(["unshare", "--map-root-user", "--mount", "sh", "-c", line, TOOL], cwd=server.folder,
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=PATIENCE, check=False)
     if b"unshare" in done.stderr or done.returncode == 77:
-        print("# a hosts file of its own is not permitted: %s" % done.stderr.decode().strip())
-    else:
-        t.eq(done.returncode, 0, "status of localhost: %s" % done.stdout.decode())
+        pandotest.lacks_privilege("a hosts file of its own is not permitted: %s" % done.stderr.decode().strip())
+    t.eq(done.returncode, 0, "status of localhost: %s" % done.stdout.decode())
 
 
 def bench_beside_others(t, server):

@@ -92,8 +92,7 @@ def main():
     if options.spaces:
         ensemble.enter()
         if ensemble.uncuttable:
-            print("SKIPPED: %s" % ensemble.uncuttable)
-            sys.exit(pandotest.SKIP)
+            pandotest.lacks_privilege(ensemble.uncuttable)
     runner = Runner(options, server_class)
     deadline = time.monotonic() + options.seconds
     part, parts = map(int, options.part.split("/"))
