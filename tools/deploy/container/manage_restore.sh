@@ -22,7 +22,7 @@ with_source() {
 	} | kubectl exec -i "$1" -- bash -c "$script" bash "${@:2}" ${expansion:+"$expansion"}
 }
 
-tell_age() { say "The backup is $(age_in "$1") old. The restored tree will lack the writes since."; }
+tell_age() { say "The backup is $(age_in "$1") old. Restoring it loses the writes since."; }
 
 # verify_on POD: for a source on the volume that this pod has mounted. Sets `verified`, unless that has to wait until
 # the member has stopped and left it its memory.
