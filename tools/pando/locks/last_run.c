@@ -134,7 +134,10 @@ static const char *doubt_about(const struct last_run *run, const struct run_reco
 static void report_skip(
 	const struct last_run *run, const struct run_record *last, const char *doubt)
 {
-	if (doubt == NULL && !last->failed && run->quiet)
+	/* Hosts that fire together leave the report of a failure to the one that ran the job. */
+	bool follows_failure = last->failed && last->checksum[0] != 0 &&
+			       run->fired_ms - last->fired_ms >= SAME_HOST_MS;
+	if (doubt == NULL && !follows_failure && run->quiet)
 		return;
 	int64_t ago_ms = wall_now() - last->fired_ms;
 	struct rt_buf ago;
