@@ -10,7 +10,6 @@
 #include "common/backup/backup.h"
 #include "common/files/durable.h"
 #include "daemon/backup/backup_command.h"
-#include "daemon/disk/data/data_folder.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_service.h"
@@ -199,7 +198,10 @@ static bool take_and_report(struct backup_thread *p, enum occasion occasion)
 /* Removing the request tells its maker that the backup has ended, whether well or not. */
 static void serve_request(struct backup_thread *p)
 {
-	char *path = folder_join(p->server.conf->data_dir, REQUEST_NAME);
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	rt_buf_fmt(&text, "%s/" REQUEST_NAME "%c", p->server.conf->data_dir, 0);
+	const char *path = (const char *)text.p;
 	bool exists = access(path, F_OK) == 0;
 	if (exists && !p->request_is_stuck) {
 		if (atomic_load(p->server.serves) == SRV_ALL)
@@ -214,7 +216,7 @@ static void serve_request(struct backup_thread *p)
 				strerror(errno));
 	}
 	p->request_is_stuck = exists;
-	free(path);
+	rt_buf_done(&text);
 }
 
 /* ---- the key ---- */
