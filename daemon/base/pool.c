@@ -299,8 +299,17 @@ static void evict(struct pool_branch *branch, struct pool_claim *claim, enum poo
 	pool_close(claim);
 }
 
-static void evict_slow(struct pool_branch *branch, uint32_t elapsed_ms)
+void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)
 {
+	const struct pool *pool = branch->pool;
+	if (!pool_may_evict(branch) || now_ms - branch->checked_ms < CHECK_MS)
+		return;
+	uint32_t elapsed_ms =
+		(uint32_t)min_u64((uint64_t)(now_ms - branch->checked_ms), CHECK_GAP_MS);
+	branch->checked_ms = now_ms;
+	if (LOAD(pool->waiting) == 0 && !pool_has_waiters(branch) &&
+		pool_level(pool) != POOL_OVERDRAWN)
+		return;
 	rt_list_each (&branch->claims, link, next) {
 		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
 		if (!claim->usage.awaits_client)
@@ -350,18 +359,11 @@ bool pool_may_evict(const struct pool_branch *branch)
 	return bytes[POOL_WATCHES] + bytes[POOL_BACKLOG] + bytes[POOL_ACTIVE] >= GRAIN_BYTES;
 }
 
-void pool_evict(struct pool_branch *branch, int64_t now_ms)
+void pool_evict(struct pool_branch *branch)
 {
 	const struct pool *pool = branch->pool;
 	if (!pool_may_evict(branch))
 		return;
-	int64_t elapsed_ms = now_ms - branch->checked_ms;
-	if (elapsed_ms >= CHECK_MS) {
-		branch->checked_ms = now_ms;
-		if (LOAD(pool->waiting) != 0 || pool_has_waiters(branch) ||
-			pool_level(pool) == POOL_OVERDRAWN)
-			evict_slow(branch, (uint32_t)min_u64((uint64_t)elapsed_ms, CHECK_GAP_MS));
-	}
 	while (must_evict(branch, POOL_WATCHES, pool_limit_bytes(pool)))
 		evict(branch, largest(branch, POOL_WATCHES), POOL_MOST_WATCHES);
 	while (must_evict(branch, POOL_BACKLOG, backlog_limit_bytes(pool)))

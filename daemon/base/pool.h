@@ -140,9 +140,11 @@ static inline bool pool_has_waiters(const struct pool_branch *branch)
 }
 /* Resumes its waiters in order, as far as there is memory. */
 void pool_resume(struct pool_branch *branch);
-/* Evicts the claims that must go. Call it after watches or backlogs have grown, and at least twice a second while
- * pool_may_evict. */
-void pool_evict(struct pool_branch *branch, int64_t now_ms);
+/* Evicts claims until watches and backlogs fit. Call it after they have grown, and regularly while pool_may_evict. */
+void pool_evict(struct pool_branch *branch);
+/* Evicts those below the minimum rate. Call it twice a second or more while pool_may_evict, but only once for each
+ * poll of the sockets: then a client has had several chances to move, however slow the server is. */
+void pool_evict_slow(struct pool_branch *branch, int64_t now_ms);
 bool pool_may_evict(const struct pool_branch *branch);
 
 /* ---- Claims ---- */

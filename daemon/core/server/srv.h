@@ -152,7 +152,10 @@ struct pool *srv_pool(const struct srv *s);
 uint64_t srv_client_bytes(const struct srv *s);
 /* Closes the connections that the pool evicts: once a turn, before its input, and between the parts of srv_feed. */
 void srv_shed(struct srv *s);
-/* Whether that has closed the connection, so that the kernel should drop its output too. */
+/* Says that every socket has been polled, and that those that are ready will be served before the next call. Closes
+ * the connections that have stalled. */
+void srv_polled(struct srv *s);
+/* Whether one of those has closed the connection, so that the kernel should drop its output too. */
 bool srv_is_shed(const struct srv_conn *c);
 /* What the kernel holds for a connection counts among its buffers. */
 void srv_set_kernel_bytes(
@@ -331,7 +334,7 @@ struct srv_stats {
 	uint64_t cost_refused;      /* requests over a limit of enum cost_limit */
 	uint64_t watches_refused;
 	uint64_t identities_refused;
-	uint64_t shed;   /* connections ended by srv_shed */
+	uint64_t shed;   /* connections ended by srv_shed or srv_polled */
 	uint64_t let_go; /* and for lack of a leader */
 	uint64_t
 		renewals_past; /* setWatches that were owed something of the past, and got it from the ring */

@@ -159,7 +159,7 @@ void http_conn_account(struct http_conn *conn)
 	pool_set(&conn->claim, &usage);
 	keep_checking(server);
 	if (has_grown)
-		pool_evict(server->branch, run_now_ms());
+		pool_evict(server->branch);
 }
 
 void http_conn_set_kept(struct http_conn *conn, const struct http_kept *kept)
@@ -278,7 +278,8 @@ static void on_check(evutil_socket_t fd, short what, void *arg)
 {
 	struct http_server *server = arg;
 	close_idle(server);
-	pool_evict(server->branch, run_now_ms());
+	pool_evict_slow(server->branch, run_now_ms());
+	pool_evict(server->branch);
 	server->checks = false;
 	keep_checking(server);
 }

@@ -658,11 +658,14 @@ void tr_quiesce(struct tr_loop *l)
 
 void tr_wait(struct tr_loop *l, bool block)
 {
-	if (rt_list_empty(&l->readable))
+	bool polls = rt_list_empty(&l->readable);
+	if (polls)
 		event_base_loop(l->base, block && rt_list_empty(&l->buffered)
 						 ? EVLOOP_ONCE
 						 : EVLOOP_ONCE | EVLOOP_NONBLOCK);
 	begin(l);
+	if (polls)
+		srv_polled(l->shard);
 	if (l->handshaker != NULL)
 		take_handshakes(l);
 	rt_list_move(&l->readable, &l->buffered);

@@ -541,6 +541,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 {
 	struct inproc_loop *loop = &p->io[shard];
 	shard_begin(&loop->shard);
+	srv_polled(loop->shard.srv);
 	p->did = loop->inbox != NULL || loop->shard.fed < p->replica.tail;
 	loop->woken = false;
 	loop->runs = true;

@@ -57,7 +57,8 @@ static void run(int64_t ms)
 {
 	for (int64_t end_ms = now_ms + ms; now_ms < end_ms; now_ms += 250)
 		for (int i = 0; i < 3; i++) {
-			pool_evict(branches[i], now_ms);
+			pool_evict_slow(branches[i], now_ms);
+			pool_evict(branches[i]);
 			pool_resume(branches[i]);
 		}
 }

@@ -634,6 +634,13 @@ TEST(test_stalled_senders_are_shed_and_the_others_served)
 			rt_slice_of(half, (uint32_t)sizeof half - (uint32_t)i * 1000));
 	}
 	inproc_settle(p);
+	/* Iterations that do not look at the sockets show nothing about the clients. */
+	for (int ms = 0; ms < 2 * POOL_STEP_MS; ms += 250) {
+		p->now_ms += 250;
+		inproc_begin(p, 0);
+	}
+	srv_stats(p->shards[0], &st);
+	ck_assert_uint_eq(st.shed, 0);
 	for (int ms = 0; ms < POOL_STEP_MS + 1000; ms += 250) {
 		ck_assert_uint_le(srv_client_bytes(p->shards[0]), p->budget.client_bytes);
 		p->now_ms += 250;

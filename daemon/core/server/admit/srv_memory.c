@@ -245,7 +245,9 @@ void memory_shard_init(struct srv *s)
 	s->branch = pool_join(s->config.pool, &hooks, s);
 }
 
-void srv_shed(struct srv *s) { pool_evict(s->branch, s->now_ms); }
+void srv_shed(struct srv *s) { pool_evict(s->branch); }
+
+void srv_polled(struct srv *s) { pool_evict_slow(s->branch, s->now_ms); }
 
 bool srv_is_shed(const struct srv_conn *c) { return c->memory.claim.branch == NULL; }
 
