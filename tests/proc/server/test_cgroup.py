@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Members with a full tree in real memory cgroups: whatever happens to them, the kernel kills none."""
 
-import concurrent.futures
 import contextlib
+import itertools
 import os
 import pathlib
+import selectors
 import shutil
 import subprocess
 import sys
@@ -119,6 +120,29 @@ def full_tree(t, value_bytes, threads):
                 t.ok(client.must("get", bulk.path_of(nodes[-1]))[0] == value, "the last value after a restart")
 
 
+def call_together(requests):
+    """Sends each client's request, and returns the replies' errors. One loop serves the sockets in turn: among
+    hundreds of Python threads, one can be starved for seconds, and then it is a stalled client."""
+    with selectors.DefaultSelector() as selector:
+        for client, request in requests.items():
+            selector.register(client.sock, selectors.EVENT_WRITE, (client, memoryview(request)))
+        while selector.get_map():
+            ready = selector.select(PATIENCE)
+            assert ready, "nobody is served"
+            for key, _ in ready:
+                client, unsent = key.data
+                if unsent:
+                    unsent = unsent[client.sock.send(unsent[:65536]):]
+                    selector.modify(client.sock, key.events if unsent else selectors.EVENT_READ, (client, unsent))
+                    continue
+                data = client.sock.recv(65536)
+                assert data, "a healthy client was closed"
+                client.input += data
+                if len(client.input) >= 4 + int.from_bytes(client.input[:4], "big"):
+                    selector.unregister(client.sock)
+    return {client.recv().err for client in requests}
+
+
 def herds(t):
     """The kernel's socket buffers count only under cgroup v2."""
     with confined(t, 1, 2) as e, contextlib.ExitStack() as stack:
@@ -129,12 +153,11 @@ def herds(t):
         write_all(e[1], "delete", range(count // 20))
         clients = [stack.enter_context(connect(e[1])) for _ in range(300)]
         crowd(stack, e[1])
-
-        def write_and_read(number):
-            path = bulk.path_of(count - 1 - number % (count // 2))
-            return clients[number].err("set", path, value), clients[number].err("get", path)
-        with concurrent.futures.ThreadPoolExecutor(len(clients)) as threads:
-            t.eq(set(threads.map(write_and_read, range(len(clients)))), {(zkwire.OK, zkwire.OK)}, "all are served")
+        paths = {client: bulk.path_of(count - 1 - number % (count // 2)) for number, client in enumerate(clients)}
+        for ops in (("set", "get"), ("get", "set")):
+            requests = {client: client.encode(op, path, *([value] if op == "set" else []))
+                        for (client, path), op in zip(paths.items(), itertools.cycle(ops))}
+            t.eq(call_together(requests), {zkwire.OK}, "all are served")
 
 
 def returning_watcher(t):
