@@ -369,6 +369,7 @@ def restoring_with_a_member_down(t, k):
             k.step(applications, copy, ready=3)
         with k.down("pando-0"):
             k.step(applications, copy)
+            expect(t, k.shell(copy), 0, "only 2 of 3 members could be asked")
             with going_back(t, k, applications, "a restore while a member is down"):
                 k.changes_nothing(t, restore(), 1, "--lost pando-0")
                 k.must(restore("--yes --lost pando-0"))

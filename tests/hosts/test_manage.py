@@ -190,6 +190,10 @@ def revoking(t, k):
 def second_import(t, k):
     k.must(INSTALL.strip() + ",members=1")
     k.wait_for("replicas", 1)
+    # As if Flux had installed the release.
+    service = k.get("statefulset/pando")["spec"]["serviceName"]
+    k.must("kubectl apply --server-side --field-manager=helm-controller -f - <<<'apiVersion: apps/v1\n"
+           f"kind: StatefulSet\nmetadata: {{name: pando}}\nspec: {{serviceName: {service}}}'")
     prepare_import(k, image.zookeeper_volume(k.folder / "zookeeper"))
     for mistake, says in (("s/zookeeper-0/mistyped/", "correct the claim"), ("/image:/s/$/-mistyped/", "-mistyped")):
         expect(t, k.shell(f"sed '{mistake}' kubernetes-import.yaml >wrong.yaml; {MANAGE} import wrong.yaml"), 1, says)

@@ -22,14 +22,14 @@ age_in() {
 	fi
 }
 
-# Prints the serving member with the highest zxid, which has every write that any had acknowledged by now. Prints
-# nothing if none answers: a server before 0.8.0 takes no backup on request, and is left out.
-newest_member() {
+# Prints the serving members, that with the highest zxid first: it has every write that any of them had acknowledged by
+# now. A server before 0.8.0 takes no backup on request, and is left out.
+members_by_zxid() {
 	local pod zxids='' look='[[ $(pandod --version) != "pandod 0."[1-7].* ]] && pando setup-look'
 	for pod in $(list_pods "$LABEL=$name" | sed -n 's/ ready$//p'); do
 		zxids+=$'\n'$(kubectl exec "$pod" -- bash -c "$look" 2>/dev/null | sed -n "s/^zxid/$pod/p") || true
 	done
-	sort -k 2n <<<"$zxids" | sed -n '$s/ .*//p'
+	sort -k 2nr <<<"$zxids" | sed -n 's/ .*//p'
 }
 
 # Only somebody who can write to the volume can ask in this way. An earlier request may be for an earlier moment.
@@ -40,11 +40,13 @@ FRESH_BACKUP='request=/data/backup.request file=${PANDO_CFG_BACKUP_DIR:?backupDi
 HOURLY_BACKUP='files=("${PANDO_CFG_BACKUP_DIR:?backupDir is not set}"/pando-*.backup); exec cat "${files[-1]}"'
 
 command_backup() {
-	local pod report obstacle=''
+	local pod pods members report obstacle=''
 	[[ -w $(dirname -- "$1") && (! -e $1 || -f $1) && $1 != /dev/std* ]] ||
 		die "$1: expected a file in a directory that you can write to"
 	require_statefulset
-	pod=$(newest_member)
+	members=$(field "statefulset/$name" .spec.replicas)
+	mapfile -t pods < <(members_by_zxid)
+	pod=${pods[0]-}
 	[ -z "$pod" ] || say "Waiting for $pod to take a backup." >&2
 	if [ -z "$pod" ]; then
 		obstacle="that needs serving members of pando 0.8.0 or later"
@@ -57,6 +59,11 @@ command_backup() {
 	report=$(check_backup "$work/new")
 	put "$work/new" "$1"
 	say "$1: saved; $report"
-	[ -z "$obstacle" ] || say "manage: warning: this hourly backup is $(age_in "$report") old, and lacks the" \
-		"writes since. No fresh one was taken, because $obstacle" >&2
+	if [ -n "$obstacle" ]; then
+		say "manage: warning: this hourly backup is $(age_in "$report") old, and lacks the writes since." \
+			"No fresh one was taken, because $obstacle" >&2
+	elif ((${#pods[@]} < members)); then
+		say "manage: warning: only ${#pods[@]} of $members members could be asked. If $pod lags behind" \
+			"one of the others, this backup lacks the latest writes" >&2
+	fi
 }
