@@ -78,7 +78,7 @@ def a_crl_expires(t, s):
 
     for host in s.members:
         s.must(ISSUE_CRL + "-crlsec 15; pando setup prod")
-        host.write("/etc/pando/ca.crl", s.must("cat prod/ca.crl"))
+        host.write("/etc/pando/ca.crl", s.must("cat prod/ca.crl") + "\n")
     s.until("pando status", status=8)
     s.finds("members: .*expired", 'see "A certificate has expired"')
     with s.one_down(quorum=False):

@@ -42,14 +42,20 @@ def the_disks_are_full(t, s):
     for host in s.members:
         fill_disk(host, 50)
 
+    def has_space(host):
+        return s.metric(host, "zk_pando_disk_free_bytes") >= 6 << 20
+
     def stays_full():
-        """A member gains space with its next flushes, and by shortening its log and history."""
+        """A member gains space with its next flushes, and by shortening its log and history. Only on a full disk does
+        every flush advance the state file's index."""
         for host in s.members:
             fill_disk(host, 5, DATA + "/more")
-        for host in 2 * s.members:
-            applied = s.metric(host, "zk_pando_applied_index")
-            s.reports(host, "zk_pando_state_index", lambda flushed: flushed >= applied)
-        return all(s.metric(host, "zk_pando_disk_free_bytes") < 6 << 20 for host in s.members)
+        for _ in range(2):
+            for host, applied in [(host, s.metric(host, "zk_pando_applied_index")) for host in s.members]:
+                s.reports(host, "zk_pando_state_index", lambda flushed: flushed >= applied or has_space(host))
+                if has_space(host):
+                    return False
+        return not any(map(has_space, s.members))
 
     def cause():
         fill_tree(s)

@@ -114,9 +114,12 @@ def commands_are_not_allowed(t, s):
     victim = s.members[2]
     while_stopped(victim, "sed -i 's/^4lw.*/4lw.commands.whitelist=/' /etc/pando/pando.conf /etc/pando/.installed.conf")
     s.finds("the command srvr is not allowed", "add it to 4lw.commands.whitelist")
+    # It cannot say whether it serves, so it is restarted only if the others have a quorum.
     install = f"prod/hosts/{name_of(victim)}/install"
+    systemctl("stop", s.members[0])
     expect(t, s.run(install), 75, "--force")
-    s.must(install + " --force")
+    systemctl("start", s.members[0])
+    s.until(install)
     s.recovered()
 
 
