@@ -5,9 +5,11 @@ pandod serves HTTP too, as it does when it is installed, and is filled until it 
 quarters of the memory, and is filled until it fails. It needs the right to create cgroups."""
 
 import argparse
+import itertools
 import os
 import pathlib
 import sys
+from collections.abc import Iterator
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
@@ -16,6 +18,17 @@ import bulk  # noqa: E402
 import cgroups  # noqa: E402
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
+
+IN_FLIGHT = 200
+
+
+def fill_singly(client: zkwire.Client, value: bytes) -> Iterator[int]:
+    """Like bulk.fill. ZooKeeper keeps its last 500 transactions in memory, so large multis would fill its heap."""
+    for first in itertools.count(0, IN_FLIGHT):
+        client.send_bytes(b"".join(client.encode("create", bulk.path_of(first + n), value) for n in range(IN_FLIGHT)))
+        assert not any(client.recv().err for _ in range(IN_FLIGHT))
+        client.log.clear()
+        yield first + IN_FLIGHT
 
 
 def measure(server_class: type, mib: int, value_bytes: int) -> str:
@@ -30,7 +43,7 @@ def measure(server_class: type, mib: int, value_bytes: int) -> str:
         counts = [0]
         try:
             with server.client() as client:
-                counts.extend(bulk.fill(client, os.urandom(value_bytes)))
+                counts.extend((fill_singly if server.real else bulk.fill)(client, os.urandom(value_bytes)))
         except (OSError, zkwire.Closed) as error:
             return f"{counts[-1]:,}, then {'killed for memory' if group.kills() else error}"
         return f"{counts[-1]:,}, then refused; at most {pandotest.peak_bytes(server) >> 20} MiB resident"
