@@ -1,15 +1,13 @@
 #!/usr/bin/env python3
 """etcd's API on three pandods and on three of the etcd 3.5 that tools/test --apps installs, with fsync on, under the
-same generator (etcd_load.c). The part "system" repeats the pipelined puts with the etcd in the PATH."""
+same generator (etcd_load.c)."""
 
 import json
-import os
 import pathlib
 import statistics
 import subprocess
 import sys
 import time
-from unittest import mock
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
@@ -87,21 +85,16 @@ def many(bench):
     yield row("Median latency of a page of 100 among them", "µs", pages, "p50_us")
 
 
-def system(bench):
-    yield puts(bench, f"Puts, pipelined, with {version()} as the peer")
-
-
 def main():
-    parts = {part.__name__: part for part in (few, many, system)}
+    parts = {part.__name__: part for part in (few, many)}
     parser = figures.parser(__doc__)
     parser.add_argument("--keys", type=int, default=1000000)
     parser.add_argument("--only", choices=parts, action="append", help="default: all parts")
     options = parser.parse_args()
-    run, body, system_path = figures.Run(options), [], {"PATH": os.environ["PATH"]}
+    run, body = figures.Run(options), []
     apps.prefer("etcd")
     for name in options.only or parts:
-        with run.surviving(name), mock.patch.dict(os.environ, system_path if name == "system" else {}), \
-                etcd_cluster.PandoCluster(figures.USUAL) as pando, etcd_cluster.EtcdCluster() as etcd:
+        with run.surviving(name), etcd_cluster.PandoCluster(figures.USUAL) as pando, etcd_cluster.EtcdCluster() as etcd:
             body.extend(parts[name](Bench(run, pando, etcd)))
     busy = max((one["busy"] for rounds in run.found.values() for one in rounds), default=0)
     run.finish([*figures.markdown(["Three members", "pando", version(), "vs. etcd"], body),
