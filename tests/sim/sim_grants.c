@@ -13,12 +13,15 @@
 #include "recipes/include/pando/grant.h"
 
 #define SEMAPHORE "/semaphore"
+/* Without a bound, an outage queues more than a slow link carries in the time that the end of a run allows. */
+#define RESIZES_MAX 4
 #define RWLOCK "/rwlock"
 #define LEASES_MAX 3u
 #define LOCKS 3u
 
 struct grantee {
 	struct program program;
+	uint32_t resizes; /* that are unanswered */
 	struct pando_grant *grant;
 	bool again;     /* its option */
 	bool writes;    /* it is a write lock */
@@ -243,6 +246,22 @@ static void on_done(struct pando *handle, int result, void *arg)
 	(void)program_is_told(arg, "resize or revoke", result == PANDO_NO_NODE ? PANDO_OK : result);
 }
 
+static void on_resized(struct pando *handle, int result, void *arg)
+{
+	((struct grantee *)arg)->resizes--;
+	on_done(handle, result, arg);
+}
+
+static void resize(struct grantee *g)
+{
+	int leases = 1 + (int)program_draw(&g->program, LEASES_MAX);
+	if (g->resizes == RESIZES_MAX)
+		return;
+	int rc = pando_semaphore_resize_async(
+		g->program.handle, SEMAPHORE, leases, PANDO_FOREVER, on_resized, g);
+	g->resizes += rc == PANDO_OK;
+}
+
 static void on_fence_checked(struct pando *handle, int result, void *arg)
 {
 	struct grantee *g = arg;
@@ -298,8 +317,7 @@ static void act(struct program *p)
 	uint32_t what = program_all_is_well(p) ? 0 : program_draw(p, 12);
 	if (is_semaphore(g) && fixed_leases(p->sim) == 0 &&
 		(what == 1 || program_node(p, SEMAPHORE "/count", MTREE_NOW) == NULL))
-		(void)pando_semaphore_resize_async(p->handle, SEMAPHORE,
-			1 + (int)program_draw(p, LEASES_MAX), PANDO_FOREVER, on_done, g);
+		resize(g);
 	if (!g->asked && !program_rests(p))
 		ask(g);
 	else if (g->has ? what < 5 : g->asked && what == 5)
