@@ -74,16 +74,20 @@ class Side:
         self.stream = None  # of all watches over gRPC
         self.responses = collections.defaultdict(list)  # on it, by watch id
 
-    def own(self, rank):
-        """Its revision for etcd's. A future one is as far ahead."""
+    def own(self, rank, field=""):
+        """Its revision for etcd's. A future one is as far ahead, but an upper bound has to admit what its own
+        transaction writes, after a gap of any length."""
         known = len(self.revisions) - 1
+        if rank > known and field.startswith("max_"):
+            return 1 << 62
         return rank if rank <= 0 else self.revisions[min(rank, known)] + max(rank - known, 0)
 
     def translate(self, value):
         if isinstance(value, list):
             return [self.translate(part) for part in value]
         if isinstance(value, dict):
-            return {name: self.own(part) if name in REVISIONS else self.translate(part) for name, part in value.items()}
+            return {name: self.own(part, name) if name in REVISIONS else self.translate(part)
+                    for name, part in value.items()}
         return value
 
     def plain(self, message):
