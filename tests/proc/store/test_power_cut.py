@@ -183,7 +183,8 @@ def setup_directory(t, disk, _):
         assert pando("setup", prod, "--new-ca")[0] == pando("setup", prod, "--renew")[0] == 0
 
     def is_revoked():
-        return subprocess.run(["openssl", "verify", "-crl_check", "-CAfile", prod / "hosts/a/ca.crt", "old.crt"],
+        trust_store = prod / "hosts/a/pandod-trust.pem"
+        return subprocess.run(["openssl", "verify", "-crl_check", "-CAfile", trust_store, "old.crt"],
                               capture_output=True, text=True, check=False).stderr.count("certificate revoked") == 1
 
     for words, prepare in ((["setup", prod, "--renew"], deployed), (["setup", prod, "a"], lambda: None),
@@ -196,7 +197,7 @@ def setup_directory(t, disk, _):
             days = "30" if {"revoke", "--new-ca"} & set(words) else "300"
             for name in "admin", "hosts/a/server":
                 t.eq(pando("cert", "check", prod / f"{name}.crt", "--key", prod / f"{name}.key", "--ca",
-                           prod / "hosts/a/ca.crt", "--valid-for", days)[0], 0, f"{name} of {words}, {cut}")
+                           prod / "hosts/a/pandod-trust.pem", "--valid-for", days)[0], 0, f"{name} of {words}, {cut}")
             t.ok("revoke" not in words or is_revoked(), cut)
             t.eq((prod / "ca.crt").read_text().count("BEGIN"), 1 + ("--new-ca" in words), f"CAs, {cut}")
             t.eq(pando("cert", "issue", prod, "next")[0], 0, f"the CA's key, {cut}")
