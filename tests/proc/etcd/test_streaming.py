@@ -331,7 +331,7 @@ def idle_tls_connections(t):
             writer.call(PUT, [(1, b"x")])
             t.eq({connect(server).call(RANGE, ALL).status for _ in range(count - 1)}, {OK}, "all are served")
             t.eq(server.http.metrics()["pando_etcd_connections"], count, "and stay")
-            t.ok(any(writer.call(PUT, [(1, key), (2, value)]).status[0] == EXHAUSTED for key, value in pairs_of(999)),
+            t.ok(any(writer.call(PUT, [(1, key), (2, value)]).status[0] == EXHAUSTED for key, value in pairs_of(2000)),
                  "the tree is filled")
             wait_until(lambda: shed(server) > 0, "the tree to take its memory back")
 
