@@ -30,7 +30,8 @@ SESSIONS = 5
 # Nobody's session expires because the machine stood still.
 TIMEOUT = 3600000
 SETTINGS = {"minSessionTimeout": 4000, "maxSessionTimeout": TIMEOUT, "maxClientCnxns": 0, "enforceQuota": "true",
-            "znode.container.checkIntervalMs": 2147483647}
+            # Without ZooKeeper's limit on their rate, pandod removes containers early once many nodes may be due.
+            "znode.container.checkIntervalMs": 2147483647, "znode.container.maxPerMinute": 10000}
 WRITES = {"create", "create2", "create_container", "create_ttl", "delete", "set", "set_acl", "multi", "close"}
 SHOWN = 20
 
@@ -138,10 +139,16 @@ def null_acl_in_multi(request, pando, real):
     return has_null and all(kind == -1 for kind, _ in pando[3])
 
 
+def descendants_of_empty_path(request, pando, real):
+    """Both take it for the root, which ZooKeeper then counts among its own descendants."""
+    return request[:2] == ("all_children_number", ("",)) and pando[:3] == real[:3] and pando[3] + 1 == real[3]
+
+
 # How pando-protocol(7), or for 3.9 compatibility.md, begins to explain it, and whether a difference is that one.
 ACCEPTED = (
     ("create2 in a multi is answered with type 15", multi_create2),
     ("checkWatches considers only the connection's own watches", check_watches),
+    ("getAllChildrenNumber gives the same count for an empty path", descendants_of_empty_path),
     ("A create with a null ACL list fails a multi with INVALID_ACL", null_acl_in_multi),
 )
 
