@@ -165,6 +165,8 @@ class Connection:
             self.closed = not data
             for event in self.h2.receive_data(data):
                 self._take(event)
+            if self.h2.inbound_flow_control_window < 1 << 29 and not self.closed:
+                self.h2.increment_flow_control_window(1 << 29)
             for stream in self.streams.values():
                 if stream.reads and not self.closed:
                     self.read(stream)
