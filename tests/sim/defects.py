@@ -183,8 +183,6 @@ SERVER_DEFECTS = [
      "srv_ring_after(q->s->config.ring, zxid);", "srv_ring_after(q->s->config.ring, zxid + 1);"),
     ("a replayed change finds only recursive watches", "daemon/core/recent/srv_ring.c",
      "	find_parent(ret, rec.has_parent, r->hash_seed);", "	find_parent(ret, rec.has_parent, r->hash_seed + 1);"),
-    ("who slept through its session is told of a lock that it had once", "recipes/grant.c",
-     "	if (pando_session_left(g->client) == 0) {", "	if (false) {"),
     ("a waiter takes the lock when the two before it have gone, though there are more", "recipes/rc_claim.c",
      "k->more_ahead || replaced", "replaced"),
     ("a waiter takes the lock when one of the two before it has gone", "recipes/rc_claim.c",

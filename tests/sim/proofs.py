@@ -61,6 +61,8 @@ REGRESSIONS = [
     (scenario("rejected-member"), "still believes", "a refused connection passes for a dead member"),
     (scenario("replaced-member"), "still believes", "a replacement takes its predecessor for dead"),
     (scenario("stalled-holder"), "is not told", "a holder is told of its loss only once its connection fails"),
+    (scenario("paused-waiter"), "gets the lock after", "who slept through its session is told of a lock that it had",
+     "recipes/grant.c", "\tif (pando_session_left(g->client) == 0) {", "\tif (false) {"),
     (scenario("stalled-links"), "net_has_stall", "a connection is trusted while its peer is heard"),
     (Runs("tests/sim/sim_table", [["late_removal"]], True), "late_removal",
      "recipes: the end of an old round hits the next one", "recipes/barrier.c",

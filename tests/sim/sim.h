@@ -477,6 +477,8 @@ void holder_end(struct sim_client *c);
 void holder_act(struct sim_client *c);
 /* Sends a read, and keeps what it holds. */
 void holder_read(struct sim_client *c);
+/* Drops the lock, and asks for it at once. */
+void holder_ask_again(struct sim_client *c);
 void holder_received(struct sim_client *c, struct rt_slice bytes);
 void holder_lost(struct sim_client *c);
 int64_t holder_session(const struct sim_client *c);

@@ -85,6 +85,8 @@ static void taken(struct sim_client *c)
 		if (&sim->clients[i] != c && believes(&sim->clients[i]))
 			sim_fail(sim, "client %u gets the lock that client %u has", c->id, i);
 	loop_enter(c);
+	if (pando_session_left(h->client) == 0)
+		sim_fail(sim, "client %u gets the lock after its session's time has run out", c->id);
 	int64_t fence = pando_grant_fence(h->lock);
 	if (fence <= sim->check.fence)
 		sim_fail(sim, "client %u gets the lock with number %lld, after %lld", c->id,
@@ -174,6 +176,14 @@ void holder_act(struct sim_client *c)
 	} else {
 		(void)pando_grant_ask(h->lock); /* perhaps it waits already */
 	}
+}
+
+void holder_ask_again(struct sim_client *c)
+{
+	loop_enter(c);
+	c->holder->has = false;
+	pando_grant_drop(c->holder->lock);
+	(void)pando_grant_ask(c->holder->lock);
 }
 
 void holder_read(struct sim_client *c)

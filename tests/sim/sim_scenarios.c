@@ -497,6 +497,26 @@ static void stalled_holder(struct sim *sim)
 	await_expiry(c);
 }
 
+/* A program stands still for longer than its session lasts, at each moment of taking a lock. So once it wakes up to the
+ * reply which says that the lock is its own. */
+static void paused_waiter(struct sim *sim)
+{
+	struct sim_client *c = hold_at_follower(sim);
+	c->unreachable = 0;
+	bool was_taken = false;
+	for (int64_t after_us = 0; !was_taken; after_us += MS / 4) {
+		sim_after(sim, &c->act, PATIENCE_US);
+		holder_ask_again(c);
+		pass(sim, after_us);
+		was_taken = holder_has_lock(c);
+		client_pause(c, c->timeout_ms * MS * 2);
+		sim_after(sim, &c->act, PATIENCE_US);
+		pass(sim, c->timeout_ms * MS * 2 + SECOND);
+		sim_after(sim, &c->act, 0);
+		AWAIT(sim, holder_has_lock(c));
+	}
+}
+
 /* One direction of a link, and then all. */
 static void stalled_links(struct sim *sim)
 {
@@ -663,6 +683,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "replaced-member", replaced_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "stalled-holder", stalled_holder, 3, 3, 1, SCENARIO_PLAIN },
+	{ "paused-waiter", paused_waiter, 3, 3, 1, SCENARIO_PLAIN },
 	{ "renewal-in-stall", renewal_in_stall, 3, 3, 2, SCENARIO_KEYS },
 	{ "renewal-at-old-leader", renewal_at_old_leader, 3, 3, 2, SCENARIO_KEYS },
 	{ "renewal-at-new-leader", renewal_at_new_leader, 3, 3, 2, SCENARIO_KEYS },
