@@ -62,7 +62,7 @@ test('sim table', sim_table_exe, timeout: 900, priority: 1)
 # Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
-    'rejected-member', 'replaced-member', 'stalled-holder', 'stalled-links', 'failed-snapshot',
+    'rejected-member', 'replaced-member', 'stalled-holder', 'paused-waiter', 'stalled-links', 'failed-snapshot',
     'renewal-in-stall', 'renewal-at-old-leader', 'renewal-at-new-leader', 'renewal-after-revocation',
     'backdated-snapshot', 'slow-leader', 'all-slow', 'power-failure', 'full-disk', 'clock-jump', 'recipes',
     'bad-disks', 'hung-followers', 'hung-state-files', 'saturated-disks', 'all-stall', 'small-member', 'reconfigs']
