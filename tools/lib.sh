@@ -119,6 +119,16 @@ need_packages() {
 # compiler NAME: the value for CC. meson finds ccache by itself only while CC is unset.
 compiler() { if command -v ccache >/dev/null; then say "ccache $1"; else say "$1"; fi; }
 
+# has_options FOLDER OPTION...: whether meson has recorded each -DNAME=VALUE for that build. meson configure makes ninja
+# regenerate the build and link the server again, even if nothing changes.
+has_options() {
+	local option
+	for option in "${@:2}"; do
+		option=${option#-D}
+		grep -qsxFe "${option/=/ = }" "$1/meson-private/cmd_line.txt" || return
+	done
+}
+
 # set_up FOLDER [MESON OPTIONS]: sets the build folder up when it is new, and changes its options when
 # some are given. CC counts when it is new.
 set_up() {
@@ -126,7 +136,7 @@ set_up() {
 	shift
 	if [[ ! -f $dir/build.ninja ]]; then
 		meson setup "$dir" "$@"
-	elif (($# > 0)); then
+	elif ! has_options "$dir" "$@"; then
 		meson configure "$dir" "$@"
 	fi
 }
@@ -141,7 +151,7 @@ build_in() {
 set_up_sanitized() {
 	local sanitizers=$1 checks=false
 	[[ $1 == address ]] && sanitizers=address,undefined checks=${2:-true}
-	CC=$(compiler clang) CC_LD=lld set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false \
+	CC=$(compiler clang) CC_LD=lld set_up "build-$1" -Dwerror=true "-Db_sanitize=$sanitizers" -Db_lundef=false \
 		"-Dchecks=$checks" -Doptimization=1 -Dc_args=-gline-tables-only
 }
 build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
