@@ -60,7 +60,7 @@ sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_script
 test('sim table', sim_table_exe, timeout: 900, priority: 1)
 
 # Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
-test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
+test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: ['big', 'slow'], timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
     'rejected-member', 'replaced-member', 'stalled-holder', 'paused-waiter', 'stalled-links', 'failed-snapshot',
     'renewal-in-stall', 'renewal-at-old-leader', 'renewal-at-new-leader', 'renewal-after-revocation',
