@@ -32,6 +32,8 @@ ACCEPTED = {
     "negative revision": "In a transaction etcd can take a negative revision for compacted. Elsewhere it means now.",
     "written twice": "If a transaction changes a key twice, the second event's prev_kv is the first's pair in pandod, "
                      "and the pair before the transaction in etcd.",
+    "keeps what it deleted": "etcd panics if a put keeps the value or lease of a key that its transaction has deleted. "
+                             "pandod refuses the transaction.",
     "newer gateway": "Debian builds 3.5 with a later gateway, whose errors lack `error` and have 400 in place of 412.",
     "events at the compaction": "etcd forgets the deletions and previous values of the revision that it compacts at.",
 }
@@ -62,6 +64,12 @@ def reads_past_and_writes(txn):
     every = list(operations(txn))
     return (any(kind in ("request_put", "request_delete_range") for kind, _ in every)
             and any(kind == "request_range" and fields.get("revision", 0) > 0 for kind, fields in every))
+
+
+def keeps_what_it_deletes(txn):
+    every = list(operations(txn))
+    kept = [fields["key"] for _, fields in every if fields.get("ignore_value") or fields.get("ignore_lease")]
+    return any(kind == "request_delete_range" and covers(span, key) for kind, span in every for key in kept)
 
 
 class Side:
@@ -268,6 +276,9 @@ class Comparison:
             self.t.ok("error" in pando, "a past revision in a write: %.500r" % pando)
             self.accept("past in write")
             return
+        if "etcdserver: key not found" in pando.get("error", ()) and keeps_what_it_deletes(fields):
+            self.accept("keeps what it deleted")
+            return
         etcd = self.etcd.call(api, name, fixed)
         if api == "gateway" and "error" in etcd and "error" in pando and etcd["error"][-1] is None:
             self.accept("newer gateway")
@@ -392,6 +403,10 @@ def edges(t, api):
                 ("Put", {"key": b"/large", "value": b"z" * 1573000}), ("Range", {"key": b"/large"}),
                 ("DeleteRange", {"key": b"/large"})):
             c.request(api, name, fields)
+        if not t.options.etcd:
+            c.request(api, "Put", {"key": b"a"})
+            c.request(api, "Txn", {"success": [{"request_delete_range": EVERYTHING}, put(b"a", ignore_value=True)]})
+            c.request(api, "DeleteRange", {**EVERYTHING, "prev_kv": True})
         c.finish()
         c.watch(api, {**EVERYTHING, "prev_kv": True})
         lease_expires(c, api)
