@@ -196,8 +196,9 @@ def setup_directory(t, disk, _):
                 t.eq(status, 0, f"{cut}, and a repeat that said {text!r}")
             days = "30" if {"revoke", "--new-ca"} & set(words) else "300"
             for name in "admin", "hosts/a/server":
-                t.eq(pando("cert", "check", prod / f"{name}.crt", "--key", prod / f"{name}.key", "--ca",
-                           prod / "hosts/a/pandod-trust.pem", "--valid-for", days)[0], 0, f"{name} of {words}, {cut}")
+                for ca in "ca.crt", "pandod-trust.pem":
+                    t.eq(pando("cert", "check", prod / f"{name}.crt", "--key", prod / f"{name}.key", "--ca",
+                               prod / "hosts/a" / ca, "--valid-for", days)[0], 0, f"{name}, {ca} of {words}, {cut}")
             t.ok("revoke" not in words or is_revoked(), cut)
             t.eq((prod / "ca.crt").read_text().count("BEGIN"), 1 + ("--new-ca" in words), f"CAs, {cut}")
             t.eq(pando("cert", "issue", prod, "next")[0], 0, f"the CA's key, {cut}")
