@@ -854,6 +854,8 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 	plan_wake(n, now_ms);
 }
 
+void node_applied_many(struct node *n, int64_t now_ms) { raft_applied_many(n->raft, now_ms); }
+
 static void publish_replacement(
 	const struct node *n, const struct feed_mark *mark, struct feed_batch *fb)
 {

@@ -230,6 +230,8 @@ uint64_t node_ready(const struct node *n);
 int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_err *ret_err);
 /* After the lock is let go: sessions opened and closed reach the clock, entries their end. */
 void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms);
+/* When all the work on a batch of more than LIMIT_APPLY_CHANGES is done: see raft_applied_many. */
+void node_applied_many(struct node *n, int64_t now_ms);
 
 /* The state that another server sent, loaded from its file, takes this one's place; state file and log are of
  * its index, durably. fb, cleared, gets the one change that tells of it. The caller holds the tree's lock, and

@@ -310,6 +310,9 @@ uint64_t raft_committed(const struct raft *r);
 const struct raft_entry *raft_entry_at(const struct raft *r, uint64_t index);
 /* Everything up to index is applied; entries that nobody needs are let go. */
 void raft_applied(struct raft *r, uint64_t index);
+/* Since the last tick, this server has been applying very many changes, as a small entry can demand. The other members
+ * have the same work, so their silence is no reason for an election. */
+void raft_applied_many(struct raft *r, int64_t now_ms);
 
 /* entry_members of the newest entry that names them, committed or not. */
 struct rt_slice raft_members(const struct raft *r);

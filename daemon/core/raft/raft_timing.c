@@ -111,18 +111,31 @@ void timing_new_term(struct raft *r)
 
 /* The leader sends no heartbeats while it applies a large entry, and its log is busy for long. Every member that has
  * the entry allows for that, until some time after it has applied the entry itself. */
-void timing_note_entry(struct raft *r, uint32_t bytes)
+static void allow(struct raft *r, int64_t ms)
 {
 	struct raft_timing *t = &r->timing;
-	if (r->config.large_bytes == 0 || bytes < r->config.large_bytes || r->peer_count == 0)
+	if (r->peer_count == 0)
 		return;
-	if (t->allowance_ms < bytes / LARGE_BYTES_PER_MS)
-		t->allowance_ms = bytes / LARGE_BYTES_PER_MS;
+	if (t->allowance_ms < ms)
+		t->allowance_ms = ms;
 	t->large_index = r->log.last;
 	t->large_unapplied_ms = r->now_ms;
 	update(r);
 	if (r->role == RAFT_FOLLOWER)
 		election_later(r);
+}
+
+void timing_note_entry(struct raft *r, uint32_t bytes)
+{
+	if (r->config.large_bytes != 0 && bytes >= r->config.large_bytes)
+		allow(r, bytes / LARGE_BYTES_PER_MS);
+}
+
+/* The allowance runs from the last tick, so half of it has passed. The other half is for slower members. */
+void raft_applied_many(struct raft *r, int64_t now_ms)
+{
+	if (now_ms - r->now_ms > r->config.heartbeat_ms)
+		allow(r, 2 * (now_ms - r->now_ms));
 }
 
 void raft_forwarding(struct raft *r, uint32_t bytes) { timing_note_entry(r, bytes); }

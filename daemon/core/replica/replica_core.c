@@ -88,6 +88,8 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 		node_applied(r->node, b, now_ms(r));
 	if (!is_swap)
 		r->hooks.store_batch(r->arg, b);
+	if (b->change_count > LIMIT_APPLY_CHANGES)
+		node_applied_many(r->node, now_ms(r));
 }
 
 /* Bounded, since a start may leave very many entries, and the other members must hear from this one meanwhile. */

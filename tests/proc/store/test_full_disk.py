@@ -171,14 +171,9 @@ class Filler:
 
 
 def writes_resume(server):
-    def creates(path):
-        # On a busy machine, applying a large removal can outlast the tests' short election timeout.
-        with contextlib.suppress(Closed), server.client() as client:
-            return client.err("create", path, b"n" * 20000) in (OK, NODEEXISTS)
-        return False
-
-    for n in range(10):
-        wait(lambda: creates("/new%d" % n), "writes to resume")
+    with server.client() as client:
+        for n in range(10):
+            wait(lambda: client.err("create", "/new%d" % n, b"n" * 20000) in (OK, NODEEXISTS), "writes to resume")
 
 
 def refill(t, servers, member):

@@ -167,6 +167,29 @@ TEST(test_the_leader_has_time_to_apply_it)
 	ck_assert_int_eq(status(follower).election_ms, ELECTION_MS);
 }
 
+/* One of the two takes two seconds, and the other four. */
+TEST(test_both_have_time_for_an_entry_with_many_changes, .to = 2)
+{
+	uint32_t quick = _i == 0 ? leader : follower;
+	for (uint32_t id = 0; id < 2; id++)
+		raft_applied(rafts[id], raft_committed(rafts[id]));
+	now_ms += 2000;
+	raft_applied_many(rafts[quick], now_ms);
+	for (int64_t end_ms = now_ms + 2000; now_ms < end_ms; now_ms += STEP_MS)
+		raft_tick(rafts[quick], now_ms, 0);
+	raft_applied_many(rafts[1 - quick], now_ms);
+	for (int64_t end_ms = now_ms + 20000; now_ms < end_ms; run(STEP_MS))
+		ck_assert(status(leader).role == RAFT_LEADER && status(follower).has_leader);
+	ck_assert_int_eq(status(leader).election_ms, ELECTION_MS);
+	ck_assert_int_eq(status(follower).election_ms, ELECTION_MS);
+}
+
+TEST(test_many_changes_in_a_short_time_leave_the_timeout_alone)
+{
+	raft_applied_many(rafts[follower], now_ms + 50);
+	ck_assert_int_eq(status(follower).election_ms, ELECTION_MS);
+}
+
 /* Its disk writes a MiB in a step, as the follower's might, but has that many MiB waiting. */
 TEST(test_a_long_backlog_does_not_make_the_disk_look_slow, .to = 2)
 {
