@@ -289,8 +289,8 @@ def run_side_by_side(names, jobs):
 
 def add_options(cases, parser):
     memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30
-    parser.add_argument("--jobs", type=int, default=max(1, min(4 * len(os.sched_getaffinity(0)), memory_gib // 2)),
-                        help="cases at a time; each takes a quarter of a core and 1 GiB")
+    parser.add_argument("--jobs", type=int, default=max(1, min(2 * len(os.sched_getaffinity(0)), memory_gib // 2)),
+                        help="cases at a time; each takes up to half a core and 1 GiB")
     parser.add_argument("--case", choices=cases, help="run exactly this one, and show its progress")
 
 
