@@ -397,6 +397,7 @@ def restoring_on_a_new_install(t, k):
             k.eventually(*commands_in(notes))
             k.must("helm uninstall pando; kubectl delete pvc --all")
             without_release(restore_by_hand, t, k)
+            applications.restart_kazoo()
         k.wait_for_voters(3)
         applications.hand_over()
 

@@ -457,6 +457,11 @@ class Applications(contextlib.ExitStack):
         for application in self.writer, *self.caches:
             application.restart()
 
+    def restart_kazoo(self):
+        """It stops connecting for good when none of the servers' names resolves."""
+        self.writer.restart()
+        self.caches[1].restart()
+
     def mark(self):
         """Stands for the writes that have been acknowledged so far."""
         return len(self.writer.acknowledged())
