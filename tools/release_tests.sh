@@ -76,7 +76,7 @@ run_stage() {
 			resume_tests "$gcc_build" "$(nproc)" --suite={jars,apps}
 			;;
 		lint) BUILD=$gcc_build resume_step tools/lint ;;
-		address) sanitized_stage "${ADDRESS_TESTS[@]}" --no-suite=quick ;;
+		address) sanitized_stage "${ADDRESS_TESTS[@]}" --no-suite=asan "${waiting_tests[@]}" ;;
 		thread) sanitized_stage "${THREAD_TESTS[@]}" ;;
 		bad-days) resume_step measure_bad_days ;;
 		esac

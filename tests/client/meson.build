@@ -7,7 +7,7 @@ client_transactions_exe = executable('client_transactions', 'transactions.c', de
 client_calls = [files('test_calls.py'), client_transactions_exe, client_calls_exe, client_memory_exe]
 client_env = environment({'PANDO_PANDOD': pandod_exe.full_path()})
 test('client-calls', debian_python, args: client_calls, env: client_env, depends: pandod_exe,
-  suite: ['quick', 'fast', 'client'], timeout: 600)
+  suite: ['quick', 'fast', 'client', 'asan'], timeout: 600)
 test('client-threads', debian_python, args: [files('test_calls.py'), '--threads', client_calls_exe], env: client_env,
   depends: pandod_exe, suite: ['fast', 'client', 'tsan'], timeout: 600)
 test('client-calls-zookeeper', debian_python, args: client_calls + '--zookeeper', env: client_env,
@@ -20,7 +20,7 @@ client_versions = [files('test_calls.py'), '--older', client_versions_exe]
 test('client-versions', debian_python, args: client_versions, env: client_env, depends: pandod_exe,
   suite: ['fast', 'client'], timeout: 600)
 test('client-versions-zookeeper', debian_python, args: client_versions + '--zookeeper', env: client_env,
-  suite: ['fast', 'client', 'interop', 'jars'], timeout: 600)
+  suite: ['fast', 'client', 'interop', 'jars', 'slow'], timeout: 600)
 
 # Writes whose answers are lost: each comes many times, too often for builds that walk the whole tree at every step.
 client_once_exe = executable('client_once', 'once.c', dependencies: [pando_dep, threads_dep], build_by_default: false)
@@ -44,7 +44,7 @@ client_holder_exe = executable('client_holder', 'holder.c', dependencies: recipe
 test('client-lease', debian_python, args: [files('test_lease.py'), client_holder_exe], env: client_env,
   depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
 test('client-lease-zookeeper', debian_python, args: [files('test_lease.py'), client_holder_exe, '--zookeeper'],
-  suite: ['fast', 'client', 'interop', 'jars'], timeout: 600)
+  suite: ['fast', 'client', 'interop', 'jars', 'slow'], timeout: 600)
 
 # Names with several addresses, and name servers that fail.
 fake_names = shared_module('fake_names', 'fake_names.c', name_prefix: '', override_options: ['b_sanitize=none'],
@@ -87,7 +87,7 @@ client_history_exe = executable('client_history', 'history.c', dependencies: [pa
   include_directories: root_inc, build_by_default: false)
 history_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path(),
   'PANDO_CLIENT_HISTORY': client_history_exe.full_path()}
-foreach name, suites : {'commands': ['quick'], 'load': ['big'], 'model': ['big'], 'undo': []}
+foreach name, suites : {'commands': ['quick'], 'load': ['big'], 'model': ['big', 'slow'], 'undo': []}
   test('history-' + name, debian_python, args: files('../proc/history/test_history_@0@.py'.format(name)),
   env: history_env,
     depends: [pandod_exe, pando_exe, client_history_exe], suite: ['fast', 'client'] + suites, timeout: 600)

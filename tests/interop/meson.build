@@ -40,7 +40,7 @@ test('go-client', debian_python, args: [files('test_go_client.py')], env: go_env
   suite: ['fast', 'interop'], timeout: 600)
 
 test('leaders', debian_python, args: [files('test_leaders.py')], env: tool_env + go_env,
-  depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 attached_env = tool_env + go_env + {'PANDO_SCHEDULER': recipes_examples[1].full_path()}
 attached_depends = [pandod_exe, pando_exe, recipes_examples[1]]
 
@@ -70,7 +70,7 @@ test('million', debian_python, args: [files('test_million.py')], env: tool_env, 
 
 # The pando command, with ZooKeeper as its server.
 test('tool-zookeeper', debian_python, args: [files('../proc/command/test_tool.py'), '--zookeeper'],
-  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 
 test('scheduling-zookeeper', debian_python, args: [files('../proc/command/test_scheduling.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
@@ -96,7 +96,7 @@ if with_sasl
     env: tool_env + {'PANDO_SLOW_EXIT': slow_exit.full_path()},
     suite: ['fast', 'interop', 'jars'], timeout: 600)
   test('every-login', debian_python, args: [files('test_every_login.py')], env: tool_env,
-    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'slow'], timeout: 600)
   test('refused', debian_python, args: [files('test_refused.py')], env: tool_env, depends: [pandod_exe],
     suite: ['fast', 'interop'], timeout: 900)
   test('confined', debian_python, args: [files('test_confined.py')], env: tool_env, depends: [pandod_exe, pando_exe],

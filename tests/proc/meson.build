@@ -31,7 +31,7 @@ an_hour = ['--rounds', '5', '--seconds', '3600']
 
 # Name: script, its suites (docs/internals/testing.md), and its arguments.
 proc_tests = {
-  'behaviour': ['zookeeper/test_behaviour.py', ['quick']],
+  'behaviour': ['zookeeper/test_behaviour.py', ['quick', 'asan']],
   'children-pages': ['zookeeper/test_children_pages.py', ['threads']],
   'crowd': ['zookeeper/test_crowd.py', ['tsan', 'alone']],
   'end-session': ['zookeeper/test_end_session.py'],
@@ -43,14 +43,14 @@ proc_tests = {
 
   'configuration': ['server/test_configuration.py'],
   'daemon': ['server/test_daemon.py', ['threads']],
-  'memory': ['server/test_memory.py', ['big']],
+  'memory': ['server/test_memory.py', ['big', 'slow']],
   'memory-cgroup': ['server/test_cgroup.py', ['long']],
   'socket-memory': ['server/test_socket_memory.py'],
   'special-files': ['server/test_special_files.py'],
 
   'backup': ['store/test_backup.py', ['quick', 'threads']],
   'backup-command': ['store/test_backup_command.py', ['threads']],
-  'restore-script': ['store/test_restore_script.py', ['big']],
+  'restore-script': ['store/test_restore_script.py', ['big', 'slow']],
   'restore-script-all': ['store/test_restore_script.py', ['long'], ['--all']],
   'disks': ['store/test_disks.py', [], bad_disk],
   'disks-mounts': ['store/test_disks.py', [], ['--mounts']],
@@ -83,7 +83,7 @@ proc_tests = {
   'members': ['ensemble/test_members.py', ['threads']],
   'middleboxes': ['ensemble/test_middleboxes.py', ['big']],
   'own-name': ['ensemble/test_own_name.py', ['big']],
-  'reconfig': ['ensemble/test_reconfig.py', ['quick']],
+  'reconfig': ['ensemble/test_reconfig.py', ['quick', 'asan']],
   'snapshots': ['ensemble/test_snapshots.py', ['big']],
   'timeouts': ['ensemble/test_timeouts.py', ['big']],
 
@@ -95,7 +95,7 @@ proc_tests = {
   'secrets': ['security/test_secrets.py', ['quick']],
   'secrets-at-rest': ['security/test_secrets_at_rest.py', ['big']],
   'tenants': ['security/test_tenants.py', ['threads']],
-  'tls': ['security/test_tls.py', ['quick']],
+  'tls': ['security/test_tls.py', ['quick', 'asan']],
   'tls-peers': ['security/test_tls_peers.py'],
   'tls-trust': ['security/test_tls_trust.py'],
 
@@ -105,7 +105,7 @@ proc_tests = {
   'history-inspect': ['history/test_history_inspect.py'],
   'undo': ['history/test_undo.py'],
   'undo-ids': ['history/test_undo_ids.py', [], bad_disk],
-  'undo-live': ['history/test_undo_live.py', ['quick']],
+  'undo-live': ['history/test_undo_live.py', ['quick', 'asan']],
   'undo-whole': ['history/test_undo_whole.py'],
   'undo-whole-full': ['history/test_undo_whole.py', ['long'], ['--full', '--writes', '360000']],
   'history-purge': ['history/test_history_purge.py', ['quick']],
@@ -124,7 +124,7 @@ proc_tests = {
   'edit-find': ['command/test_edit_find.py', ['quick']],
   'install-here': ['command/test_install_here.py', ['big', 'slow']],
   'install-here-all': ['command/test_install_here.py', ['long'], ['--all']],
-  'install-members': ['command/test_install_members.py', ['big']],
+  'install-members': ['command/test_install_members.py', ['big', 'slow']],
   'install-members-adopted': ['command/test_install_members.py', ['long'], ['--adopted']],
   'like-flock': ['command/test_like_flock.py', ['big']],
   'lock-safety': ['command/test_lock_safety.py', ['big']],
@@ -139,7 +139,7 @@ proc_tests = {
   'setup-power-cut': ['command/test_setup_power_cut.py', ['long'], ['--all']],
   'setup-secure': ['command/test_setup_pull.py', ['long'], ['--long']],
   'setup': ['command/test_setup.py', ['quick'], with_etcd ? [] : ['--no-etcd']],
-  'shell': ['command/test_shell.py', ['quick']],
+  'shell': ['command/test_shell.py', ['quick', 'asan']],
   'supervisor': ['command/test_supervisor.py'],
   'tool': ['command/test_tool.py', ['quick']],
   'tool-input': ['command/test_tool_input.py', ['big']],
@@ -151,10 +151,10 @@ proc_tests = {
 
   'consul-listings': ['consul/test_consul_listings.py', []],
   'spring': ['v1/test_spring.py', ['quick']],
-  'consul-port': ['consul/test_consul_port.py', ['quick', 'threads']],
+  'consul-port': ['consul/test_consul_port.py', ['quick', 'threads', 'asan']],
 
   'http-doctor': ['monitoring/test_doctor.py', ['quick']],
-  'http-monitoring': ['monitoring/test_monitoring.py', ['quick', 'threads']],
+  'http-monitoring': ['monitoring/test_monitoring.py', ['quick', 'threads', 'asan']],
   'http-probes': ['monitoring/test_probes.py', ['quick']],
 }
 # These mostly wait, so they run side by side.
@@ -170,7 +170,7 @@ if with_sasl
 endif
 if with_etcd
   proc_tests += {
-    'etcd-port': ['etcd/test_etcd_port.py', ['quick', 'threads']],
+    'etcd-port': ['etcd/test_etcd_port.py', ['quick', 'threads', 'asan']],
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
     'callers': ['security/test_callers.py'],
     'revocation': ['security/test_revocation.py', ['threads']],

@@ -57,9 +57,10 @@ sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_script
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
   dependencies: [client_core_dep, replica_dep],
   include_directories: [root_inc, client_inc, recipes_inc], build_by_default: false)
-test('sim table', sim_table_exe, timeout: 900, priority: 1)
+# .ci/run runs it under ASan only.
+test('sim table', sim_table_exe, suite: 'slow', timeout: 900, priority: 1)
 
-# Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
+# Under ASan, .ci/run runs the first 10 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: ['big', 'slow'], timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
     'rejected-member', 'replaced-member', 'stalled-holder', 'paused-waiter', 'stalled-links', 'failed-snapshot',
@@ -73,7 +74,7 @@ test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',
   timeout: 300)
 
-# Runs that nobody has seen yet: .ci/run has 300 short ones beside its other tests, these are long ones.
+# Runs that nobody has seen yet: .ci/run has 100 short ones beside its other tests, these are long ones.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
   test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
