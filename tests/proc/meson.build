@@ -136,7 +136,6 @@ proc_tests = {
   'setup-adopted-secure': ['command/test_setup_adopted.py', ['long'], ['--long']],
   'setup-released': ['command/test_setup_released.py', ['big']],
   'setup-pull': ['command/test_setup_pull.py', ['big', 'slow']],
-  'setup-power-cut': ['command/test_setup_power_cut.py', ['long'], ['--all']],
   'setup-secure': ['command/test_setup_pull.py', ['long'], ['--long']],
   'setup': ['command/test_setup.py', ['quick'], with_etcd ? [] : ['--no-etcd']],
   'shell': ['command/test_shell.py', ['quick', 'asan']],
@@ -160,6 +159,10 @@ proc_tests = {
 # These mostly wait, so they run side by side.
 foreach part : ['1', '2', '3']
   proc_tests += {'ensemble-' + part: ['ensemble/test_ensemble.py', ['big'], bad_disk + ['--part', part + '/3']]}
+endforeach
+foreach part : range(8)
+  proc_tests += {'setup-power-cut-@0@'.format(part): ['command/test_setup_power_cut.py', ['long'],
+    ['--all', '--parts', '8', '--part', part.to_string()]]}
 endforeach
 foreach group : ['snapshot', 'slow disk', 'distant leader', 'narrow links', 'stranded']
   proc_tests += {
