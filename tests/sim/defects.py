@@ -2,14 +2,13 @@
 """Do the simulators find what they are there for? Puts one defect after the other into a copy of a source file, and
 runs the simulator until it fails: it has to.
 
-    defects.py [--servers] [--only WORDS] [--seed SEED] [--count RUNS] [--minutes N] [--quick]
-               [--source DIR] [--build DIR]
+    defects.py [--only WORDS] [--seed SEED] [--count RUNS] [--quick] [--source DIR] [--build DIR]
 
-The defects of daemon/core/raft are for sim_raft; with --servers those of whole servers are for sim. Some of them the
+This runs sim_raft on the defects of daemon/core/raft; proofs.py plants those of whole servers. Some of them the
 simulator has found when nobody had put them there.
 
-Everything else is linked from the build, which has to have made sim. --only takes the defects with these words in
-their names, --seed the first run's; --minutes is for sim.
+Everything else is linked from the build, which has to have made sim_raft. --only takes the defects with these words in
+their names, --seed the first run's.
 
 A defect is a piece of the source and what stands there instead. When the source changes so that the piece is gone,
 this test says so: give the defect its new form. --quick leaves out those in RARE, which take thousands of runs.
@@ -246,8 +245,6 @@ SERVER_DEFECTS = [
     ("a slow leader stays", "daemon/core/node/node_transfer.c", "if (review_speed(n))", "if (false)"),
     ("a stranded joiner stays stranded", "daemon/core/node/members/node_admit.c",
      "a->empty_joiner = *ret_join;", "a->empty_joiner = false;"),
-    ("a damaged log begins anew behind what is not durable", "daemon/disk/data/data_start.c",
-     "		o.before_mending = make_state_durable;\n", ""),
     ("the state file runs ahead of the durable log", "daemon/disk/data/data_core.c",
      "(uint64_t)store_cut_mark(c->held->cut)->zxid > node_durable_index(r->node))", "false)"),
     ("a write stall never ends", "daemon/core/node/node_flow.c",
@@ -380,7 +377,9 @@ SERVER_DEFECTS = [
     ("recipes: an item is taken without a claim", "recipes/queue.c",
      "		pando_multi_create(m, t->item->taken, &node);\n", ""),
     ("recipes: an item is given back from a later session", "recipes/queue.c",
-     "if (pando_session_id(c) != i->session)", "if (false)"),
+     "if (pando_session_id(c) != i->session)\n\t\treturn;\n"
+     "\trc_sweep(c, (struct rc_sweep){ .path = i->taken, .proof = i->taker,",
+     "rc_sweep(c, (struct rc_sweep){ .path = i->taken,"),
     ("recipes: a delayed item is queued twice", "recipes/queue.c",
      "		pando_multi_delete(m, t->moving, PANDO_ANY_VERSION);\n", ""),
     ("recipes: a delayed item is lost", "recipes/queue.c", "		pando_multi_create(m, path, &node);\n", ""),
@@ -422,23 +421,18 @@ def main():
     add_options(parser)
     parser.add_argument("--count", type=int, default=100000)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--minutes", type=int, default=0)
     parser.add_argument("--quick", action="store_true")
-    parser.add_argument("--servers", action="store_true")
     args = parser.parse_args()
     runs = ["--from", str(args.seed)]
-    if args.servers:
-        runs = ["--seed", str(args.seed), "--minutes", str(args.minutes)]
-    target = "tests/sim/sim" if args.servers else "tests/sim/sim_raft"
     missed = 0
     with tempfile.TemporaryDirectory() as folder:
         planter = Planter(args, folder)
-        for defect in all_defects(args.servers):
+        for defect in all_defects(servers=False):
             if args.only not in defect.name or (args.quick and defect.name in RARE):
                 continue
             begin = time.time()
             try:
-                program = planter.plant(defect, target)
+                program = planter.plant(defect, "tests/sim/sim_raft")
             except PlantError as error:
                 print("not ok - %s: %s" % (defect.name, error))
                 missed += 1

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Shows that checks can fail: plants a defect for each, and requires that very check to report it.
 
-    proofs.py regressions|invariants [--quick] [--only PATTERN] [--source DIR] [--build DIR]
+    proofs.py regressions|invariants|defects [--quick] [--only PATTERN] [--source DIR] [--build DIR]
 
 regressions  puts back the bugs that random runs have found. The scripted test of each must fail.
 invariants   breaks each invariant of invariants.md. Seeds are tried in order, and a run that another check ends
              first does not count. --quick breaks only those that every seed must show, and checks that the others
              still fit the source and that the page lists no invariant without a proof.
+defects      plants the other defects of whole servers in defects.py. Any check of a random run may report one.
 
 The build must have made the programs. --only selects by the names of defects.
 """
@@ -387,6 +388,59 @@ INVARIANTS = {
     ],
 }
 
+# Random runs seldom find these defects of defects.py.
+SCRIPTED = [
+    (unit("test_db"), "not ok.*restart_after_a_failed_sync",
+     "what a failed sync has left of the state file is believed"),
+    (unit("test_forward"), "not ok.*old_writes_before_new", "a deposed leader's newest writes come before older ones"),
+    (unit("test_node_sessions"), "not ok.*while_no_client_can_connect",
+     "a new leader goes on with the deadlines that it had"),
+    (unit("test_node_ensemble"), "not ok.*may_have_heard_anybody", "who is given a state forgets whom it has heard"),
+    (unit("test_admit_restart"), "not ok.*another_directory",
+     "a member that was away refuses one that was wiped meanwhile"),
+    (unit("test_log"), "not ok.*mark_once", "an orderly stop leaves the last batch unconfirmed"),
+    (unit("test_log"), "not ok.*lost_end", "the last mark shares its sector with what it confirms"),
+    (unit("test_server_grace"), "not ok.*close_by_the_server",
+     "grace: it begins when the server closes the connection, too"),
+    (unit("test_client_grace"), "not ok.*longer_lease", "grace: it cuts an older server's promise short"),
+    (scenario("stalled-holder"), "is not told", "grace: a holder notices its end only while disconnected"),
+    (Runs("tests/sim/sim_table", [["consumer"]], True), "is_served",
+     "recipes: a consumer sleeps through the creation of its queue"),
+]
+
+# Seeds that have found a rare defect. The search begins there, and goes on if a change has given them other runs.
+FIRST_SEEDS = {
+    "a server that was started again says that it heard nobody": 591,
+    "the leader forgets that who is cut off still answers": 155,
+    "a server that is not heard believes in its leader": 1393,
+    "entries are acknowledged before they are durable": 140,
+    "a recursive delete goes by the order of siblings": 41,
+    "a silent client is not cut before its session ends": 304,
+    "a waiter takes the lock when the two before it have gone, though there are more": 20,
+    "the log goes on behind a new state as if it were the old one": 30,
+    "a new leader writes entries for older programs": 42,
+    "what a full disk did not take is forgotten when the file is cut": 159,
+    "a torn end of the log is accepted": 99,
+    "a stranded joiner stays stranded": 189,
+    "a write stall never ends": 260,
+    "a member that missed a change cannot answer the new leader": 155,
+    "a wiped server ignores a caller that its file does not name": 251,
+    "an ensemble id is taken over for a second history": 131,
+    "db.autocreate=false is not obeyed": 155,
+    "grace: the client counts from the answer to its ping": 27,
+}
+
+
+def remaining_proofs():
+    """For the defects of whole servers that prove no regression test or invariant."""
+    named = {proof[2] for some in (REGRESSIONS, SCRIPTED, *INVARIANTS.values()) for proof in some}
+    workloads = {"keys": KEYS, "consul": CONSUL, "history": HISTORY, "recipes": RECIPES}
+    yield from SCRIPTED
+    for name, *_ in defects.SERVER_DEFECTS:
+        if name not in named:
+            any_seeds = seeds(FIRST_SEEDS.get(name, 1), 10, ["--count", "10"])
+            yield workloads.get(name.split(":")[0], any_seeds), "failed", name
+
 
 def check_lists(planter):
     """Counts the page's bullets without a proof, the reverse, and what no longer fits the source in defects.py."""
@@ -421,7 +475,7 @@ def prove(planter, runs, pattern, defect, limit):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("what", choices=["regressions", "invariants"])
+    parser.add_argument("what", choices=["regressions", "invariants", "defects"])
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--count", type=int, default=SEEDS, help="of runs for one proof, at most")
     add_options(parser)
@@ -431,6 +485,8 @@ def main():
         proofs, failures = REGRESSIONS, 0
         if args.what == "invariants":
             proofs, failures = [proof for some in INVARIANTS.values() for proof in some], check_lists(planter)
+        elif args.what == "defects":
+            proofs = remaining_proofs()
         for runs, pattern, name, *fields in proofs:
             if not re.search(args.only, name):
                 continue

@@ -1,7 +1,8 @@
-/* When a server whose bootstrap nobody completed restarts itself, and what one says after a restart. */
+/* When a server whose bootstrap nobody completed restarts itself, and how one greets after a restart. */
 #include "tests/unit/unit.h"
 
 #include "daemon/core/node/members/node_hello.h"
+#include "tests/lib/c/make.h"
 
 #define START_MS 1000
 
@@ -11,6 +12,7 @@ static int restarts;
 
 static void hello(void *arg, struct rt_slice bytes, bool again) {}
 static void dial(void *arg, uint32_t id, struct rt_slice line) {}
+static void step(void *arg, const struct node_event *ev) {}
 static bool never(void *arg, uint32_t id) { return false; }
 static void restart(void *arg) { restarts++; }
 
@@ -22,6 +24,7 @@ static void begin(void)
 		.line_count = 3,
 		.hooks = { .hello = hello,
 			.dial = dial,
+			.step = step,
 			.connected = never,
 			.answers = never,
 			.restart = restart } };
@@ -29,12 +32,16 @@ static void begin(void)
 		.kind = NODE_START, .now_ms = START_MS, .ensemble_id = id, .folder_id = id
 	};
 	struct raft_member voters[3];
-	struct rt_buf members;
+	struct rt_buf members, extra;
 	for (uint32_t i = 0; i < 3; i++) {
 		config.lines[i] =
 			(struct admit_line){ i + 1, true, rt_slice_str("host:2888:3888") };
 		voters[i] = (struct raft_member){ .id = i + 1, .votes = RAFT_VOTER };
 	}
+	rt_buf_init(&extra, 4096);
+	MAKE(&extra, disk_member_extra,
+		{ .address = rt_slice_str("host:2888:3888"), .folder_id = { 2 } });
+	voters[1].extra = make_slice(&extra);
 	rt_buf_init(&members, 4096);
 	raft_members_encode(&members, voters, 3, false);
 	struct node_config node_config = {
@@ -42,6 +49,7 @@ static void begin(void)
 	};
 	node = node_new(&node_config, state_new(1));
 	rt_buf_done(&members);
+	rt_buf_done(&extra);
 	node_step(node, &start);
 	restarts = 0;
 	admit_init(&admit, &config);
@@ -106,4 +114,24 @@ TEST(test_an_unconfirmed_tree_lists_no_members)
 	ck_assert(own_hello().lists_me);
 	admit.config.unconfirmed = true;
 	ck_assert(!own_hello().lists_me);
+}
+
+/* Server 2 may have been wiped while this one was away. Then its list of members is newer. */
+TEST(test_another_directory_needs_a_newer_list_of_members, .to = 2)
+{
+	static struct admit other;
+	struct node_status status;
+	struct rt_buf bytes;
+	struct rt_err err = { 0 };
+	uint32_t from;
+	other = admit;
+	other.config.server_id = 2;
+	other.folder_id[0] = 3;
+	node_status(node, &status);
+	status.members_index += (uint64_t)_i;
+	rt_buf_init(&bytes, 4096);
+	hello_write(&other, &status, &bytes);
+	int rc = admit_hello(&admit, 2, make_slice(&bytes), START_MS, &from, &err);
+	ck_assert_int_eq(rc, _i == 0 ? PANDO_EINVAL : 0);
+	rt_buf_done(&bytes);
 }
