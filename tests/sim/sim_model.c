@@ -142,7 +142,8 @@ static void advance_time(struct model *m, const struct disk_entry_header *h)
 		m->first_step = step ? m->zxid : 0;
 	} else if (step) {
 		m->time_ms = h->time_ms;
-	} else if (h->level >= DISK_CLOCK_LEVEL && h->time_ms > m->time_ms) {
+	} else if (h->level >= DISK_CLOCK_LEVEL && h->kind != DISK_ENTRY_KIND_MEMBERS &&
+		   h->time_ms > m->time_ms) {
 		m->elapsed_ms += h->time_ms - m->time_ms;
 		m->time_ms = h->time_ms;
 	}
