@@ -390,6 +390,8 @@ INVARIANTS = {
 
 # Random runs seldom find these defects of defects.py.
 SCRIPTED = [
+    (Runs("tests/golden/golden_raft", [["tests/golden/raft/contact.txt"]], True), "expected",
+     "a server that is not heard believes in its leader"),
     (unit("test_db"), "not ok.*restart_after_a_failed_sync",
      "what a failed sync has left of the state file is believed"),
     (unit("test_forward"), "not ok.*old_writes_before_new", "a deposed leader's newest writes come before older ones"),
@@ -412,7 +414,6 @@ SCRIPTED = [
 FIRST_SEEDS = {
     "a server that was started again says that it heard nobody": 591,
     "the leader forgets that who is cut off still answers": 155,
-    "a server that is not heard believes in its leader": 1393,
     "entries are acknowledged before they are durable": 140,
     "a recursive delete goes by the order of siblings": 41,
     "a silent client is not cut before its session ends": 304,
@@ -470,6 +471,10 @@ def prove(planter, runs, pattern, defect, limit):
             instead = next((line for line in lines if re.search("failed|not ok", line)), lines[-1])
         if (report is None) == runs.scripted:
             break
+    # No other test runs most of these seeds, so one may fail by itself.
+    seed = report and not runs.scripted and runs.target == SIM and re.match(r"seed (\d+)", report)
+    if seed and run([str(planter.build / SIM), *arguments, "--seed", seed[1], "--count", "1"]).returncode != 0:
+        return False, "this fails without the defect too: " + report
     return report is not None, report or instead
 
 
