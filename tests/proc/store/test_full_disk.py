@@ -171,7 +171,13 @@ class Filler:
 
 
 def writes_resume(server):
-    with server.client() as client:
+    def connect():
+        # A server that is still busy with a large removal refuses a handshake after a second.
+        with contextlib.suppress(Closed):
+            return server.client()
+        return None
+
+    with wait(connect, "a session") as client:
         for n in range(10):
             wait(lambda: client.err("create", "/new%d" % n, b"n" * 20000) in (OK, NODEEXISTS), "writes to resume")
 
