@@ -129,8 +129,14 @@ foreach path, row : unit_tests
     test(name + '-long', exe, env: {'CK_RUN_CASE': 'release'}, protocol: 'tap', suite: 'long', timeout: 7200)
   endif
   # Every single bit of a directory flipped, where the ordinary run takes some.
-  if name in ['test_log', 'test_start']
+  if name == 'test_log'
     test(name + '-long', exe, env: {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}, protocol: 'tap', suite: 'long',
       timeout: 7200)
+  elif name == 'test_start'
+    # In parts, since check's count of microseconds overflows in a test that lasts 36 minutes.
+    foreach part : range(8)
+      test(f'@name@-long-@part@', exe, env: {'PANDO_BITS': f'8+@part@', 'CK_RUN_CASE': 'rot'}, protocol: 'tap',
+        suite: 'long', timeout: 7200)
+    endforeach
   endif
 endforeach
