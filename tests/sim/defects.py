@@ -2,13 +2,14 @@
 """Do the simulators find what they are there for? Puts one defect after the other into a copy of a source file, and
 runs the simulator until it fails: it has to.
 
-    defects.py [--only WORDS] [--seed SEED] [--count RUNS] [--quick] [--source DIR] [--build DIR]
+    defects.py [--servers] [--only WORDS] [--seed SEED] [--count RUNS] [--minutes N] [--quick]
+               [--source DIR] [--build DIR]
 
-This runs sim_raft on the defects of daemon/core/raft; proofs.py plants those of whole servers. Some of them the
+The defects of daemon/core/raft are for sim_raft; with --servers those of whole servers are for sim. Some of them the
 simulator has found when nobody had put them there.
 
-Everything else is linked from the build, which has to have made sim_raft. --only takes the defects with these words in
-their names, --seed the first run's.
+Everything else is linked from the build, which has to have made sim. --only takes the defects with these words in
+their names, --seed the first run's; --minutes is for sim.
 
 A defect is a piece of the source and what stands there instead. When the source changes so that the piece is gone,
 this test says so: give the defect its new form. --quick leaves out those in RARE, which take thousands of runs.
@@ -421,18 +422,23 @@ def main():
     add_options(parser)
     parser.add_argument("--count", type=int, default=100000)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--minutes", type=int, default=0)
     parser.add_argument("--quick", action="store_true")
+    parser.add_argument("--servers", action="store_true")
     args = parser.parse_args()
     runs = ["--from", str(args.seed)]
+    if args.servers:
+        runs = ["--seed", str(args.seed), "--minutes", str(args.minutes)]
+    target = "tests/sim/sim" if args.servers else "tests/sim/sim_raft"
     missed = 0
     with tempfile.TemporaryDirectory() as folder:
         planter = Planter(args, folder)
-        for defect in all_defects(servers=False):
+        for defect in all_defects(args.servers):
             if args.only not in defect.name or (args.quick and defect.name in RARE):
                 continue
             begin = time.time()
             try:
-                program = planter.plant(defect, "tests/sim/sim_raft")
+                program = planter.plant(defect, target)
             except PlantError as error:
                 print("not ok - %s: %s" % (defect.name, error))
                 missed += 1
