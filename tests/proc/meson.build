@@ -75,6 +75,7 @@ proc_tests = {
   'ensemble-long': ['ensemble/test_ensemble.py', ['long', 'alone'], bad_disk + an_hour],
   'ensemble-spaces': ['ensemble/test_ensemble.py', ['big'], bad_disk + ['--spaces']],
   'ensemble-spaces-long': ['ensemble/test_ensemble.py', ['long', 'alone'], bad_disk + ['--spaces'] + an_hour],
+  'large-removals': ['ensemble/test_large_removals.py', ['long', 'alone']],
   'large-writes': ['ensemble/test_large_writes.py', ['big', 'alone']],
   'large-writes-slow-link': ['ensemble/test_large_writes.py', ['big', 'alone'], ['--slow-link']],
   'linear': ['ensemble/test_linear.py'],
