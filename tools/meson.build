@@ -208,6 +208,11 @@ foreach name : ['act.sh', 'bootstrap.sh', 'fetch.sh', 'install_all.sh', 'install
 endforeach
 pando_sources += custom_target('setup_scripts', input: setup_scripts, output: 'setup_scripts.h',
   command: [python, files('../daemon/front/v1/embed.py'), 'setup_scripts', '@INPUT@', '@OUTPUT@'])
+libraries_dep = recipes_dep
+if get_option('static')
+  # For link_with and a custom target, meson adds an rpath, and glibc crashes at the start of a static PIE that has one.
+  libraries_dep = declare_dependency(link_whole: [recipes_archive, client_archive], include_directories: recipes_inc)
+endif
 pando_exe = executable('pando', pando_sources,
   # The SASL mechanism needs only this of the client's core. The rest would duplicate libpando's functions.
   objects: client_core_lib.extract_objects('core/cl_mem.c'),
@@ -215,7 +220,7 @@ pando_exe = executable('pando', pando_sources,
   dependencies: [config_file_dep, static_dep,
     audit_verify_dep, plan_dep,
     client_core_dep.partial_dependency(includes: true, sources: true), client_system_deps,
-    backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
+    backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, libraries_dep, client_tls_dep,
     secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   override_options: short_lived, install: true, install_rpath: bin_rpath)
