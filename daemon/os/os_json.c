@@ -1,19 +1,12 @@
 #include "daemon/os/os_json.h"
 
+#include "common/text/latin1.h"
 #include "schema/runtime/rt_mem.h"
 
 json_t *os_json_latin1(struct rt_slice bytes)
 {
 	char *utf8 = rt_alloc(2 * (size_t)bytes.len + 1);
-	size_t n = 0;
-	for (uint32_t i = 0; i < bytes.len; i++) {
-		uint8_t byte = bytes.p[i];
-		if (byte >= 0x80) {
-			utf8[n++] = (char)(0xc0 | byte >> 6);
-			byte &= 0xbf;
-		}
-		utf8[n++] = (char)byte;
-	}
+	size_t n = latin1_to_utf8(bytes.p, bytes.len, (uint8_t *)utf8);
 	json_t *string = json_stringn(utf8, n);
 	rt_free(utf8);
 	return string;

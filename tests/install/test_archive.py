@@ -86,6 +86,9 @@ def standalone(t, root):
         shell.type("exit\r")
         shell.wait()
         expect(t, root.run("get", "/kept"), 0, "yes")
+        root.file("/application.properties").write_text("word=grüß\n", encoding="latin-1")
+        expect(t, root.run("config", "import", "/application.properties"), 0)
+        expect(t, root.run("config", "get", "word"), 0, "grüß")
         expect(t, root.run("--kerberos", "get", "/kept"), 2, "SASL")
 
 

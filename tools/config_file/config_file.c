@@ -4,6 +4,7 @@
 #include <iconv.h>
 #include <stdlib.h>
 
+#include "common/text/latin1.h"
 #include "schema/errors_gen.h"
 #include "tools/pando/cli/text.h"
 
@@ -240,6 +241,12 @@ bool config_end_document(struct config_reader *r)
 /* Appends as much as is valid; false if that is not all. */
 static bool convert(const char *encoding, struct rt_slice text, struct rt_buf *out)
 {
+	if (strcmp(encoding, "ISO-8859-1") == 0) {
+		size_t room = 2 * (size_t)text.len + 1;
+		size_t used = latin1_to_utf8(text.p, text.len, rt_buf_grow(out, room));
+		out->len -= room - used;
+		return true;
+	}
 	iconv_t converter = iconv_open("UTF-8", encoding);
 	if ((intptr_t)converter == -1)
 		return false;
