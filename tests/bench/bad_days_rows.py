@@ -1,5 +1,6 @@
 """For bad_days.py: the days. Each measurement has a new server, in a memory cgroup."""
 
+import asyncio
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -10,7 +11,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 import cgroups
 import disks
@@ -101,49 +102,53 @@ class Reader:
         self.server, self.paths, self.size = trial.server, paths, size
         self.client = self.server.client(timeout=SESSION_MS)
         self.disconnections = 0
-        trial.stack.callback(lambda: self.client.drop())
+        trial.stack.callback(self.client.drop)
 
-    def reconnect(self) -> None:
+    async def join_loop(self) -> None:
+        self.input, self.output = await asyncio.open_connection(sock=self.client.sock)
+
+    async def next_frame(self) -> bytes:
+        return await self.input.readexactly(int.from_bytes(await self.input.readexactly(4), "big"))
+
+    async def reconnect(self) -> None:
         session = self.client.session
-        self.client.drop()
-        self.client = self.server.client(timeout=SESSION_MS, session=session.id, password=session.password)
+        self.output.close()
+        self.input, self.output = await asyncio.open_connection(*self.server.address)
+        request = zkwire.connect_request(timeout=SESSION_MS, session=session.id, password=session.password)
+        self.output.write(zkwire.frame(request))
+        await self.next_frame()
 
-    def await_event(self) -> None:
-        self.client.wait_event()
-
-    def read_after(self, step: Callable[["Reader"], None]) -> float:
+    async def read_after(self, step: "Step") -> float:
         """Takes the step, and then reads and watches its nodes. Returns the time at which it had them all."""
-        deadline = time.monotonic() + zkwire.PATIENCE
-        while time.monotonic() < deadline:
+        while True:
             try:
-                step(self)
-                self.client.send_bytes(b"".join(self.client.encode("get", path, True) for path in self.paths))
-                assert all(len(self.client.recv().value[0]) == self.size for _ in self.paths)
-                self.client.log.clear()
+                await step(self)
+                self.output.write(b"".join(self.client.encode("get", path, True) for path in self.paths))
+                for _ in self.paths:
+                    assert len(await self.next_frame()) > self.size
                 return time.monotonic()
-            except (ConnectionError, zkwire.Closed, zkwire.Malformed):
+            except (ConnectionError, asyncio.IncompleteReadError):
                 self.disconnections += 1
                 step = Reader.reconnect
-        raise TimeoutError("a client is disconnected again and again")
 
 
-def stampede(trial: Trial, readers: list[Reader], step: Callable[[Reader], None],
-             cause: Callable[[], object] = lambda: None) -> Round:
-    """Three times, all readers take the step and read at once. The rate counts the readers that were served."""
+Step = Callable[[Reader], Awaitable[object]]
+
+
+async def stampede(trial: Trial, readers: list[Reader], step: Step,
+                   cause: Callable[[], object] = lambda: None) -> Round:
+    """Three times, all readers take the step and read at once. The rate counts the readers that were served. They
+    share an event loop: as threads, they would take several times the server's CPU time, and set the rate."""
     waves = []
-    with concurrent.futures.ThreadPoolExecutor(len(readers)) as pool:
-        gate = threading.Barrier(len(readers) + 1)
-
-        def run(reader: Reader) -> float:
-            gate.wait()
-            return reader.read_after(step)
-        for _ in range(3):
-            ends = pool.map(run, readers)
-            figures.settle([trial.server])
-            begun = time.monotonic()
-            gate.wait()
-            cause()
-            waves.append([end - begun for end in ends])
+    await asyncio.gather(*map(Reader.join_loop, readers))
+    for _ in range(3):
+        figures.settle([trial.server])
+        begun = time.monotonic()
+        cause()
+        ends = asyncio.gather(*(reader.read_after(step) for reader in readers))
+        waves.append([end - begun for end in await asyncio.wait_for(ends, zkwire.PATIENCE)])
+    for reader in readers:
+        reader.output.close()
     delays = [delay for wave in waves for delay in wave]
     return {"per_second": len(delays) / sum(map(max, waves)), "p99": 1000 * statistics.quantiles(delays, n=100)[98],
             "disconnections": sum(reader.disconnections for reader in readers)}
@@ -157,7 +162,8 @@ def watchers(trial: Trial) -> Round:
         readers = [Reader(trial, ["/state"], size) for _ in range(300)]
         for reader in readers:
             reader.client.must("get", "/state", True)
-        return stampede(trial, readers, Reader.await_event, lambda: writer.must("set", "/state", os.urandom(size)))
+        return asyncio.run(stampede(trial, readers, Reader.next_frame,
+                                    lambda: writer.must("set", "/state", os.urandom(size))))
 
 
 def herd(trial: Trial) -> Round:
@@ -166,7 +172,7 @@ def herd(trial: Trial) -> Round:
     with trial.server.client() as writer:
         for path in paths:
             writer.must("create", path, os.urandom(size))
-    return stampede(trial, [Reader(trial, paths, size) for _ in range(1000)], Reader.reconnect)
+    return asyncio.run(stampede(trial, [Reader(trial, paths, size) for _ in range(1000)], Reader.reconnect))
 
 
 def large_sets(trial: Trial) -> Round:
