@@ -125,7 +125,8 @@ class Reader:
                 await step(self)
                 self.output.write(b"".join(self.client.encode("get", path, True) for path in self.paths))
                 for _ in self.paths:
-                    assert len(await self.next_frame()) > self.size
+                    reply = zkwire.Reply(await self.next_frame(), zkwire.ANSWERS["get"])
+                    assert len(reply.value[0]) == self.size
                 return time.monotonic()
             except (ConnectionError, asyncio.IncompleteReadError):
                 self.disconnections += 1
