@@ -2,7 +2,6 @@
 """One small request can keep every member busy for longer than the election timeout. The leader stays, and so do the
 sessions of other clients."""
 
-import base64
 import contextlib
 import json
 import pathlib
@@ -15,16 +14,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
+from consul_cluster import b64  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from zkwire import EPHEMERAL  # noqa: E402
 
 LONG_MS = 600000
 KEYS, NODES, BATCH = 100000, 250000, 125
 LEASE = 7
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
 
 
 def etcd(server, method, **request):
@@ -34,14 +30,14 @@ def etcd(server, method, **request):
 
 def put_keys(server, lease):
     for first in range(0, KEYS, BATCH):
-        etcd(server, "kv/txn", success=[{"request_put": {"key": b64(f"junk/{n}"), "lease": lease}}
+        etcd(server, "kv/txn", success=[{"request_put": {"key": b64(b"junk/%d" % n), "lease": lease}}
                                         for n in range(first, first + BATCH)])
 
 
 # Each of these fills the tree, and returns the removal.
 def a_prefix(server):
     put_keys(server, 0)
-    return lambda: etcd(server, "kv/deleterange", key=b64("junk/"), range_end=b64("junk0"))
+    return lambda: etcd(server, "kv/deleterange", key=b64(b"junk/"), range_end=b64(b"junk0"))
 
 
 def a_lease(server):
