@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "7ed2ddbecad926fa"
+    pando/template: "6f55f34622c0949c"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.8.0-dev"
+          image: "pando:0.8.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
