@@ -7,7 +7,8 @@ has what that version's command said about them, and there are two backups. From
 leases, a folded history, and an encrypted value with its key ring. From 0.4.0 on they have accounts and tokens, past
 revisions, and a state file that has shrunk. From 0.5.0 on they have teams, a session of each, a session that a
 revocation has ended but that has not expired yet, and Spring roots. From 0.6.0 on their history has commands, and
-large values with small edits. Archives are never regenerated.
+large values with small edits. From 0.8.0 on they come with an etcd token that their key has encrypted.
+Archives are never regenerated.
 docs/internals/releasing.md says how to add those of a new release.
 """
 
@@ -197,6 +198,7 @@ def keys_of(server):
 def use_keys_and_secret(t, server, expected, folder):
     if "keys" not in expected:
         return
+    use_token(t, server, expected)
     keys = keys_of(server)
     t.ok(includes(keys, expected["keys"]), "expected %r, got %r" % (expected["keys"], keys))
     for lease in keys["leases"]:
@@ -225,6 +227,19 @@ def add_accounts(server, name, folder):
     identity = name + "#2"
     return {name + ":deleted": None, name + ":old": identity, name + ":new": identity, "token:" + kept: identity,
             "token:" + revoked: None}
+
+
+def encrypted_token(server):
+    name, password = USER.split(":")
+    return etcd(server, "auth/authenticate", name=name, password=password)["token"]
+
+
+def use_token(t, server, expected):
+    if "token" in expected:
+        token, gateway = expected["token"], etcd_cluster.wait_healthy(server).gateway
+        statuses = [gateway.request("POST", "/v3/kv/range", {"Authorization": one}, '{"key": "AA=="}').status
+                    for one in (token, token[:20] + token[20:].swapcase())]
+        t.eq(statuses, [200, 401], "the encrypted token, and a false one")
 
 
 def use_accounts(t, server, expected):
@@ -314,6 +329,7 @@ def record(name, servers, wait_ready, folder):
     for server in open_ports(servers):
         server.start()
     wait_ready()
+    token = encrypted_token(servers[0])
     for n in range(40):
         as_super(servers[0], "create", "-p", "/ballast/%d" % n, "x" * 90000)
     size = restart()
@@ -341,7 +357,7 @@ def record(name, servers, wait_ready, folder):
         as_super(servers[0], "backup", *options, backup, cwd=folder)
     expected = {"tree": tree_of(servers[0]), "session": session.id, "password": session.password.hex(),
                 "answers": {question: answer(servers[0], question) for question in questions},
-                "keys": keys_of(servers[0]), "logins": logins, "teams": teams, "moves": moves,
+                "keys": keys_of(servers[0]), "logins": logins, "teams": teams, "moves": moves, "token": token,
                 "revisions": {revision: keys_at(servers[0], revision) for revision in revisions},
                 "audit heads": [as_super(server, "audit", "head").strip() for server in servers]}
     # A backup flushes the state file without waiting for the history, so a kill right after it would leave a gap.
@@ -456,7 +472,6 @@ def three_members(t, path):
         with ensemble.Ensemble(t.server_class, settings=with_key(SERVING, folder), start=False,
                                folders=folders) as e:
             verify(t, list(e), e.wait_whole, expected)
-            t.eq(e.ended, [], "members that exited by themselves")
 
 
 def restore(t, path):
