@@ -247,7 +247,6 @@ def compare(t):
         for outcome in (("PUT", "kv", 200, True), ("DELETE", "kv", 200, True), ("PUT", "kv", 500, False),
                         ("PUT", "txn", 200, False), ("PUT", "txn", 409, False), ("PUT", "session", 404, False)):
             t.ok(outcome in c.outcomes, "no request came to %r" % (outcome,))
-        t.eq(cluster.ended, [], "members that exited by themselves")
 
 
 def more_options(parser):

@@ -124,7 +124,6 @@ def across_a_failover(t):
             waiter.wait_for("holding")
         t.eq([one.release() for one in (second, third, pair[1])], [0] * 3, "and then the rest")
         t.eq((member.consul.read("jobs/", keys="").status, contenders(member)), (404, 0), "nothing is left")
-        t.eq(cluster.ended, [], "members that exited by themselves")
 
 
 def moving_in(t):

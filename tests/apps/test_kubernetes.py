@@ -96,7 +96,6 @@ def restart(t, k):
     t.eq(k.get("configmaps,widgets")["items"], before, "the objects after the API server's restart")
     t.ok(int(k.get("namespace", "later")["metadata"]["resourceVersion"])
          > max(int(item["metadata"]["resourceVersion"]) for item in before), "resource versions keep rising")
-    t.eq(k.cluster.ended, [], "members that exited by themselves")
 
 
 def main():

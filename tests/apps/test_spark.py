@@ -76,7 +76,6 @@ def failover(t):
         second.wait_status("ALIVE")
         t.eq(second.live_workers(), workers, "the new master has recovered the worker")
         t.eq(len(stored("leader_election")), 1, "candidates")
-        t.eq(e.ended, [], "members that exited by themselves")
 
 
 def run_drill(t):

@@ -81,7 +81,6 @@ def failover(t, e, storage):
         second.process.terminate()
         third.wait_until(lambda: third.health() == ACTIVE, "a takeover after an orderly stop")
         t.eq(third.call("LIST", "kv")["data"]["keys"], ["after", "before"], "both secrets")
-        t.eq(e.ended, [], "members that exited by themselves")
 
 
 def zookeeper_storage(t):

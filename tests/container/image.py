@@ -42,14 +42,15 @@ class Container:
     """One that keeps running. Usable in `with`."""
 
     def __init__(self, variables, *arguments, prefix=()):
-        self.process = subprocess.Popen([*prefix, entry_point(), *arguments], env=environment(variables),
-                                        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-        self.output = pandotest.Output(self.process.stderr)
+        self.process, self.output = pandotest.spawn_server([*prefix, entry_point(), *arguments],
+                                                           env=environment(variables))
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
+        if pandotest.stops_in_order():
+            self.process.stop_in_order()
         self.process.kill()
         self.process.wait()
 

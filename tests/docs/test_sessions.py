@@ -29,6 +29,7 @@ import time
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 
+import exits  # noqa: E402
 import pages  # noqa: E402
 import pandotest  # noqa: E402
 from transcript import matches  # noqa: E402
@@ -81,6 +82,11 @@ class Shell:
         return file.read_text(encoding="utf-8").rstrip("\n")
 
     def close(self):
+        # bash announces the death of a background job by a signal, at the latest when it is asked.
+        self.run("jobs")
+        said = self.output.text() + "".join(one.read_text(errors="replace") for one in self.directory.glob(".output*"))
+        crashes = [128 + one for one in exits.CRASHES if re.search(signal.strsignal(one) + r" .*\bpandod ", said)]
+        exits.supervised("the page's pandod", crashes, server_logs(self.directory))
         os.killpg(self.process.pid, signal.SIGKILL)
         self.process.stdin.close()
         self.process.wait()

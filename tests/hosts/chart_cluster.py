@@ -15,6 +15,7 @@ import time
 import apps
 import attached
 import debian
+import exits
 import image
 import kubelet
 import pages
@@ -76,12 +77,18 @@ def is_ready(pod):
         (one["type"], one["status"]) == ("Ready", "True") for one in pod["status"].get("conditions", ()))
 
 
+def report_crashes(watch):
+    """The kubelet restarts a container, so nothing else would show them."""
+    exits.supervised("a container", set(map(int, re.findall(r'"exitCode":(\d+)', watch.output.text()))))
+
+
 class Cluster(kubelet.Node):
     def __init__(self, stack):
         super().__init__(stack)
         (self.folder / "tools").symlink_to(pages.ROOT / "tools")
         self.create({"apiVersion": "v1", "kind": "Namespace",
                      "metadata": {"name": "shop", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+        stack.callback(report_crashes, self.watch("/api/v1/pods?watch=1&timeoutSeconds=86400"))
         self.add_volumes(12)
         change = guide("manage set").replace("image.tag=VERSION", '"$1"')
         self.functions = f"change() {{ {change} }}\n{WITH_RELEASE}"

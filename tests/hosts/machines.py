@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import pty
 import selectors
 import shlex
@@ -13,6 +14,7 @@ import tempfile
 import time
 import uuid
 
+import exits
 import pandotest
 
 PATIENCE = 120
@@ -134,7 +136,14 @@ class Host:
             raise
         return self
 
+    def _report_crashes(self):
+        """systemd restarts the server, so nothing else would show them."""
+        log = self.run("journalctl -q -b -o cat -u pandod")[1] if self.pid else ""
+        signals = re.findall(r"Main process exited, code=(?:killed|dumped), status=(\d+)", log)
+        exits.supervised(f"pandod on {self.name}", [128 + int(number) for number in signals], log)
+
     def __exit__(self, *_):
+        self._report_crashes()
         self._power_off()
         call("ip", "link", "delete", self.name)
         call("ip", "netns", "delete", self.name)
@@ -162,6 +171,7 @@ class Host:
             os.rmdir(directory)
 
     def reboot(self):
+        self._report_crashes()
         self.run("systemctl reboot")  # which may kill its caller
         assert self.process.wait(PATIENCE) == REBOOTED
         self._power_off()

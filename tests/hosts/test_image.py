@@ -15,6 +15,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 
 import attached  # noqa: E402
 import debian  # noqa: E402
+import exits  # noqa: E402
 import machines  # noqa: E402
 import pages  # noqa: E402
 import pandotest  # noqa: E402
@@ -50,7 +51,7 @@ default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 log_driver = "k8s-file"
 [engine]
 cgroup_manager = "cgroupfs"
-events_logger = "none"
+events_logger = "file"
 lock_type = "file"
 tmp_dir = "{work}/engine"
 [network]
@@ -229,6 +230,9 @@ def main():
     for case in (the_first_steps, replacing_zookeeper, an_ensemble):
         t.run(case.__name__, case)
         run("podman rm -af -t 0; podman volume rm -a")
+    statuses = run("podman events --stream=false --filter event=died --format '{{.ContainerExitCode}}'")[1].split()
+    assert statuses, "podman has recorded no exit"
+    exits.supervised("a container", map(int, statuses))
     t.finish()
 
 

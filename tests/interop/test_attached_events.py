@@ -24,7 +24,6 @@ def recovers(t, d, apps, event, **expected):
     apps.cron.wait_until_due()
     apps.check(event, sessions_end=True, **expected)
     apps.hand_over(event)
-    t.eq(d.ended, [], "members that exited by themselves")
 
 
 def change_password(d, *options):

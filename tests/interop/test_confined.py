@@ -65,7 +65,6 @@ def confined(t, folder):
                      "its watch fires after a rolling restart")
             finally:
                 curator.kill()
-        t.eq(e.ended, [], "no member exited by itself")
 
 
 def main():

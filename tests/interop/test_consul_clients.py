@@ -91,7 +91,6 @@ def across_a_failover(t):
         wait_until(one.attempt_to_acquire_leader, "a failover when the new leader stops renewing", PATIENCE, pause=0.2)
         t.ok(time.monotonic() - began >= 20, "the key is not lost early")
         t.ok(one.delete_cluster() and c.kv.get("service/", recurse=True)[1] is None, "the cluster is removed")
-        t.eq(cluster.ended, [], "members that exited by themselves")
 
 
 def main():

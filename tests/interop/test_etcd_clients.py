@@ -281,7 +281,6 @@ def patroni_without_past(t):
 def on_all_members(t, test, cluster):
     cluster.mend()
     test(t, cluster)
-    t.eq(cluster.ended, [], "members that exited by themselves")
 
 
 def main():

@@ -238,7 +238,6 @@ def old_member(t):
         old.path, old.own = pandotest.Pandod.path, own
         cluster.mend()
         wait_until(lambda: try_etcdctl(old, "put", "/a", "1")[0] == 0, "a put after the upgrade", pause=0.2)
-        t.eq(cluster.ended, [], "members that exited by themselves")
 
 
 def main():

@@ -77,7 +77,6 @@ def three(t, settings=None, folders=None):
             e.faults.set("")
         for member in e.running():
             member.terminate()
-        t.eq(e.ended, [], "all stop in order")
 
 
 @contextlib.contextmanager

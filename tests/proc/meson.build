@@ -43,6 +43,7 @@ proc_tests = {
 
   'configuration': ['server/test_configuration.py'],
   'daemon': ['server/test_daemon.py', ['threads']],
+  'exits': ['server/test_exits.py'],
   'memory': ['server/test_memory.py', ['big', 'slow']],
   'memory-cgroup': ['server/test_cgroup.py', ['long']],
   'socket-memory': ['server/test_socket_memory.py'],

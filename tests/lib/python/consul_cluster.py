@@ -154,7 +154,6 @@ class PandoCluster(Cluster, Ensemble):
 
 class ConsulCluster(Cluster):
     real = True
-    ended = []
 
     def __init__(self, count=3):
         self.folder = tempfile.mkdtemp(prefix="pando-test-")

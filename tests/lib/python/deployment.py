@@ -32,7 +32,6 @@ class Host(ensemble.PandodMember):
         return [*self.ensemble.prefix(self.number), self.path, "-c", "pando.conf", "--set", "bootstrapWaitMs=0"]
 
     def start(self):
-        self.struck = False
         pandotest.Server.spawn(self)  # without the file myid
         return self
 

@@ -44,10 +44,7 @@ def take_room(folder, leave):
 def spawn(s, env):
     """Starts a server with another environment."""
     s.port = free_port()
-    s.process = subprocess.Popen(s.command(), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                 stderr=subprocess.PIPE, cwd=s.folder, env=env)
-    s.output = pandotest.Output(s.process.stderr)
-    s.history.append(s.output)
+    s.spawn(env=env)
     if not s.ready():
         raise RuntimeError("the server does not start: %s" % s.output.text())
 

@@ -245,7 +245,6 @@ def _step(t, site, fault, checks):
     for name, outcome in outcomes.items():
         if not t.ok(outcome.exception() is None, "%s: %r" % (name, outcome.exception())):
             del checks[name]
-    t.eq(site.cluster.ended, [], "members that exited by themselves")
 
 
 def run(t, site, checks, faults=FAULTS):

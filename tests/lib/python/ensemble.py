@@ -45,7 +45,7 @@ class Member(Server):
     def __init__(self, ensemble, number, folder=None):
         self.ensemble, self.number = ensemble, number
         self.host, self.ports = ensemble.place(number)
-        self.paused = self.struck = False
+        self.paused = False
         self.own = {}  # settings that only this one has
         self.names = None  # the servers that its configuration lists; None: all
         super().__init__(folder=folder, port=self.ports[0], start=False)
@@ -55,13 +55,13 @@ class Member(Server):
         client, peer, election = self.ports
         return "%s:%d:%d;%s:%d" % (self.host, peer, election, self.host, client)
 
-    def spawn(self, extra=()):
+    def spawn(self, extra=(), env=None):
         self.settings = {**self.ensemble.configuration(self.names), **self.own}
         os.makedirs(self.data, exist_ok=True)
         with open(os.path.join(self.data, "myid"), "w", encoding="ascii") as out:
             out.write("%d\n" % self.number)
-        self.paused = self.struck = False
-        super().spawn(extra)
+        self.paused = False
+        super().spawn(extra, env)
 
     def start(self):
         """Starts the process; whoever wants it to serve waits for that."""
@@ -73,30 +73,7 @@ class Member(Server):
 
     def strike(self):
         """kill -9 without waiting for the end, for several at once."""
-        self.note_end()
-        self.struck = True
         self.process.kill()
-
-    def note_end(self):
-        """Nobody may end by itself: the ensemble keeps what it said."""
-        if self.process is not None and not self.struck and self.process.poll() is not None:
-            self.output.thread.join()
-            self.ensemble.ended.append("server %d ended with status %d: %s" % (
-                self.number, self.process.returncode, self.output.text()[-2000:]))
-
-    def kill9(self):
-        self.note_end()
-        super().kill9()
-
-    def terminate(self, patience=zkwire.PATIENCE):
-        self.note_end()
-        self.struck = True
-        status = super().terminate(patience)
-        # before it minds signals it has touched nothing: it may end by the first one
-        begun = any(" serving on " in line for line in self.output.lines)
-        if status != 0 and not self.real and (begun or status != -signal.SIGTERM):
-            self.ensemble.ended.append("server %d: an orderly end with status %d" % (self.number, status))
-        return status
 
     def pause(self):
         self.signal(signal.SIGSTOP)
@@ -163,7 +140,6 @@ class Ensemble:
         self.settings = {**FAST, **({} if self.real else {"bootstrapWaitMs": 0}), **(settings or {})}
         self.wires = wires.Wires() if uncuttable is None else None
         self.broken = set()
-        self.ended = []  # who ended by itself, and its last words
         kind = ZooKeeperMember if self.real else PandodMember
         self.kind = kind
         self.servers = {}

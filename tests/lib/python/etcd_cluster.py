@@ -128,7 +128,6 @@ class PandoCluster(Cluster, Ensemble):
 
 class EtcdCluster(Cluster):
     real = True
-    ended = []
 
     def __init__(self, options=()):
         self.members = [Etcd(options, start=False) for _ in range(3)]

@@ -11,6 +11,8 @@ import subprocess
 from collections.abc import Iterator
 
 import command
+import exits
+import pandotest
 import power_cut
 from deployment import Deployment
 
@@ -46,8 +48,10 @@ runs() { [ -s /run/pid ] && grep -qs '^State:.[^Z]' "/proc/$(cat /run/pid)/statu
 stop() { ! runs || kill "$(cat /run/pid)"; while runs; do sleep 0.05; done; rm -f /run/pid; }
 start() {
     cd /var/lib/pando && : >/run/log
-    LD_PRELOAD= setsid pandod -c /etc/pando/pando.conf --set bootstrapWaitMs=0 </dev/null >/run/log 2>&1 9<&- &
-    echo $! >/run/pid
+    rm -f /run/pid
+    LD_PRELOAD= setsid sh -c 'pandod -c /etc/pando/pando.conf --set bootstrapWaitMs=0 &
+        cd /; echo $! >/run/pid; wait $!; echo $? >>/usr/local/sbin/statuses' </dev/null >/run/log 2>&1 9<&- &
+    until [ -s /run/pid ]; do sleep 0.01; done
     until grep -qi 'listening\\|serving' /run/log; do runs || { cat /run/log; exit 1; }; sleep 0.05; done
 }
 case $* in
@@ -106,7 +110,10 @@ class LightHosts(Deployment):
                                                  root=shlex.quote(str(root))))
 
     def close(self) -> None:
-        self.kill_servers()
+        self.kill_servers(signal.SIGTERM if pandotest.stops_in_order() else signal.SIGKILL)
+        with contextlib.suppress(FileNotFoundError):
+            exits.supervised("a host's pandod", map(int, (self.machines / "sbin/statuses").read_text().split()),
+                             "".join(log.read_text() for log in self.machines.glob("*/run/log")))
         super().close()
         self._stack.close()
 
@@ -178,14 +185,15 @@ class LightHosts(Deployment):
         if boot:
             self.on(number, "rm -rf /run/* /dev/shm/*; ! systemctl is-enabled pandod || systemctl start pandod")
 
-    def kill_servers(self) -> None:
+    def kill_servers(self, how: int = signal.SIGKILL) -> None:
+        """Waits for each one's parent, which records the status, and keeps the host's disk mounted until then."""
         for host, pid in zip(self, self.pids()):
             if pid:
                 with contextlib.suppress(ProcessLookupError):
-                    process = os.pidfd_open(int(pid))
-                    signal.pidfd_send_signal(process, signal.SIGKILL)
-                    select.select([process], [], [])
-                    os.close(process)
+                    parent = os.pidfd_open(os.getsid(int(pid)))
+                    os.kill(int(pid), how)
+                    select.select([parent], [], [])
+                    os.close(parent)
                 (self.root(host.number) / "run/pid").unlink()
 
     def interrupted(self, script: str, point: int) -> bool:

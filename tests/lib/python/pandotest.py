@@ -7,6 +7,7 @@ is how their expectations are known to be real; jvm.py says how to choose anothe
 
 import argparse
 import contextlib
+import functools
 import os
 import shutil
 import signal
@@ -21,6 +22,7 @@ import time
 import traceback
 
 import by_hand
+import exits
 import jvm
 import zkwire
 
@@ -100,6 +102,20 @@ class Output:
             return "\n".join(self.lines)
 
 
+def spawn_server(command, **options):
+    """A process whose exit is watched, and its Output."""
+    process = exits.ServerProcess(command, str, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+                                  stderr=subprocess.PIPE, **options)
+    output = Output(process.stderr)
+    process.log = output.text
+    return process, output
+
+
+def stops_in_order():
+    """Whether the servers that still run at the end of a test are stopped, and not killed."""
+    return os.environ.get("PANDO_END") == "orderly" or bool(Pandod.path) and sanitized(Pandod.path, (b"__asan_init",))
+
+
 class Server:
     """What pandod and ZooKeeper have in common: a folder, a port and a process. Usable in
     `with`."""
@@ -149,18 +165,18 @@ class Server:
             if self.ready():
                 return self
             text = self.output.text()
+            self.process.expect_exit()
             self.kill9()
             if self.fixed_port is not None or "in use" not in text:
                 break
             self.port = None
         raise RuntimeError("the server does not start; its output:\n%s" % text)
 
-    def spawn(self, extra=()):
-        self.process = subprocess.Popen(self.command() + list(extra), stdin=subprocess.DEVNULL,
-                                        stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
-                                        cwd=self.folder)
-        self.output = Output(self.process.stderr)
+    def spawn(self, extra=(), env=None):
+        self.process, self.output = spawn_server(self.command() + list(extra), cwd=self.folder, env=env)
         self.history.append(self.output)
+        if self.real:
+            self.process.expect_exit()
 
     def probe(self):
         """Whether a handshake succeeds."""
@@ -186,7 +202,11 @@ class Server:
         self.process.send_signal(number)
 
     def wait(self, patience=zkwire.PATIENCE):
-        """The exit status, once it has ended."""
+        """The status of an exit that the test has caused, for it to check."""
+        self.process.expect_exit()
+        return self._reap(patience)
+
+    def _reap(self, patience):
         status = self.process.wait(patience)
         self.output.thread.join()
         self.process = None
@@ -195,7 +215,7 @@ class Server:
     def terminate(self, patience=zkwire.PATIENCE):
         """SIGTERM; the exit status."""
         self.signal()
-        return self.wait(patience)
+        return self._reap(patience)
 
     def restart(self):
         """kill -9 and a start on the same folder and port."""
@@ -234,20 +254,10 @@ class Server:
                     state += ", and does not answer mntr: %r" % error
         return "\n".join([state + "; it said last:"] + self.stderr().splitlines()[-lines:])
 
-    def end_orderly(self):
-        """Who is killed writes no counters of a build for coverage."""
-        self.struck = True  # an ensemble keeps the last words of members that end by themselves
-        self.signal(signal.SIGCONT)
-        self.signal()
-        try:
-            self.process.wait(60)
-        except subprocess.TimeoutExpired:
-            pass
-
     def close(self):
         if self.process is not None:
-            if os.environ.get("PANDO_END") == "orderly":
-                self.end_orderly()
+            if not self.real and stops_in_order():
+                self.process.stop_in_order()
             self.kill9()
         if self.own_folder:
             if self.keep:
@@ -333,11 +343,12 @@ def peak_bytes(server):
         return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM:"))
 
 
-def sanitized(path):
+@functools.cache
+def sanitized(path, symbols=(b"__asan_init", b"__tsan_init")):
     """Whether a program or library has a sanitizer in it: the memory that it takes is not its own."""
     with open(path, "rb") as program:
         text = program.read()
-    return any(name in text for name in (b"__asan_init", b"__tsan_init"))
+    return any(name in text for name in symbols)
 
 
 def rot_on_the_way(path):
@@ -490,6 +501,7 @@ class Runner:
             if self.checks == before and not self.failures:
                 self.failures.append("the case made no check; add one, or call t.skip with the reason")
         except Skipped as reason:
+            self.failures += exits.take()
             if not self.failures:
                 self.skipped_tests += 1
                 print("ok %d - %s # SKIP %s" % (self.tests, name, reason), flush=True)
@@ -499,6 +511,7 @@ class Runner:
             self.failures.append("%s: %s\n#   %s" % (type(error).__name__, error, trace))
         finally:
             self.in_case = False
+        self.failures += exits.take()
         print("%s %d - %s (%d checks, %.2f s)"
               % ("not ok" if self.failures else "ok", self.tests, name,
                                                  self.checks - before, time.monotonic() - begun))
@@ -509,6 +522,10 @@ class Runner:
 
     def finish(self):
         """Prints the sum and ends the program."""
+        for found in exits.take():
+            self.tests += 1
+            self.failed_tests += 1
+            print("not ok %d - after the last case\n# %s" % (self.tests, found))
         passed = self.tests - self.failed_tests - self.skipped_tests
         print("%d passed, %d failed, %d skipped (%d checks, %s)"
               % (passed, self.failed_tests, self.skipped_tests, self.checks, "ZooKeeper" if self.real else "pandod"))

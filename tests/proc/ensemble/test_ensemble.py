@@ -66,7 +66,6 @@ class Runner(pandotest.Runner):
                 self.shared = self.ensemble()
             rule.function(t, self.shared)
             self.shared.mend()
-            t.eq(self.shared.ended, [], "nobody ends by itself")
         before = self.failed_tests
         self.run(rule.name, whole)
         if self.failed_tests > before and self.shared:

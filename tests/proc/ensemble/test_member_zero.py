@@ -66,7 +66,6 @@ def from_zero(t):
             server.start()
         e.wait_whole()
         write_everywhere(t, e, "/restarted")
-        t.eq(e.ended, [], "no member exited by itself")
 
 
 def after_upgrade(t):

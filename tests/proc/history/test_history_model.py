@@ -357,7 +357,6 @@ def agree(t, options):
         seen = sum((run.seen for run in runs), collections.Counter())
         print("# seed %d: %d writes, %s" % (options.seed, sum(len(run.model.zxids) for run in runs), dict(seen)))
         t.eq(len(seen), 9, "every kind of step has occurred: %s" % seen)
-        t.eq(ensemble.ended, [], "members that ended by themselves")
 
 
 def main():

@@ -258,7 +258,6 @@ def ensemble(t):
         for option, text in (("--check-data", ""), ("--dump-data", "grant app rwcda /t/app")):
             done = subprocess.run([late.path, option, late.data], stdout=subprocess.PIPE, text=True, check=False)
             t.ok(done.returncode == 0 and text in done.stdout, option)
-        t.eq(e.ended, [], "no member exited by itself")
 
 
 def main():

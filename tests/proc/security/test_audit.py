@@ -34,6 +34,7 @@ import datadir  # noqa: E402
 import disks  # noqa: E402
 import ensemble  # noqa: E402
 import logins  # noqa: E402
+import exits  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
@@ -340,7 +341,7 @@ class Unread:
 
     def __init__(self, server: Server) -> None:
         self.server = server
-        self.process = server.process = subprocess.Popen(server.command(), stderr=subprocess.PIPE)
+        self.process = server.process = exits.ServerProcess(server.command(), str, stderr=subprocess.PIPE)
         assert self.process.stderr is not None
         fcntl.fcntl(self.process.stderr, fcntl.F_SETPIPE_SZ, 16384)
         wait_until(server.probe, "the start")

@@ -39,7 +39,6 @@ def confined(t, count, threads, mib=None):
         start(e, e)
         yield e
         report(e, "at the end")
-        t.eq(e.ended, [], "members that exited")
 
 
 def start(e, servers):

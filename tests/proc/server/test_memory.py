@@ -107,9 +107,6 @@ def under_rlimit(t):
         with e.wait_whole().client() as client:
             t.eq(client.err("exists", "/big"), NONODE, "deleted")
             t.eq(client.err("create", "/more", VALUE), OK, "the tree grows again")
-        for server in e:
-            server.note_end()
-        t.eq(e.ended, [], "members that exited")
 
 
 def failed_snapshot(t):

@@ -175,7 +175,6 @@ def upgrade(t: Any) -> None:
         with Once(old.address) as c:
             t.ok(c.features & FEATURE, "now they are offered")
             t.eq(c.must("multi", ops)[1], (501, None), "and applied")
-        t.eq(e.ended, [], "no member has stopped")
 
 
 def main() -> None:

@@ -60,7 +60,6 @@ def full(t, leads):
             load.moves_on()
         e.wait_whole()
         load.judge(t)
-        t.ok(t.real or not e.ended, "nobody ends by itself: %r" % e.ended)
 
 
 @rule("disks: a follower whose disk is full holds up nobody, and comes back when there is room", own=True, spaces=True)
@@ -98,7 +97,6 @@ def two_full(t):
                 os.unlink(os.path.join(disk, "ballast"))
             wait_until(lambda: client.must(("set", "/full", b"y"))[0].err == OK, "room")
             e.wait_whole()
-            t.eq(e.ended, [], "nobody ends by itself")
 
 
 @rule("disks: syncs longer than an election neither keep an ensemble from a new leader nor cost it one", own=True)
@@ -134,7 +132,6 @@ def all_slow(t):
                 first.start()
             e.wait_whole()
             load.judge(t)
-            t.eq(e.ended, [], "nobody ends by itself")
 
 
 @rule("disks: floods at the followers do not starve the clients of a leader that is above maxPendingBytes", own=True)

@@ -274,8 +274,7 @@ def begin_anew(t):
             if log_too:
                 unmade(left.data)
             left.start()
-            wait_until(lambda: left.process.poll() is not None, "it to refuse the folder")
-            left.struck = True
+            t.ok(left.wait() != 0, "it refuses the folder")
             wait_until(lambda: "was interrupted here: run it again" in left.stderr(), "what it says of that")
             status, text = renewed(left, **(let_out(left, owner) if owner != os.geteuid() else {}))
             t.eq(status, 0, text)

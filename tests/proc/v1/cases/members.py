@@ -23,7 +23,6 @@ def fixture(t):
             member.start()
         settle(ensemble)
         yield ensemble
-        assert not ensemble.ended, ensemble.ended
 
 
 def settle(ensemble):
