@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.8.0"
+          image: "pando:0.9.0-dev"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
