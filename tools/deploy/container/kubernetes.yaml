@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "6f55f34622c0949c"
+    pando/template: "bb1070750955d068"
 spec:
   serviceName: pando-peers
   replicas: 3
