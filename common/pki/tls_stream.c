@@ -249,7 +249,7 @@ ssize_t tls_recv(struct tls_stream *stream, int fd, void *out, size_t room)
 
 /* The last `tail` bytes get a record of their own. */
 static ssize_t send_records(
-	struct tls_stream *stream, const uint8_t *bytes, size_t len, size_t tail)
+	struct tls_stream *stream, const uint8_t *bytes, size_t len, size_t tail, bool more_follows)
 {
 	size_t sent = 0;
 	forget_errors();
@@ -259,7 +259,7 @@ static ssize_t send_records(
 			size = SSL3_RT_MAX_PLAIN_LENGTH;
 		if (stream->unsent_bytes > 0 && stream->unsent_bytes <= left)
 			size = stream->unsent_bytes;
-		stream->more_follows = size < left;
+		stream->more_follows = size < left || more_follows;
 		bool written = SSL_write_ex(stream->ssl, bytes + sent, size, &taken) == 1;
 		stream->more_follows = false;
 		stream->unsent_bytes = written ? 0 : size;
@@ -284,7 +284,7 @@ enum tls_step tls_stream_handshake(struct tls_stream *stream)
 		stream->status.established = true;
 		stream->buffered = SSL_has_pending(stream->ssl);
 		if (stream->early != NULL)
-			(void)send_records(stream, stream->early, stream->early_len, 0);
+			(void)send_records(stream, stream->early, stream->early_len, 0, false);
 		OPENSSL_clear_free(stream->early, stream->early_len);
 		stream->early = NULL;
 	} else if (why != SSL_ERROR_WANT_READ && why != SSL_ERROR_WANT_WRITE) {
@@ -352,7 +352,7 @@ static ssize_t send_queued(struct tls_stream *stream, const void *bytes, size_t 
 		return keep_for_later(stream, bytes, len);
 	if (tls_has_backlog(stream))
 		return fail(EAGAIN);
-	ssize_t taken = send_records(stream, bytes, len, 0);
+	ssize_t taken = send_records(stream, bytes, len, 0, false);
 	tls_flush(stream);
 	return taken > 0 ? taken : nothing_moved(stream);
 }
@@ -362,15 +362,40 @@ ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t le
 	if (stream == NULL)
 		return send(fd, bytes, len, SEND_FLAGS);
 	return stream->backlog != NULL ? send_queued(stream, bytes, len)
-				       : send_records(stream, bytes, len, 0);
+				       : send_records(stream, bytes, len, 0, false);
 }
 
-ssize_t tls_send_frames(struct tls_stream *stream, int fd, const void *bytes, size_t len)
+static ssize_t send_plain_pieces(int fd, const struct rt_slice *pieces, size_t count)
 {
-	if (stream == NULL || stream->packing == PACKS_SEVERAL || len < 4 ||
-		rt_load32(bytes) == len - 4)
-		return tls_send(stream, fd, bytes, len);
-	return send_records(stream, bytes, len, 1);
+	struct iovec vector[TLS_PIECES_MAX];
+	for (size_t i = 0; i < count; i++)
+		vector[i] = (struct iovec){ (void *)(uintptr_t)pieces[i].p, pieces[i].len };
+	/* The type of msg_iovlen differs between C libraries. */
+	return sendmsg(fd, &(struct msghdr){ .msg_iov = vector, .msg_iovlen = (uint8_t)count },
+		SEND_FLAGS);
+}
+
+ssize_t tls_send_frames(
+	struct tls_stream *stream, int fd, const struct rt_slice *pieces, size_t count)
+{
+	if (stream == NULL)
+		return count == 1 ? send(fd, pieces->p, pieces->len, SEND_FLAGS)
+				  : send_plain_pieces(fd, pieces, count);
+	bool is_one_frame = count == 1 &&
+			    (pieces->len < 4 || rt_load32(pieces->p) == pieces->len - 4);
+	size_t tail = stream->packing != PACKS_SEVERAL && !is_one_frame;
+	ssize_t sent = 0;
+	for (size_t i = 0; i < count; i++) {
+		bool is_last = i + 1 == count;
+		ssize_t n = send_records(
+			stream, pieces[i].p, pieces[i].len, is_last ? tail : 0, !is_last);
+		if (n < 0)
+			return sent > 0 && errno == EAGAIN ? sent : n;
+		sent += n;
+		if ((size_t)n < pieces[i].len)
+			break;
+	}
+	return sent;
 }
 
 bool tls_stream_buffered(const struct tls_stream *stream)

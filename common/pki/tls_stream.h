@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "schema/runtime/rt_codec.h"
+
 struct tls_stream;
 
 /* What becomes of bytes that cannot be sent at once. */
@@ -41,8 +43,11 @@ ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t le
 /* tls_send on a direct stream, for frames with a 32-bit length. kazoo reads one frame each time its
  * socket is readable, and overlooks others in the same record until its next ping. So unless the bytes
  * are a single frame, the last one goes in a record of its own, which keeps the socket readable until
- * then. A client that has itself put several frames in one record is not kazoo, and is spared that. */
-ssize_t tls_send_frames(struct tls_stream *stream, int fd, const void *bytes, size_t len);
+ * then. A client that has itself put several frames in one record is not kazoo, and is spared that.
+ * The bytes come in 1 to TLS_PIECES_MAX pieces, of which none is empty. */
+#define TLS_PIECES_MAX 65u
+ssize_t tls_send_frames(
+	struct tls_stream *stream, int fd, const struct rt_slice *pieces, size_t count);
 
 /* Whether tls_recv may have something although the socket is not readable. A direct stream then does
  * not touch the socket, so a loop on this ends within a few records. False for NULL. */

@@ -7,13 +7,17 @@
  * M4  For the same reason, no more is forwarded while POOL_FORWARDED takes half of the limit. Such a branch does not
  *     compete meanwhile, because the shards may need memory to answer.
  * M5  The pool's sums have each branch's bytes rounded down to GRAIN_BYTES. So small requests rarely write to shared
- *     memory, and an idle branch holds nobody up. */
+ *     memory, and an idle branch holds nobody up.
+ * M6  A claim skips the queue as long as it stays within a fair share of the last quarter. That is at most a third of
+ *     what the holders have on average, so a herd does not qualify, and its bystanders do. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
 #include "schema/runtime/rt_assert.h"
 
 #define GRAIN_BYTES (64u << 10)
+/* The buffers of a small request and its reply. */
+#define LITTLE_BYTES (UINT64_C(2) * POOL_SMALL_BYTES)
 /* A branch yields to another's waiter only if that is so much older. A strict order would cost a poll each time. */
 #define RANK_SLACK 50
 #define CHECK_MS 250
@@ -63,6 +67,8 @@ uint64_t pool_used_bytes(const struct pool *pool)
 			bytes += LOAD(pool->branches[i].bytes[use]) % GRAIN_BYTES; /* M5 */
 	return bytes;
 }
+
+uint64_t pool_watch_bytes(const struct pool *pool) { return LOAD(pool->bytes[POOL_WATCHES]); }
 
 uint64_t pool_waits(const struct pool *pool) { return LOAD(pool->waits); }
 
@@ -120,12 +126,20 @@ struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks,
 
 uint64_t pool_branch_bytes(const struct pool_branch *branch) { return sum(branch->bytes); }
 
+static bool is_holder(const struct pool_claim *claim)
+{
+	return claim->usage.bytes[POOL_ACTIVE] > LITTLE_BYTES;
+}
+
 /* The amount is modulo 2^64. */
 static void charge(struct pool_claim *claim, enum pool_use use, uint64_t bytes)
 {
 	struct pool_branch *branch = claim->branch;
 	uint64_t before = branch->bytes[use];
+	bool was_holder = is_holder(claim);
 	claim->usage.bytes[use] += bytes;
+	if (is_holder(claim) != was_holder)
+		ADD(branch->pool->holders, was_holder ? UINT64_MAX : 1);
 	STORE(branch->bytes[use], before + bytes);
 	pool_add(branch->pool, use, rounded(before + bytes) - rounded(before)); /* M5 */
 }
@@ -159,13 +173,13 @@ void pool_set(struct pool_claim *claim, const struct pool_usage *usage)
 	}
 	claim->usage.awaits_client = usage->awaits_client;
 	if (!usage->awaits_client)
-		claim->moved_bytes = claim->stalled_ms = 0;
+		claim->moved_bytes = claim->slow_ms = claim->stalled_ms = 0;
 }
 
 void pool_progress(struct pool_claim *claim, uint64_t bytes)
 {
 	if (claim->moved_bytes + bytes >= POOL_STEP_BYTES)
-		claim->moved_bytes = claim->stalled_ms = 0;
+		claim->moved_bytes = claim->slow_ms = claim->stalled_ms = 0;
 	else
 		claim->moved_bytes += (uint32_t)bytes;
 }
@@ -238,12 +252,27 @@ static bool take(struct pool_claim *claim, int64_t rank, uint64_t bytes, uint64_
 	return false;
 }
 
+/* M6 */
+static bool take_share(struct pool_claim *claim, struct pool_request request)
+{
+	const struct pool *pool = claim->branch->pool;
+	uint64_t limit = pool_limit_bytes(pool), active = LOAD(pool->bytes[POOL_ACTIVE]);
+	uint64_t share = min_u64(limit / 4, active / 3) / (LOAD(pool->holders) + 1);
+	uint64_t held = max_u64(
+		request.invested_bytes, less(claim->usage.bytes[POOL_ACTIVE], LITTLE_BYTES));
+	if (held + request.bytes > share || active > limit || awaits_shards(claim->branch))
+		return false;
+	charge(claim, POOL_ACTIVE, request.bytes);
+	return true;
+}
+
 bool pool_try(struct pool_claim *claim, struct pool_request request)
 {
 	if (claim->branch == NULL || pool_is_waiting(claim))
 		return false;
 	if (claim->granted_bytes == 0)
-		return take(claim, rank_of(request), request.bytes, request.invested_bytes);
+		return take(claim, rank_of(request), request.bytes, request.invested_bytes) ||
+		       take_share(claim, request);
 	claim->granted_bytes = 0;
 	return true;
 }
@@ -307,12 +336,16 @@ void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)
 	uint32_t elapsed_ms =
 		(uint32_t)min_u64((uint64_t)(now_ms - branch->checked_ms), CHECK_GAP_MS);
 	branch->checked_ms = now_ms;
-	if (LOAD(pool->waiting) == 0 && !pool_has_waiters(branch) &&
-		pool_level(pool) != POOL_OVERDRAWN)
+	bool others_wait = LOAD(pool->waiting) != 0 || pool_has_waiters(branch) ||
+			   pool_level(pool) == POOL_OVERDRAWN;
+	if (!others_wait && branch->bytes[POOL_BACKLOG] < GRAIN_BYTES)
 		return;
 	rt_list_each (&branch->claims, link, next) {
 		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
 		if (!claim->usage.awaits_client)
+			continue;
+		claim->slow_ms = (uint32_t)min_u64(claim->slow_ms + elapsed_ms, POOL_STEP_MS);
+		if (!others_wait)
 			continue;
 		/* The stall may have begun only just before its first check. */
 		claim->stalled_ms += claim->stalled_ms > 0 ? elapsed_ms : 1;
@@ -333,12 +366,18 @@ static bool must_evict(const struct pool_branch *branch, enum pool_use use, uint
 	return branch->bytes[use] * holders > limit_bytes;
 }
 
+/* A backlog that its client is taking will soon be free anyway, so a slow one's weighs more. */
+static uint64_t weight_of(const struct pool_claim *claim, enum pool_use use)
+{
+	return claim->usage.bytes[use] * (use == POOL_BACKLOG ? CHECK_GAP_MS + claim->slow_ms : 1);
+}
+
 static struct pool_claim *largest(const struct pool_branch *branch, enum pool_use use)
 {
 	struct pool_claim *found = NULL;
 	rt_list_each (&branch->claims, link, next) {
 		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
-		if (found == NULL || claim->usage.bytes[use] > found->usage.bytes[use])
+		if (found == NULL || weight_of(claim, use) > weight_of(found, use))
 			found = claim;
 	}
 	ASSERT(found != NULL);

@@ -51,7 +51,8 @@ struct pool_claim {
 	uint64_t wanted_bytes;
 	/* Set aside by pool_resume for its next pool_try, and included in POOL_ACTIVE. */
 	uint64_t granted_bytes;
-	uint32_t moved_bytes, stalled_ms;
+	/* Since it last moved POOL_STEP_BYTES. stalled_ms is the part of slow_ms in which others waited for it. */
+	uint32_t moved_bytes, slow_ms, stalled_ms;
 };
 
 enum pool_reason { POOL_TOO_SLOW, POOL_MOST_WATCHES, POOL_MOST_BACKLOG };
@@ -87,6 +88,7 @@ struct pool_size {
 struct pool {
 	struct pool_size size;
 	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
+	uint64_t holders; /* claims whose work is not small */
 	/* A bit for each branch whose first waiter competes for memory, and that waiter's rank. */
 	uint32_t waiting;
 	int64_t ranks[POOL_BRANCHES];
@@ -101,6 +103,8 @@ void pool_resize(struct pool *pool, struct pool_size size);
 /* What buffers and watches may take, and what they take. */
 uint64_t pool_limit_bytes(const struct pool *pool);
 uint64_t pool_used_bytes(const struct pool *pool);
+/* About what the watches take of that. */
+uint64_t pool_watch_bytes(const struct pool *pool);
 /* How often work has had to wait. */
 uint64_t pool_waits(const struct pool *pool);
 /* Counts memory that belongs to no claim. Amounts are modulo 2^64, here and in pool_add_state. */
@@ -157,6 +161,8 @@ void pool_close(struct pool_claim *claim);
 void pool_set(struct pool_claim *claim, const struct pool_usage *usage);
 /* Notes that the client has sent or taken so many bytes. */
 void pool_progress(struct pool_claim *claim, uint64_t bytes);
+/* Notes that the network is what holds it up. TCP backs off for many seconds on a congested path. */
+static inline void pool_excuse(struct pool_claim *claim) { claim->stalled_ms = 0; }
 
 struct pool_request {
 	uint64_t bytes;

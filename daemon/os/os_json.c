@@ -46,6 +46,16 @@ void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *o
 	json_decref(value);
 }
 
+void os_json_escape(struct rt_slice text, struct rt_buf *out)
+{
+	size_t quote = out->len;
+	os_json_write(json_stringn_nocheck((const char *)text.p, text.len), OS_JSON_UTF8, out);
+	if (out->overflow)
+		return;
+	out->len -= 2;
+	memmove(out->p + quote, out->p + quote + 1, out->len - quote);
+}
+
 /* What jansson 2.14 takes with glibc's malloc, rounded up. A string is copied into a buffer that
  * doubles, and from there into its value. */
 #define JSON_TEXT_COPIES 3u

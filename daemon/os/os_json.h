@@ -31,6 +31,9 @@ enum os_json_charset {
  * out->overflow is set. */
 void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *out);
 
+/* Appends valid UTF-8 as os_json_write would, but without the quotes. */
+void os_json_escape(struct rt_slice text, struct rt_buf *out);
+
 struct os_json_size {
 	size_t values;     /* at least as many as a parser makes */
 	size_t containers; /* the objects and arrays among them */

@@ -9,9 +9,13 @@
 #define UNSENT_BYTES (32 << 10)
 /* Input has no such option, so only a near client gets a fixed window. */
 #define NEAR_RTT_US 1000
+/* A path that has carried no acknowledgement for so long is broken rather than congested. */
+#define UNREACHABLE_MS 60000
+/* Where Linux 5.4 has put tcpi_snd_wnd, which glibc's struct tcp_info lacks, in words. */
+#define TCP_INFO_SND_WND 57
 
 /* From <linux/sock_diag.h>, which a musl toolchain may lack. */
-enum { MEMINFO_RMEM_ALLOC = 0, MEMINFO_WMEM_QUEUED = 5, MEMINFO_COUNT };
+enum { MEMINFO_RMEM_ALLOC = 0, MEMINFO_RCVBUF, MEMINFO_WMEM_QUEUED = 5, MEMINFO_COUNT };
 /* From <linux/socket.h> and <asm/socket.h> of Linux 5.15. */
 #define RCVBUF_LOCK 2
 #ifndef SO_BUF_LOCK
@@ -64,7 +68,27 @@ struct os_socket_usage os_socket_usage(int fd)
 	uint32_t info[MEMINFO_COUNT] = { 0 };
 	socklen_t len = sizeof info;
 	(void)getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &len);
-	return (struct os_socket_usage){ info[MEMINFO_RMEM_ALLOC], info[MEMINFO_WMEM_QUEUED] };
+	/* The kernel keeps the window open while half of the buffer is free. */
+	return (struct os_socket_usage){ info[MEMINFO_RMEM_ALLOC], info[MEMINFO_WMEM_QUEUED],
+		info[MEMINFO_RMEM_ALLOC] > info[MEMINFO_RCVBUF] / 2 };
+}
+
+struct os_socket_peer os_socket_peer(int fd)
+{
+	union {
+		uint32_t words[TCP_INFO_SND_WND + 1];
+		struct tcp_info tcp;
+	} info = { .words[TCP_INFO_SND_WND] = UINT32_MAX };
+	socklen_t len = sizeof info;
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
+		return (struct os_socket_peer){ 0 };
+	/* A packet that this host's own queue has dropped does not count as sent, but backs off too. */
+	bool is_pending = info.tcp.tcpi_unacked > 0 ||
+			  (info.tcp.tcpi_probes > 0 && len >= sizeof info.words);
+	return (struct os_socket_peer){ .has_closed = info.tcp.tcpi_state != TCP_ESTABLISHED,
+		.is_congested = is_pending && info.words[TCP_INFO_SND_WND] > 0 &&
+				info.tcp.tcpi_last_ack_recv < UNREACHABLE_MS,
+		.silence_ms = info.tcp.tcpi_last_data_recv };
 }
 
 void os_socket_set_reset(int fd, bool resets)

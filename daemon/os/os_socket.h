@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* Keeps the buffers of a newly accepted TCP socket small, but for what is in flight to or from a distant client. */
 void os_socket_limit_buffers(int fd);
@@ -18,8 +19,18 @@ void os_socket_widen(int fd, int window_bytes);
 /* The memory that its queues take; zeros if the kernel does not tell. */
 struct os_socket_usage {
 	size_t input_bytes, output_bytes;
+	bool is_input_full; /* so that the window may be closed */
 };
 struct os_socket_usage os_socket_usage(int fd);
+
+/* What TCP knows of the other end; zeros if the kernel does not tell. */
+struct os_socket_peer {
+	bool has_closed;
+	/* It has room for the output and has lately been reachable, but what was sent has not been acknowledged. */
+	bool is_congested;
+	uint32_t silence_ms; /* since data last arrived */
+};
+struct os_socket_peer os_socket_peer(int fd);
 
 /* Whether closing it resets the connection. Otherwise the kernel keeps its output, for minutes if nobody reads. */
 void os_socket_set_reset(int fd, bool resets);

@@ -330,7 +330,7 @@ void core_init(struct run *r)
 		.to_core = to_core,
 		.to_shard = relay_answer,
 		.to_driver = relay_question,
-		.has_input = tr_has_input };
+		.probe_socket = tr_probe_socket };
 	io_hooks(&replica->hooks);
 	replica->arg = r;
 	replica->node = r->data.node;

@@ -41,6 +41,8 @@ proc_tests = {
   'zookeeper-files': ['zookeeper/test_zookeeper_files.py'],
   'zookeeper-recorded': ['zookeeper/test_zookeeper_recorded.py'],
 
+  'bystanders': ['server/test_bystanders.py', ['threads']],
+  'bystanders-full': ['server/test_bystanders.py', ['long'], ['--full']],
   'configuration': ['server/test_configuration.py'],
   'daemon': ['server/test_daemon.py', ['threads']],
   'exits': ['server/test_exits.py'],

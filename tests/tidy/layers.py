@@ -92,7 +92,7 @@ LAYERS = {
         FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/base/srv_gate.h",
                  "daemon/base/minmax.h", "daemon/base/pool.h", "daemon/net/tls/"], ANY_SYSTEM),
     "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h", LOAN], ANY_SYSTEM),
-    "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h",
+    "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h", "daemon/os/os_json.h",
                                     "daemon/os/os_clock.h", "daemon/os/os_say.h",
                                     WIRE, "schema/keys_gen.h", LOAN], ANY_SYSTEM),
     "daemon/front/etcd/": (

@@ -246,6 +246,8 @@ struct state *node_swap_state(struct node *n, struct state *state, struct feed_b
 void node_pause_apply(struct node *n, bool is_paused);
 /* Lowers this member's limit for the tree below its budget's; 0 lifts that. */
 void node_cap_tree(struct node *n, uint64_t bytes);
+/* Lowers the limit that the budget gives the tree by so much, until the next call. */
+void node_withhold_from_tree(struct node *n, uint64_t bytes);
 
 /* The log has everything up to here, synced: the state file may not have more. */
 uint64_t node_durable_index(const struct node *n);

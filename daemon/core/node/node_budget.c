@@ -165,6 +165,18 @@ struct pool_size budget_pool(
 		.max_bytes = max_u64(max_bytes, b->client_bytes) };
 }
 
+uint64_t budget_withheld_bytes(
+	const struct budget *b, uint64_t watch_bytes, uint64_t tls_connections)
+{
+	if (watch_bytes == 0)
+		return 0;
+	uint64_t reclaimable = less(b->lent_bytes, caches_spare_bytes(b));
+	uint64_t kept =
+		min_u64(watch_bytes + tls_connections * TLS_CONNECTION_BYTES, b->client_bytes);
+	uint64_t overshoot = b->tree_bytes / 32; /* see budget_judge */
+	return min_u64(reclaimable, less(kept + overshoot + reclaimable, pool_share_bytes(b)));
+}
+
 uint64_t budget_tree_bytes(const struct state_counts *counts)
 {
 	return counts->data_bytes + counts->acl_bytes + counts->result_bytes + counts->index_bytes +

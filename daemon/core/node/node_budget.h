@@ -56,6 +56,11 @@ uint64_t budget_tls_connections(const struct budget *b);
 struct pool_size budget_pool(
 	const struct budget *b, uint64_t max_bytes, uint64_t tree_bytes, uint64_t tls_connections);
 
+/* What the tree must leave to the pool, so that such watches fit. Those beyond the clients' share count for nothing,
+ * or one leak would stop everybody's writes. */
+uint64_t budget_withheld_bytes(
+	const struct budget *b, uint64_t watch_bytes, uint64_t tls_connections);
+
 /* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
  * side, and is the same on every member. */
 uint64_t budget_tree_bytes(const struct state_counts *counts);

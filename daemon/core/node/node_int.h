@@ -324,6 +324,7 @@ struct node_memory {
 	uint32_t peer_count;
 	bool backlogged;
 	bool pauses_apply;
+	uint64_t withheld_bytes;
 	uint64_t cap_bytes; /* see node_cap_tree */
 	int64_t tell_ms; /* when to tell the others again */
 	struct memory_status status;

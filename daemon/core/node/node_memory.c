@@ -29,7 +29,7 @@ bool memory_is_understood_by(const struct node *n, uint32_t server_id)
 
 static uint64_t own_limit_bytes(const struct node *n)
 {
-	uint64_t limit = n->config.budget.tree_bytes;
+	uint64_t limit = n->config.budget.tree_bytes - n->memory.withheld_bytes;
 	return n->memory.cap_bytes != 0 ? min_u64(limit, n->memory.cap_bytes) : limit;
 }
 
@@ -96,6 +96,12 @@ void node_cap_tree(struct node *n, uint64_t bytes)
 {
 	n->memory.cap_bytes = bytes;
 	n->memory.tell_ms = 0;
+}
+
+void node_withhold_from_tree(struct node *n, uint64_t bytes)
+{
+	ASSERT(bytes == 0 || bytes < n->config.budget.tree_bytes);
+	n->memory.withheld_bytes = bytes;
 }
 
 void memory_note_backlog(struct node *n, bool backlogged)

@@ -50,7 +50,7 @@ struct replica_hooks {
 	void (*to_core)(void *arg, struct srv_message *m, bool may_inline); /* NULL only wakes it */
 	void (*to_driver)(struct replica_shard *sh, struct srv_message *m); /* only borrows it */
 	void (*read_lock)(struct replica_shard *sh, bool locked);
-	bool (*has_input)(const struct srv_conn *c); /* in its socket, unread */
+	struct srv_socket (*probe_socket)(const struct srv_conn *c);
 	/* Sends output and closes finished connections. Inline it may do only part, and returns false then. */
 	bool (*flush)(struct replica_shard *sh, bool is_inline);
 };
@@ -69,7 +69,8 @@ struct replica {
 
 	struct replica_shard *shards[LIMIT_IO_THREADS];
 	uint32_t shard_count;
-	struct pool pool; /* the shards keep its size up to date */
+	struct pool pool;              /* the shards keep its size up to date */
+	atomic_ullong tls_connections; /* likewise */
 
 	struct feed_batch batches[LIMIT_FEED_BATCHES]; /* a ring, from `cleared` to `tail` */
 	struct feed_batch spares[LIMIT_FEED_BATCHES];

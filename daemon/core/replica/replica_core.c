@@ -120,6 +120,9 @@ void replica_run(struct replica *r, bool is_inline)
 	node_note_quiet_clients(r->node, quiet_until_ms);
 	atomic_store_explicit(
 		&r->protect_quiet, node_has_quiet_clients(r->node), memory_order_relaxed);
+	node_withhold_from_tree(
+		r->node, budget_withheld_bytes(r->budget, pool_watch_bytes(&r->pool),
+				 atomic_load(&r->tls_connections)));
 	r->hooks.step(r->arg, &(struct node_event){ .kind = NODE_TICK });
 	replica_effects(r);
 	/* Inline only a few entries, or the thread's own work would wait. */

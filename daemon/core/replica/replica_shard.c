@@ -47,6 +47,8 @@ void shard_begin(struct replica_shard *sh)
 	c->refuse_sessions = atomic_load(&r->sessions) >= r->budget->sessions;
 	pool_resize(&r->pool,
 		budget_pool(r->budget, r->max_client_bytes, c->tree_bytes, c->tls_connections));
+	if (atomic_load(&r->tls_connections) != c->tls_connections)
+		atomic_store(&r->tls_connections, c->tls_connections);
 	srv_turn(sh->srv, c);
 	srv_shed(sh->srv);
 }
@@ -77,8 +79,8 @@ static void answer_probes(struct replica_shard *sh)
 		struct srv_message *m = (struct srv_message *)sh->due_probes;
 		sh->due_probes = m->letter.next;
 		struct srv_conn *c = srv_session_conn(sh->srv, m->touch.session_id);
-		if (c != NULL && !srv_is_internal(c) && sh->replica->hooks.has_input(c))
-			srv_heard(sh->srv, c);
+		if (c != NULL && !srv_is_internal(c))
+			srv_note_socket(sh->srv, c, sh->replica->hooks.probe_socket(c));
 		srv_asked(sh->srv, m->touch.session_id, m->touch.generation);
 		srv_message_free(m);
 	}

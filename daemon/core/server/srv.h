@@ -160,6 +160,8 @@ bool srv_is_shed(const struct srv_conn *c);
 /* What the kernel holds for a connection counts among its buffers. */
 void srv_set_kernel_bytes(
 	struct srv *s, struct srv_conn *c, size_t input_bytes, size_t output_bytes);
+/* Says that its output waits for the network, which is no stall of the client's. */
+void srv_note_congestion(struct srv_conn *c);
 /* The size of the frame at the head of its input, if that is known and part of it is missing; else 0. */
 size_t srv_partial_frame_bytes(const struct srv_conn *c);
 
@@ -190,7 +192,9 @@ void srv_set_caller_bytes(struct srv *s, struct srv_conn *c, size_t bytes);
 #define SRV_CALLER_EXPANSION 6u
 /* Whether the driver may take a caller's output now. If not, the connection is dirty again when there is memory. */
 bool srv_may_take_output(struct srv *s, struct srv_conn *c);
-/* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has in frame_at
+/* A caller's getData or multiRead with this xid gets large data as loans, and empty data in their place. */
+#define SRV_XID_BORROW INT32_MAX
+/* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has as its offset
  * where its frame begins in srv_output, which the driver must then take whole. */
 void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans);
 /* As srv_next_dirty, which never returns an internal connection. */
@@ -198,6 +202,8 @@ struct srv_conn *srv_next_dirty_internal(struct srv *s);
 void *srv_conn_user(const struct srv_conn *c);
 /* Whether its handshake is over, or waits for the log. */
 bool srv_has_session(const struct srv_conn *c);
+/* Whether it has sent a four-letter command instead. */
+bool srv_is_for_word(const struct srv_conn *c);
 /* Before srv_closed, if it was the client that closed or reset the connection: its grace period begins. */
 void srv_peer_closed(struct srv *s, struct srv_conn *c);
 /* The socket is closed: forgets its watches, tells when its session was last heard of, frees it. */
@@ -234,6 +240,9 @@ int64_t srv_quiet_until_ms(const struct srv *s);
 struct srv_conn *srv_next_dirty(struct srv *s);
 /* The one that srv_next_dirty would return, without taking it. */
 struct srv_conn *srv_first_dirty(const struct srv *s);
+/* Its output, in at most `room` pieces, of which none is empty; returns their number. A caller's is one piece. */
+size_t srv_output_pieces(const struct srv_conn *c, struct rt_slice *ret, size_t room);
+/* The first of them, or nothing. */
 struct rt_slice srv_output(const struct srv_conn *c);
 void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes);
 /* Nothing more to read or serve: when the output is out, close it. */
@@ -241,12 +250,20 @@ bool srv_finished(const struct srv_conn *c);
 
 /* The clock asks. A connection that was not heard for its session's timeout is closed with that: it is answered
  * nothing any more, so that its client never believes in a session whose end is on its way. What was read and not
- * served, because this server was slow, counts as heard now; so does what the socket holds: say so before with
- * srv_heard. The answer is a SRV_TOUCH, which cannot overtake that of a connection's end. */
+ * served, because this server was slow, counts as heard now, unless it waits for memory. Call srv_note_socket
+ * before. The answer is a SRV_TOUCH, which cannot overtake that of a connection's end. */
 void srv_asked(struct srv *s, int64_t session_id, uint32_t generation);
 /* The connection that has the session, or NULL. */
 struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id);
-/* There is input that was not read yet. Does not count for a client that does not read its replies. */
+/* What the kernel knows of a client. */
+struct srv_socket {
+	bool has_input; /* that was not read yet */
+	bool is_closed;
+	int64_t silence_ms; /* since its last bytes arrived; 0 if a full window keeps it from sending */
+};
+/* Records the contact that the socket shows. */
+void srv_note_socket(struct srv *s, struct srv_conn *c, struct srv_socket socket);
+/* Records contact now. Does not count for a client that does not read its replies. */
 void srv_heard(struct srv *s, struct srv_conn *c);
 
 /* Whether any of its logins has made the connection the super user. */
@@ -375,6 +392,7 @@ struct srv_conn_info {
 	char limited_roles[2 * POLICY_NAME_MAX];
 	uint64_t delay_ms;
 	bool held;
+	uint32_t watch_percent; /* of maxWatchBytesPerConnection */
 	const char *refused_by; /* the limit that it last ran into, or NULL */
 	bool admitted; /* it is the super user, or has a role and would keep its logins if accounts were required */
 };

@@ -11,6 +11,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define PROPOSALS_MAX (UINT32_MAX / 2)
+#define SHOWN_WATCH_PERCENT 50
 
 const struct srv_conditions SRV_UNRESTRICTED = { .serves = SRV_ALL,
 	.contact_ms = INT64_MAX,
@@ -34,6 +35,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_login);
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
+	rt_list_init(&s->borrowers);
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
 	fair_init(s);
@@ -69,6 +71,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 		internal_next_frame(c);
 	rt_free(c->frames);
 	rt_buf_done(&c->in);
+	out_discard(c);
 	rt_buf_done(&c->out);
 	rt_buf_done(&c->ids);
 	rt_free(c->decoded);
@@ -164,6 +167,8 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	rt_list_init(&c->ready);
 	rt_list_init(&c->dirty);
 	rt_list_init(&c->watches.list);
+	rt_list_init(&c->loans.all);
+	rt_list_init(&c->loans.link);
 	rt_list_init(&c->fair.quiet);
 	rt_list_init(&c->fair.sibling);
 	pool_open(&c->memory.claim, s->branch);
@@ -306,8 +311,20 @@ struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id)
 
 void srv_heard(struct srv *s, struct srv_conn *c)
 {
-	if (!awaits_reader(s, c))
+	if (!awaits_reader(s, c) && !c->is_hung_up)
 		c->heard_ms = s->now_ms;
+}
+
+/* A wait for memory can outlast a session, so only what arrives during it shows that the client lives. Reading is
+ * contact in any case (srv_input), so no request is answered on the strength of contact from before it was sent. */
+void srv_note_socket(struct srv *s, struct srv_conn *c, struct srv_socket socket)
+{
+	c->is_hung_up = socket.is_closed;
+	if (!socket.has_input || socket.is_closed || awaits_reader(s, c))
+		return;
+	int64_t heard_ms = s->now_ms - (c->memory.has_waited ? socket.silence_ms : 0);
+	if (heard_ms > c->heard_ms)
+		c->heard_ms = heard_ms;
 }
 
 void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
@@ -324,7 +341,7 @@ void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
 	}
 	if (c == s->carrier.conn)
 		carrier_asked(s);
-	else if (frame_waits(c) || pool_is_waiting(&c->memory.claim))
+	else if (frame_waits(c) && !c->memory.has_waited)
 		srv_heard(s, c);
 	struct node_touch t = { .session_id = session_id,
 		.generation = generation,
@@ -368,7 +385,7 @@ void conn_finish(struct srv *s, struct srv_conn *c)
 
 void conn_cut(struct srv *s, struct srv_conn *c)
 {
-	c->out_at = c->out.len;
+	out_discard(c);
 	conn_finish(s, c);
 }
 
@@ -400,33 +417,18 @@ struct srv_conn *srv_next_dirty(struct srv *s)
 	return c;
 }
 
-struct rt_slice srv_output(const struct srv_conn *c)
-{
-	return conn_output_bytes(c) > 0 ? rt_slice_of(c->out.p + c->out_at, conn_output_bytes(c))
-					: (struct rt_slice){ 0 };
-}
-
 void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 {
-	ASSERT(bytes <= conn_output_bytes(c));
 	bool paused = awaits_reader(s, c);
 	/* Some clients do not ping while replies arrive, so taking them is their only sign of life. */
 	if (paused && bytes > 0 && (frame_waits(c) || !srv_reading(c)))
 		c->heard_ms = s->now_ms;
-	c->out_at += bytes;
+	out_consume(s, c, bytes);
 	pool_progress(&c->memory.claim, bytes);
-	if (c->memory.event_bytes > conn_output_bytes(c))
-		c->memory.event_bytes = conn_output_bytes(c);
-	if (c->out_at == c->out.len) {
+	if (c->memory.event_bytes > c->out.len - c->out_at)
+		c->memory.event_bytes = c->out.len - c->out_at;
+	if (c->out.len == 0)
 		c->memory.awaits_drain = false;
-		c->out_at = 0;
-		c->out.len = 0;
-		out_release_buffer(s, &c->out);
-		c->out.max = out_max_bytes(s);
-	} else if (c->out_at > c->out.len / 2) {
-		rt_buf_drop(&c->out, c->out_at);
-		c->out_at = 0;
-	}
 	conn_weigh(s, c);
 	if (paused && !awaits_reader(s, c) && c->phase != CONN_FINISHED)
 		conn_mark_ready(s, c);
@@ -535,6 +537,10 @@ static void frame_done(struct srv *s, struct srv_conn *c, size_t bytes)
 	c->waited = c->limits.charged = false;
 	c->limits.scanned_bytes -= bytes < c->limits.scanned_bytes ? bytes : c->limits.scanned_bytes;
 	ASSERT(c->in_at <= c->in.len);
+	/* Some clients do not ping while replies arrive, however slowly their requests get memory. */
+	if (c->memory.has_waited && conn_is_plain(c) && frame_waits(c))
+		srv_heard(s, c);
+	c->memory.has_waited = false;
 	if (c->in_at == c->in.len) {
 		c->in_at = 0;
 		c->in.len = 0;
@@ -838,6 +844,7 @@ void srv_each_conn(const struct srv *s, int64_t wall_ms, srv_conn_fn *visit, voi
 			.latency_avg_ms =
 				c->stats.latency_count > 0 ? c->stats.latency_sum_ms / c->stats.latency_count : 0,
 			.latency_max_ms = c->stats.latency_max_ms,
+			.watch_percent = (uint32_t)(100 * c->watches.bytes / s->config.watch_bytes),
 			.refused_by = c->refused_by,
 			.admitted = accounts_would_admit(s, c),
 		};
@@ -877,6 +884,8 @@ static void list_conn(void *arg, const struct srv_conn_info *c)
 		rt_buf_str(lines->out, " http");
 	if (!lines->brief && c->admitted)
 		rt_buf_str(lines->out, " admitted");
+	if (!lines->brief && c->watch_percent >= SHOWN_WATCH_PERCENT)
+		rt_buf_fmt(lines->out, " watches=%u%%", c->watch_percent);
 	if (!lines->brief && c->refused_by != NULL)
 		rt_buf_fmt(lines->out, " refused=%s", c->refused_by);
 	if (!lines->brief && c->limited_roles[0] != '\0')

@@ -133,6 +133,7 @@ struct srv_conn {
 	struct frame_queue *frames; /* see srv_input_frame; NULL unless that is used */
 	struct rt_buf out;
 	size_t out_at; /* sent */
+	size_t out_frame_at; /* where the last reply_begin began its frame */
 	bool waited;   /* the request at the head of its input, for a limit: counted once */
 	/* The setting that last refused it something which it is likely to ask for again; static text, or NULL. */
 	const char *refused_by;
@@ -141,6 +142,7 @@ struct srv_conn {
 	uint32_t generation;
 	int32_t timeout_ms;
 	int64_t heard_ms;
+	bool is_hung_up; /* its client has closed the socket, which may still have input */
 	uint32_t input_us; /* when it was last read from; see srv_latency.h */
 
 	struct rt_buf ids; /* encoded disk_identity */
@@ -202,12 +204,21 @@ struct srv_conn {
 		uint32_t key_count; /* beside `count` */
 		bool too_large; /* a watch, or the listing that it came with, has been refused for its size */
 	} watches;
+	struct { /* srv_output.c */
+		struct rt_list all;
+		struct rt_list link; /* in srv.borrowers */
+		uint64_t bytes;      /* that copies would take, less sent_bytes */
+		uint64_t sent_bytes; /* of the first */
+		uint64_t refs_bytes;
+		uint64_t pinned_bytes; /* its share of the old values that only loans keep alive */
+	} loans;
 	struct { /* srv_memory.c */
 		struct pool_claim claim;
 		size_t kernel_input_bytes, kernel_output_bytes;
 		size_t event_bytes;  /* at most so much of its output was made without admission */
 		size_t caller_bytes; /* see srv_set_caller_bytes */
 		bool awaits_drain;   /* its next request waits until its own output is sent */
+		bool has_waited;     /* its current request, for the pool */
 		bool reads_little;   /* the pool was full when it last ran */
 	} memory;
 	struct { /* srv_full.c */
@@ -244,6 +255,7 @@ struct srv_conn {
 	struct conn_fair fair;
 	struct conn_limits limits;
 	struct conn_backup backup;
+	bool is_for_word; /* it has sent a four-letter command instead of a handshake */
 	bool awaits_word; /* its request with word_xid waits for the text of a four-letter command */
 	int32_t word_xid;
 	struct conn_history history;
@@ -323,6 +335,7 @@ struct srv {
 	uint32_t listings_complete;
 
 	struct pool_branch *branch;
+	struct rt_list borrowers;
 	int64_t weigh_loans_ms; /* when that is next due */
 
 	size_t told_bytes; /* of events since the driver was last asked to send them */
@@ -399,7 +412,10 @@ struct rt_vec conn_identities(const struct srv_conn *c);
 void conn_note_latency(struct srv *s, struct srv_conn *c, int64_t since_ms);
 /* The longest frame that any connection may send: those of keyspaces do not depend on jute.maxbuffer. */
 uint32_t conn_frame_bytes_max(const struct srv *s);
-static inline size_t conn_output_bytes(const struct srv_conn *c) { return c->out.len - c->out_at; }
+static inline size_t conn_output_bytes(const struct srv_conn *c)
+{
+	return c->out.len - c->out_at + (c->internal ? 0 : c->loans.bytes);
+}
 /* Whether its client speaks only ZooKeeper's protocol. */
 static inline bool conn_is_plain(const struct srv_conn *c) { return !c->extended && !c->internal; }
 
@@ -428,6 +444,13 @@ bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes);
 static inline bool conn_admit_reply(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	return bytes + c->memory.caller_bytes <= POOL_SMALL_BYTES || conn_admit(s, c, bytes);
+}
+/* The same for one that copies and lends so much. A loan takes only what the socket holds of it. */
+#define STREAMED_BYTES (128u << 10)
+static inline bool conn_admit_lending(struct srv *s, struct srv_conn *c, size_t copied, size_t lent)
+{
+	size_t most = c->internal ? 0 : STREAMED_BYTES; /* see srv_may_take_output */
+	return conn_admit_reply(s, c, copied + (lent < most ? lent : most));
 }
 /* The same for a reply whose size cannot be known beforehand, and is usually small. */
 bool conn_admit_unsized(struct srv *s, struct srv_conn *c);
@@ -461,6 +484,23 @@ void out_reserve_buffer(struct srv *s, struct rt_buf *b);
 /* Grows a buffer to this capacity and no further, if its maximum allows that. */
 void out_grow_buffer(struct rt_buf *b, size_t cap);
 void out_release_buffer(struct srv *s, struct rt_buf *b);
+
+/* srv_output.c */
+/* How much of a node's data the reply to that request lends: all or nothing. */
+static inline size_t reply_lent_bytes(const struct srv_conn *c, int32_t xid, struct rt_slice data)
+{
+	return data.len >= BLOCK_PINNABLE_BYTES && (!c->internal || xid == SRV_XID_BORROW) ? data.len : 0;
+}
+/* Lends a node's data to the reply that was begun last, in place of the empty buffer that ends at `place`. */
+void reply_lend(struct srv *s, struct srv_conn *c, uint8_t *place, const struct rt_blob *block);
+/* Takes over a loan. */
+struct key_loan;
+void out_add_loan(struct srv *s, struct srv_conn *c, struct key_loan *loan, size_t offset);
+/* Drops so many bytes from the front of the output, or all of it. */
+void out_consume(struct srv *s, struct srv_conn *c, size_t bytes);
+void out_discard(struct srv_conn *c);
+/* Charges the borrowers for the values that have left the tree. */
+void out_weigh_loans(struct srv *s);
 
 /* srv_request.c */
 enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_SHARE, WAIT_GROWTH, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
@@ -653,12 +693,8 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 bool srv_keys_is_reading(const struct srv_conn *c);
 struct keys_usage {
 	size_t watch_bytes, read_bytes;
-	/* Of the loans in its output: what copies would take, their references, and the old values that they keep. */
-	uint64_t lent_bytes, refs_bytes, pinned_bytes;
 };
 struct keys_usage srv_keys_usage(const struct srv_conn *c);
-/* Brings pinned_bytes closer to the present, with a bounded amount of work. */
-void srv_keys_weigh_loans(struct srv_conn *c);
 void srv_keys_conn_done(struct srv *s, struct srv_conn *c);
 void srv_keys_shard_done(struct srv *s);
 /* srv_keys_watch.c */
@@ -752,7 +788,10 @@ const struct znode *read_find(const struct state *view, struct rt_slice path);
 struct rt_vec read_mask_acl(struct srv *s, struct rt_vec acl, struct rt_buf *room);
 /* Bytes of the names of all children, encoded; counts no further than a reply may be long. */
 size_t read_names_bytes(const struct srv *s, const struct state *view, const struct znode *n);
-/* Their count and the names. */
+/* Appends a node's data and Stat to the reply that was begun last, whose room is without reply_lent_bytes. */
+void read_put_node(struct srv *s, struct srv_conn *c, int32_t xid, struct wire_get_data_response node,
+	struct rt_writer *w);
+/* The children's count and their names. */
 void read_put_names(
 	struct srv *s, const struct state *view, const struct znode *n, struct rt_writer *w);
 void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

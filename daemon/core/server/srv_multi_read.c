@@ -11,7 +11,9 @@ struct multi_read {
 	const struct state *view;
 	struct acl_memo acls;
 	uint64_t children;
+	int32_t xid;
 	size_t reply_bytes;
+	size_t lent_bytes; /* of those */
 };
 
 struct part {
@@ -66,6 +68,7 @@ static enum cost_limit measure(struct multi_read *m, struct part *part)
 	if (part->err != ZK_OK) {
 		m->reply_bytes += WIRE_ERROR_RESPONSE_BYTES;
 	} else if (part->op == WIRE_OP_GET_DATA) {
+		m->lent_bytes += reply_lent_bytes(m->c, m->xid, state_node_data(part->node));
 		m->reply_bytes += rt_slice_size(state_node_data(part->node)) + WIRE_STAT_BYTES;
 	} else {
 		m->children += (uint32_t)read_stat(m->c, m->view, part->node).num_children;
@@ -88,17 +91,19 @@ static void put_part(struct multi_read *m, struct part *part, struct rt_writer *
 	if (type == WIRE_OP_ERROR)
 		wire_error_response_encode(w, &(struct wire_error_response){ part->err });
 	else if (type == WIRE_OP_GET_DATA)
-		wire_get_data_response_encode(
-			w, &(struct wire_get_data_response){ state_node_data(part->node),
-				   read_stat(m->c, m->view, part->node) });
+		read_put_node(m->s, m->c, m->xid,
+			(struct wire_get_data_response){
+				state_node_data(part->node), read_stat(m->c, m->view, part->node) },
+			w);
 	else
 		read_put_names(m->s, m->view, part->node, w);
 }
 
-static void answer(struct multi_read *m, int32_t xid, struct rt_reader parts)
+static void answer(struct multi_read *m, struct rt_reader parts)
 {
 	struct part part;
-	struct rt_writer w = reply_begin(m->s, m->c, xid, m->s->zxid, ZK_OK, m->reply_bytes);
+	struct rt_writer w =
+		reply_begin(m->s, m->c, m->xid, m->s->zxid, ZK_OK, m->reply_bytes - m->lent_bytes);
 	if (w.full)
 		return; /* the connection has been closed */
 	while (next_part(&parts, &part))
@@ -128,7 +133,7 @@ void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_reque
 		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	struct multi_read m = { s, c, view, .reply_bytes = WIRE_MULTI_HEADER_BYTES };
+	struct multi_read m = { s, c, view, .xid = h->xid, .reply_bytes = WIRE_MULTI_HEADER_BYTES };
 	enum cost_limit limit = COST_WITHIN_LIMITS;
 	r = *body;
 	while (limit == COST_WITHIN_LIMITS && m.reply_bytes <= longest_reply(s) &&
@@ -139,7 +144,7 @@ void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_reque
 		reply_error(s, c, h->xid, h->op, request_refuse_costly(s, c, limit));
 	else if (m.reply_bytes > longest_reply(s))
 		reply_too_long(s, c, h, m.reply_bytes);
-	else if (conn_admit_reply(s, c, m.reply_bytes))
-		answer(&m, h->xid, *body);
+	else if (conn_admit_lending(s, c, m.reply_bytes - m.lent_bytes, m.lent_bytes))
+		answer(&m, *body);
 	acl_memo_clear(&m.acls);
 }

@@ -6,6 +6,12 @@
 #define ALL_FLAGS (DETAIL_FLAGS | WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE)
 #define FIXED_BYTES (3 * 4u + WIRE_STAT_BYTES) /* of a reply: three counts and the parent's Stat */
 
+/* Data that the details leave out, at that offset. */
+struct lent_data {
+	size_t offset;
+	const struct rt_blob *block;
+};
+
 struct page {
 	struct srv *srv;
 	struct srv_conn *conn;
@@ -17,6 +23,8 @@ struct page {
 	int32_t count;
 	struct rt_buf names;   /* encoded */
 	struct rt_buf details; /* encoded */
+	struct rt_buf loans;   /* of struct lent_data */
+	size_t lent_bytes;
 	struct rt_slice next;
 	int32_t remaining;
 	struct rt_slice watched; /* the name of the child to be watched, if any */
@@ -74,6 +82,18 @@ static uint32_t children_bound(const struct page *p)
 	return larger ? LIMIT_INTERNAL_PAGE_CHILDREN : LIMIT_PAGE_CHILDREN;
 }
 
+static void add_detail(struct page *p, struct wire_child_detail detail)
+{
+	size_t lent = reply_lent_bytes(p->conn, 0, detail.data);
+	detail.data.len -= (uint32_t)lent;
+	RT_APPEND(&p->details, wire_child_detail, &detail);
+	if (lent == 0)
+		return;
+	struct lent_data loan = { p->details.len - WIRE_STAT_BYTES, state_data_block(detail.data) };
+	rt_buf_put(&p->loans, &loan, sizeof loan);
+	p->lent_bytes += lent;
+}
+
 /* False if the page has no room for the child. The first always fits. */
 static bool add_child(struct page *p, const struct znode *child)
 {
@@ -85,17 +105,15 @@ static bool add_child(struct page *p, const struct znode *child)
 						   : (struct wire_child_detail){ 0 };
 	size_t name_bytes = rt_slice_size(name);
 	size_t detail_bytes = detailed ? wire_child_detail_size(&detail) : 0;
-	size_t bytes = p->names.len + p->details.len + name_bytes + detail_bytes;
+	size_t bytes = p->names.len + p->details.len + p->lent_bytes + name_bytes + detail_bytes;
 	if (p->count > 0 && (bytes > bounded(p->request.max_bytes, LIMIT_PAGE_BYTES) ||
 				    FIXED_BYTES + bytes + name_bytes > p->srv->config.reply_bytes))
 		return false;
 
 	struct rt_writer w = rt_buf_writer(&p->names, name_bytes);
 	rt_put_slice(&w, name);
-	if (detailed) {
-		w = rt_buf_writer(&p->details, detail_bytes);
-		wire_child_detail_encode(&w, &detail);
-	}
+	if (detailed)
+		add_detail(p, detail);
 	if (p->count++ == 0 && p->request.flags & WIRE_PAGE_FLAG_WATCH_FIRST && detail.err == ZK_OK)
 		p->watched = name;
 	return true;
@@ -142,19 +160,25 @@ static void answer(struct page *p, const struct wire_request_header *h, const st
 		.remaining = p->next.p != NULL ? p->remaining : 0,
 	};
 	size_t bytes = wire_children_page_response_size(&response);
-	if (bytes > p->srv->config.reply_bytes) {
-		reply_too_long(p->srv, p->conn, h, bytes);
+	if (bytes + p->lent_bytes > p->srv->config.reply_bytes) {
+		reply_too_long(p->srv, p->conn, h, bytes + p->lent_bytes);
 		return;
 	}
-	if (!conn_admit_reply(p->srv, p->conn, bytes))
+	if (!conn_admit_lending(p->srv, p->conn, bytes, p->lent_bytes))
 		return;
 	if (!add_watch(p)) {
 		reply_error(p->srv, p->conn, h->xid, h->op, ZK_SYSTEM_ERROR);
-	} else {
-		struct rt_writer w =
-			reply_begin(p->srv, p->conn, h->xid, p->srv->zxid, ZK_OK, bytes);
-		wire_children_page_response_encode(&w, &response);
+		return;
 	}
+
+	struct rt_writer w = reply_begin(p->srv, p->conn, h->xid, p->srv->zxid, ZK_OK, bytes);
+	if (w.full)
+		return; /* the connection has been closed */
+	uint8_t *details = w.p + rt_vec_size(response.children) + WIRE_STAT_BYTES + 4;
+	wire_children_page_response_encode(&w, &response);
+	const struct lent_data *loans = (const void *)p->loans.p;
+	for (size_t i = 0; i < p->loans.len / sizeof *loans; i++)
+		reply_lend(p->srv, p->conn, details + loans[i].offset, loans[i].block);
 }
 
 /* Decodes and checks the request. Returns an error code, or ZK_OK and the parent. */
@@ -205,6 +229,7 @@ void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 	if (!c->awaits_index) {
 		rt_buf_init(&p.names, SIZE_MAX);
 		rt_buf_init(&p.details, SIZE_MAX);
+		rt_buf_init(&p.loans, SIZE_MAX);
 		rt_buf_init(&p.path, SIZE_MAX);
 		collect(&p, &children);
 		ASSERT((uint32_t)p.count <= p.limit);
@@ -213,6 +238,7 @@ void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 		answer(&p, h, parent);
 		rt_buf_done(&p.names);
 		rt_buf_done(&p.details);
+		rt_buf_done(&p.loans);
 		rt_buf_done(&p.path);
 	}
 	s->stats.children_examined += children.examined;

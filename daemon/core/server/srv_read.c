@@ -134,6 +134,16 @@ static void read_exists(const struct reading *q)
 	wire_stat_encode(&w, &st);
 }
 
+void read_put_node(struct srv *s, struct srv_conn *c, int32_t xid, struct wire_get_data_response node,
+	struct rt_writer *w)
+{
+	struct rt_slice data = node.data;
+	node.data.len -= (uint32_t)reply_lent_bytes(c, xid, data);
+	wire_get_data_response_encode(w, &node);
+	if (node.data.len < data.len && !w->full)
+		reply_lend(s, c, w->p - WIRE_STAT_BYTES, state_data_block(data));
+}
+
 static void read_data(const struct reading *q)
 {
 	struct wire_path_watch_request r;
@@ -141,15 +151,16 @@ static void read_data(const struct reading *q)
 	if (n == NULL)
 		return;
 	struct wire_get_data_response a = { .data = state_node_data(n), .stat = stat_of(q, n) };
-	size_t room = rt_slice_size(a.data) + WIRE_STAT_BYTES;
-	if (!conn_admit_reply(q->s, q->c, room))
+	size_t lent = reply_lent_bytes(q->c, q->h->xid, a.data);
+	size_t room = rt_slice_size(a.data) - lent + WIRE_STAT_BYTES;
+	if (!conn_admit_lending(q->s, q->c, room, lent))
 		return;
 	if (r.watch && !watch_add(q->s, q->c, WATCH_DATA, r.path, 0)) {
 		refuse(q, ZK_SYSTEM_ERROR);
 		return;
 	}
 	struct rt_writer w = answer(q, room);
-	wire_get_data_response_encode(&w, &a);
+	read_put_node(q->s, q->c, q->h->xid, a, &w);
 }
 
 size_t read_names_bytes(const struct srv *s, const struct state *view, const struct znode *n)
@@ -178,7 +189,9 @@ void read_put_names(
 static void read_many_children(
 	const struct reading *q, const struct znode *n, struct rt_slice path, bool watch)
 {
-	if (!conn_admit(q->s, q->c, SLICE_BYTES))
+	/* At first it asks for about all that it will take, or it would pass for small work. */
+	size_t slices = q->c->listing != NULL ? 1 : (size_t)stat_of(q, n).num_children / LIMIT_SLICE_CHILDREN;
+	if (!conn_admit(q->s, q->c, slices * SLICE_BYTES))
 		return;
 	switch (listing_slice(q->s, q->c, q->h, q->view, n)) {
 	case LISTED_PART:

@@ -72,6 +72,7 @@ struct rt_writer reply_begin(
 		return (struct rt_writer){ .full = true };
 	}
 	rt_store32(p, (uint32_t)frame);
+	c->out_frame_at = (size_t)(p - c->out.p);
 	struct rt_writer w = rt_writer_of(p + 4, frame);
 	wire_reply_header_encode(
 		&w, &(struct wire_reply_header){ .xid = xid, .zxid = zxid, .err = err });

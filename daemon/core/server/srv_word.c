@@ -21,8 +21,11 @@ bool word_begin(struct srv *s, struct srv_conn *c, struct rt_slice bytes)
 	if (!ask(s, c, bytes))
 		return false;
 	c->phase = CONN_WORD;
+	c->is_for_word = true;
 	return true;
 }
+
+bool srv_is_for_word(const struct srv_conn *c) { return c->is_for_word; }
 
 enum served word_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body)

@@ -15,6 +15,7 @@
 #include "common/text/path.h"
 #include "daemon/base/base_stat.h"
 #include "daemon/core/state/op_table.h"
+#include "daemon/core/state/state_pin.h"
 #include "schema/runtime/rt_names.h"
 #include "schema/wire_gen.h"
 
@@ -46,6 +47,11 @@ bool state_is_large(const struct state *s); /* otherwise that is not worth while
 void state_node_stat(const struct state *s, const struct znode *n, struct base_stat *ret);
 /* Null and empty data are different. */
 struct rt_slice state_node_data(const struct znode *n);
+/* The block that a node's data are in, given all of them. Not for null data. */
+static inline const struct rt_blob *state_data_block(struct rt_slice data)
+{
+	return (const void *)(data.p - offsetof(struct rt_blob, bytes));
+}
 /* Last part of the path; empty for the root. */
 struct rt_slice state_node_name(const struct znode *n);
 /* The node's access control list as an encoded vector of wire_acl. */

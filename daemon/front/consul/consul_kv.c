@@ -31,7 +31,7 @@ static void format_entry(void *arg, const struct key_item *item, struct port_bod
 
 static void format_raw(void *arg, const struct key_item *item, struct port_body *out)
 {
-	port_body_add_value(out, item->pair.value, false);
+	port_body_add_value(out, item->pair.value, PORT_RAW);
 }
 
 void consul_answer_read(struct consul_call *call, int64_t index, struct key_loan *found)

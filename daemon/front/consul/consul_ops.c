@@ -322,7 +322,7 @@ void consul_format_entry(const struct keys_pair *pair, struct port_body *body)
 	rt_buf_fmt(out, ",\"Flags\":%llu,\"Value\":%s", (unsigned long long)pair->user_flags,
 		pair->value.len > 0 ? "\"" : "null");
 	if (pair->value.len > 0) {
-		port_body_add_value(body, pair->value, true);
+		port_body_add_value(body, pair->value, PORT_BASE64);
 		rt_buf_char(out, '"');
 	}
 	if (pair->lease != 0) {

@@ -251,7 +251,7 @@ static uint64_t put_base64(struct rt_slice value, struct port_body *out)
 {
 	uint64_t bytes = put_text("\"", out) + ((uint64_t)value.len + 2) / 3 * 4;
 	if (out != NULL)
-		port_body_add_value(out, value, true);
+		port_body_add_value(out, value, PORT_BASE64);
 	return bytes + put_text("\"", out);
 }
 

@@ -34,7 +34,7 @@ static inline uint64_t put_bytes(struct port_body *out, uint32_t id, struct rt_s
 {
 	uint64_t bytes = put_length(out, id, value.len);
 	if (out != NULL)
-		port_body_add_value(out, value, false);
+		port_body_add_value(out, value, PORT_RAW);
 	return bytes;
 }
 

@@ -8,6 +8,7 @@
 #include <event2/event_struct.h>
 
 #include "common/text/base64.h"
+#include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"
 
 #define COPIED_BYTES 2048u /* a shorter value or loan is cheaper to copy than to refer to */
@@ -22,16 +23,14 @@ struct port_scale {
 	struct event timer;
 };
 
-enum part_kind { PART_BYTES, PART_BASE64, PART_LOAN };
-
 struct port_part {
 	struct rt_list link, on_scale;
 	struct port_body *body;
-	enum part_kind kind;
 	uint64_t bytes; /* these two as the body has counted them */
 	struct port_memory memory;
 
-	struct rt_slice left; /* in `text`, or in a block */
+	struct rt_slice left;        /* in `text`, or in a block */
+	enum port_encoding encoding; /* that it still needs */
 	struct rt_buf text;
 
 	struct key_loan *loan;
@@ -162,17 +161,24 @@ static void seal(struct port_body *body)
 	body->text = (struct rt_buf){ .max = text.max, .overflow = text.overflow };
 }
 
-void port_body_add_value(struct port_body *body, struct rt_slice value, bool in_base64)
+static void encode(struct rt_buf *out, struct rt_slice value, enum port_encoding encoding)
+{
+	if (encoding == PORT_BASE64)
+		base64_encode(out, value);
+	else if (encoding == PORT_JSON)
+		os_json_escape(value, out);
+	else
+		rt_buf_slice(out, value);
+}
+
+void port_body_add_value(struct port_body *body, struct rt_slice value, enum port_encoding encoding)
 {
 	if (body->defers_values && value.len > COPIED_BYTES) {
 		seal(body);
 		part_new(body, &body->parts,
-			(struct port_part){
-				.kind = in_base64 ? PART_BASE64 : PART_BYTES, .left = value });
-	} else if (in_base64) {
-		base64_encode(&body->text, value);
+			(struct port_part){ .left = value, .encoding = encoding });
 	} else {
-		rt_buf_slice(&body->text, value);
+		encode(&body->text, value, encoding);
 	}
 }
 
@@ -187,9 +193,7 @@ static void format_next(struct port_body *body, struct port_part *part)
 void port_body_add_loan(
 	struct port_body *body, struct key_loan *loan, port_format_fn *format, const char *between)
 {
-	struct port_part part = {
-		.kind = PART_LOAN, .loan = loan, .format = format, .between = between
-	};
+	struct port_part part = { .loan = loan, .format = format, .between = between };
 	if (loan->bytes > COPIED_BYTES) {
 		seal(body);
 		part_new(body, &body->parts, part);
@@ -202,7 +206,7 @@ void port_body_add_loan(
 
 struct port_part *port_body_keep(struct port_body *body, struct key_loan *loan)
 {
-	return part_new(body, &body->kept, (struct port_part){ .kind = PART_LOAN, .loan = loan });
+	return part_new(body, &body->kept, (struct port_part){ .loan = loan });
 }
 
 struct key_loan *port_body_release(struct port_part *kept)
@@ -254,9 +258,12 @@ static void expand(struct port_body *body, struct port_part *part)
 	rt_list_init(&later);
 	rt_list_move(&later, &body->parts);
 	rt_buf_init(&body->text, SIZE_MAX);
-	if (part->kind == PART_BASE64) {
+	if (part->loan == NULL) {
 		size_t len = part->left.len < EXPANDED_BYTES ? part->left.len : EXPANDED_BYTES;
-		base64_encode(&body->text, rt_slice_of(part->left.p, len));
+		while (part->encoding == PORT_JSON && len < part->left.len &&
+			(part->left.p[len] & 0xc0) == 0x80)
+			len++; /* to the end of the character */
+		encode(&body->text, rt_slice_of(part->left.p, len), part->encoding);
 		consume(part, len);
 	} else {
 		uint64_t enough = port_body_bytes(body) + EXPANDED_BYTES;
@@ -281,7 +288,7 @@ size_t port_body_read(struct port_body *body, uint8_t *to, size_t room)
 			rt_buf_done(&body->text);
 		} else if (part == NULL) {
 			seal(body);
-		} else if (part->kind != PART_BYTES) {
+		} else if (part->loan != NULL || part->encoding != PORT_RAW) {
 			expand(body, part);
 		} else {
 			size_t len = part->left.len < room ? part->left.len : room;

@@ -45,8 +45,11 @@ typedef void port_format_fn(void *arg, const struct key_item *item, struct port_
 /* Appends the items of a loan, which it takes over, with static text between them. */
 void port_body_add_loan(
 	struct port_body *body, struct key_loan *loan, port_format_fn *format, const char *between);
-/* Appends bytes as they are, or in base64. In a port_format_fn they must be the item's. */
-void port_body_add_value(struct port_body *body, struct rt_slice value, bool in_base64);
+/* PORT_JSON is for valid UTF-8, and gives the inside of a JSON string. */
+enum port_encoding { PORT_RAW, PORT_BASE64, PORT_JSON };
+/* Appends bytes in that encoding. In a port_format_fn they must be the item's. */
+void port_body_add_value(
+	struct port_body *body, struct rt_slice value, enum port_encoding encoding);
 /* Has a loan count towards the body's memory before it can be sent. It stays the caller's, who may change it. */
 struct port_part *port_body_keep(struct port_body *body, struct key_loan *loan);
 /* Undoes port_body_keep, which must happen before port_body_done, and returns the loan. NULL gives NULL. */

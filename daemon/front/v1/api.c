@@ -99,6 +99,7 @@ struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t
 	*api = (struct api){ .server = server,
 		.base = http_event_base(server),
 		.hub = hub,
+		.scale = port_scale_new(http_event_base(server)),
 		.frame_bytes = frame_bytes,
 		.requires_login = requires_login,
 		.level = level };
@@ -133,5 +134,6 @@ void api_stop(struct api *api)
 		return;
 	rt_list_each (&api->calls, it, next)
 		call_abort(rt_list_entry(it, struct call, link));
+	port_scale_free(api->scale);
 	rt_free(api);
 }

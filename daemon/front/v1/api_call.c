@@ -62,6 +62,7 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	call->verb = http_header(req, "Pando-Command");
 	rt_list_append(&api->calls, &call->link);
 	rt_buf_init(&call->body, SIZE_MAX);
+	port_body_init(&call->out.body, api->scale, call_charge_reply, call);
 	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
 	call->on_close = call_abort;
 	port_wait_init(&call->waiting, api->base, req, on_closed, call);
@@ -79,19 +80,28 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	return NULL;
 }
 
-void call_free(struct call *call)
+void call_release(struct call *call)
 {
 	if (call->clean != NULL)
 		call->clean(call);
 	port_conn_close(&call->conn);
 	evtimer_del(&call->timer);
 	port_wait_done(&call->waiting);
-	rt_list_remove(&call->link);
 	walk_free(call->walk);
 	api_keyspaces_free(call->keyspaces);
 	api_use_free(call->use);
 	rt_buf_done(&call->body);
-	rt_buf_done(&call->list.text);
+	call->clean = call->on_stop = NULL;
+	call->walk = NULL;
+	call->keyspaces = NULL;
+	call->use = NULL;
+}
+
+void call_free(struct call *call)
+{
+	call_release(call);
+	rt_list_remove(&call->link);
+	port_body_done(&call->out.body);
 	rt_free(call->path);
 	rt_free(call);
 }
@@ -162,7 +172,7 @@ static void begin_request(
 	call->next = next;
 	if (!port_conn_is_open(&call->conn))
 		connect_caller(call);
-	port_conn_set_caller_bytes(&call->conn, call->collected + call->held);
+	port_conn_set_caller_bytes(&call->conn, call_held_bytes(call));
 }
 
 static struct wire_delegation delegation_of(const struct call *call)
@@ -226,7 +236,7 @@ static bool check_size(struct call *call)
 static bool check_memory(struct call *call)
 {
 	size_t copies = call->body.len > SHORT_BODY_BYTES ? 2 * call->body.len : 0;
-	return call_reserve(call, call->collected + call->held + copies);
+	return call_reserve(call, call_held_bytes(call) + copies);
 }
 
 static void send_read(
@@ -239,7 +249,8 @@ static void send_read(
 	if (flags & CALL_SESSION)
 		send_delegated(call);
 	else
-		send_frame(call, XID_REQUEST, op, &call->body);
+		send_frame(
+			call, flags & CALL_BORROW ? SRV_XID_BORROW : XID_REQUEST, op, &call->body);
 }
 
 void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
@@ -253,6 +264,13 @@ void call_read_node(
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, path_watch_request, path, watch);
 	call_read(call, op, 0, next);
+}
+
+void call_borrow_node(struct call *call, int32_t op, struct rt_slice path, call_reply_fn *next)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, path_watch_request, .path = path);
+	call_read(call, op, CALL_BORROW, next);
 }
 
 static void take_watch_reply(struct call *call, struct reply *reply)

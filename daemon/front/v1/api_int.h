@@ -10,6 +10,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "daemon/front/port/port_body.h"
 #include "daemon/front/port/port_wait.h"
 #include "daemon/front/v1/api.h"
 #include "daemon/front/v1/api_parse.h"
@@ -33,6 +34,7 @@ struct api {
 	struct http_server *server;
 	struct event_base *base;
 	struct port_hub *hub;
+	struct port_scale *scale;
 	uint32_t frame_bytes;
 	bool requires_login;
 	struct api_level level;
@@ -57,6 +59,7 @@ typedef void call_event_fn(struct call *call, int32_t type, struct rt_slice path
 enum call_flag {
 	CALL_SESSION = 1, /* on behalf of call.token's session */
 	CALL_FINAL = 2,   /* the write that the request stands for: its key and if_mzxid apply */
+	CALL_BORROW = 4,  /* large data are lent, so the reply needs call_decode_node */
 };
 
 struct call {
@@ -112,9 +115,11 @@ struct call {
 	struct api_use *use;
 	call_step_fn *parse, *refuse;
 	struct {
-		struct rt_buf text;
-		size_t count;
-	} list;
+		struct port_body body;
+		size_t count; /* of its list's items */
+		bool is_streaming;
+		call_step_fn *on_sent;
+	} out;
 };
 
 /* ---- api_call.c ---- */
@@ -124,6 +129,8 @@ struct call {
 void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known);
 /* Frees a call whose request is finished. */
 void call_free(struct call *call);
+/* Frees all that the call has but its reply, and stops its timers. */
+void call_release(struct call *call);
 /* Aborts the request. */
 void call_abort(struct call *call);
 /* Has fn called when the client goes away. */
@@ -139,6 +146,8 @@ void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *nex
 /* The same for exists, getData or getChildren2. */
 void call_read_node(
 	struct call *call, int32_t op, struct rt_slice path, bool watch, call_reply_fn *next);
+/* The same for exists or getData, with CALL_BORROW and no watch. */
+void call_borrow_node(struct call *call, int32_t op, struct rt_slice path, call_reply_fn *next);
 /* Sets a persistent watch on the call's path, which first reports what has happened after `since`. */
 void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next);
 /* Sends that body as a write. */
@@ -155,17 +164,38 @@ static inline bool call_is_busy(const struct call *call) { return call->next != 
 
 /* As http_reserve, but fails the call if there is no room. */
 bool call_reserve(struct call *call, size_t bytes);
+/* What it holds between its steps, with the text of its reply. */
+size_t call_held_bytes(const struct call *call);
 /* Whether a page should end here, because of what the call has collected. */
 bool call_page_is_full(const struct call *call);
 /* Calls `parse` once the caller has any login that the server requires, and if there is room for the
  * values of the JSON body. No handler parses one otherwise. */
 void call_admit_json(struct call *call, call_step_fn *parse);
+
+/* ---- api_stream.c ---- */
+
+/* Charges the call's connection for its unsent reply. */
+void call_charge_reply(void *arg);
+/* Decodes the next result: a getData's, or for another op a Stat. The data are valid as long as the reply. */
+struct wire_get_data_response call_decode_node(
+	const struct call *call, struct reply *reply, int32_t op);
+/* Answer with the node at call.path, or with its bare data. `data` is NULL to leave them out. */
+void call_answer_node(struct call *call, const struct rt_slice *data, const struct wire_stat *stat);
+void call_answer_raw(struct call *call, struct rt_slice data);
 /* A reply with a list of many objects is collected as text, which takes a fraction of jansson's memory.
  * It has the members of `head`, then the list under `key`, then the members of `tail`. Each function
  * releases its value, and the last answers with 200. */
 void call_list_begin(struct call *call, json_t *head, const char *key);
 void call_list_add(struct call *call, json_t *item);
 void call_list_answer(struct call *call, json_t *tail);
+/* Adds a node to the list, as call_answer_node would give it. */
+void call_list_add_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
+	const struct wire_stat *stat);
+/* Exempts a list that has a bound of its own from httpMaxBufferBytes. */
+void call_list_lift_limit(struct call *call);
+/* Between the steps that fill such a list: false if it is still short. Otherwise it is sent so far, and `then` goes on.
+ * It is too late for an error after that, so a failure calls end_page, and the next page reports it. */
+bool call_list_flush(struct call *call, call_step_fn *end_page, call_step_fn *then);
 
 /* ---- api_params.c: each leaves its result alone if the parameter is absent ---- */
 
@@ -267,6 +297,7 @@ struct walk_options {
 	int64_t depth;         /* levels below the root */
 	size_t limit;          /* nodes */
 	bool with_data;
+	bool streams;  /* the visitor fills the call's list, which is sent meanwhile */
 	bool may_miss; /* the root is like any other node if it cannot be read */
 	/* Takes a node, or NULL for one that the caller may not read. False: enough for now. */
 	bool (*visit)(

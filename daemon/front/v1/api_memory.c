@@ -1,4 +1,4 @@
-/* The memory of calls: what they hold, what their JSON would take, and long lists in replies. */
+/* The memory of calls: what they hold, and what their JSON would take. */
 #include "daemon/front/v1/api_int.h"
 
 bool call_reserve(struct call *call, size_t bytes)
@@ -21,9 +21,15 @@ bool call_reserve(struct call *call, size_t bytes)
 	return false;
 }
 
+size_t call_held_bytes(const struct call *call)
+{
+	return call->collected + call->held + call->out.body.text.len;
+}
+
 bool call_page_is_full(const struct call *call)
 {
-	return call->collected >= http_buffer_limit(call->api->server) / 4;
+	return call->collected + call->out.body.text.len >=
+	       http_buffer_limit(call->api->server) / 4;
 }
 
 /* ---- Bodies ---- */
@@ -61,53 +67,4 @@ void call_admit_json(struct call *call, call_step_fn *parse)
 		call_read(call, WIRE_OP_WHO_AM_I, 0, on_login_checked);
 	else
 		admit_body(call);
-}
-
-/* ---- Lists ---- */
-
-void call_list_begin(struct call *call, json_t *head, const char *key)
-{
-	struct rt_buf *text = &call->list.text;
-	rt_buf_init(text, http_buffer_limit(call->api->server));
-	os_json_set(head, key, json_array());
-	os_json_write(head, OS_JSON_UTF8, text);
-	if (!text->overflow)
-		text->len -= strlen("]}");
-}
-
-void call_list_add(struct call *call, json_t *item)
-{
-	struct rt_buf *text = &call->list.text;
-	size_t before = text->len;
-	rt_buf_str(text, call->list.count++ > 0 ? "," : "");
-	os_json_write(item, OS_JSON_UTF8, text);
-	call->collected += text->len - before;
-}
-
-void call_list_answer(struct call *call, json_t *tail)
-{
-	struct rt_buf *text = &call->list.text;
-	bool has_tail = json_object_size(tail) > 0;
-	rt_buf_char(text, ']');
-	size_t brace = text->len;
-	os_json_write(tail, OS_JSON_UTF8, text);
-	rt_buf_char(text, '\n');
-	if (text->overflow) {
-		call_fail(call,
-			(struct http_error){ .status = 413,
-				.code = "too_large",
-				.message =
-					"the reply would exceed httpMaxBufferBytes, or its share of the "
-					"memory budget",
-				.remedy =
-					"ask for less, or raise httpMaxBufferBytes or memoryBudgetBytes" });
-		return;
-	}
-	text->p[brace] = has_tail ? ',' : '}';
-	if (!has_tail) {
-		text->len = brace + 1;
-		rt_buf_char(text, '\n');
-	}
-	http_reply(call->req, 200, "application/json", rt_slice_of(text->p, text->len));
-	call_free(call);
 }

@@ -1,8 +1,6 @@
 /* GET /v1/nodes: a node's data, Stat, ACL, children or subtree. */
 #include "daemon/front/v1/api_use.h"
 
-#define NAME_JSON_BYTES 80 /* about what jansson takes for a string, without its text */
-
 enum view {
 	VIEW_JSON,
 	VIEW_RAW,
@@ -21,8 +19,8 @@ struct read_call {
 	int64_t limit, depth, data_bytes;
 	bool with_data, searches_values;
 	struct rt_slice after, prefix, contains; /* null for none */
-	json_t *listing;                         /* of children, so far */
-	size_t count;                            /* of the children */
+	bool has_listing;
+	size_t count; /* of the children */
 	size_t bytes; /* of their names, or of a subtree's paths and data */
 };
 
@@ -46,36 +44,27 @@ static void answer_raw(struct call *call, const struct wire_get_data_response *n
 		call_answer(call, 304, NULL);
 		return;
 	}
-	http_reply(call->req, 200, "application/octet-stream", node->data);
-	call_free(call);
+	call_answer_raw(call, node->data);
 }
 
 static void on_node(struct call *call, struct reply *reply)
 {
 	if (!call_expect_ok(call, reply))
 		return;
-	struct wire_get_data_response node = { 0 };
-	if (reply->op == WIRE_OP_EXISTS)
-		API_DECODE(reply, stat, &node.stat);
-	else
-		API_DECODE(reply, get_data_response, &node);
+	struct wire_get_data_response node = call_decode_node(call, reply, reply->op);
 	call_set_etag(call, node.stat.mzxid);
 	call_set_index(call, node.stat.mzxid);
-	if (read_of(call)->view == VIEW_RAW) {
+	if (read_of(call)->view == VIEW_RAW)
 		answer_raw(call, &node);
-		return;
-	}
-	json_t *object = api_json_at(rt_slice_str(call->path));
-	if (reply->op == WIRE_OP_GET_DATA)
-		api_json_set_data(object, node.data);
-	os_json_set(object, "stat", api_json_stat(&node.stat));
-	call_answer(call, 200, object);
+	else
+		call_answer_node(
+			call, reply->op == WIRE_OP_GET_DATA ? &node.data : NULL, &node.stat);
 }
 
 static void read_node(struct call *call)
 {
-	call_read_node(call, read_of(call)->view == VIEW_STAT ? WIRE_OP_EXISTS : WIRE_OP_GET_DATA,
-		rt_slice_str(call->path), false, on_node);
+	call_borrow_node(call, read_of(call)->view == VIEW_STAT ? WIRE_OP_EXISTS : WIRE_OP_GET_DATA,
+		rt_slice_str(call->path), on_node);
 }
 
 static void on_acl(struct call *call, struct reply *reply)
@@ -127,6 +116,14 @@ static void read_count(struct call *call)
 
 /* ---- Children ---- */
 
+static void answer_page(struct call *call, struct rt_slice next)
+{
+	json_t *tail = json_object();
+	if (next.p != NULL)
+		os_json_set(tail, "next", os_json_text(next));
+	call_list_answer(call, tail);
+}
+
 static call_reply_fn on_children;
 
 static void read_page(struct read_call *read, struct rt_slice after)
@@ -147,32 +144,25 @@ static void on_children(struct call *call, struct reply *reply)
 		return;
 	struct wire_children_page_response page;
 	API_DECODE(reply, children_page_response, &page);
-	if (read->listing == NULL) {
-		read->listing = node_json(call, &page.stat);
-		os_json_set(read->listing, "children", json_array());
+	if (!read->has_listing) {
+		read->has_listing = true;
+		call_list_begin(call, node_json(call, &page.stat), "children");
 		call_set_index(call, page.stat.pzxid);
 	}
-	json_t *children = json_object_get(read->listing, "children");
 	struct rt_reader names = rt_reader_of_vec(page.children);
 	for (; rt_left(&names) > 0; read->count++)
-		os_json_append(children, os_json_text(rt_get_slice(&names)));
+		call_list_add(call, os_json_text(rt_get_slice(&names)));
 	read->bytes += page.children.bytes;
-	call->collected = read->bytes + read->count * NAME_JSON_BYTES;
 	if (page.next.p != NULL && read->count < (size_t)read->limit &&
 		read->bytes < API_PAGE_BYTES && !call_page_is_full(call)) {
 		read_page(read, page.next);
 		return;
 	}
-	if (page.next.p != NULL)
-		os_json_set(read->listing, "next", os_json_text(page.next));
-	call_answer(call, 200, json_incref(read->listing));
+	answer_page(call, page.next);
 }
-
-static void clean_children(struct call *call) { json_decref(read_of(call)->listing); }
 
 static void read_children(struct call *call)
 {
-	call->clean = clean_children;
 	call_on_close(call, call_abort);
 	read_page(read_of(call), read_of(call)->after);
 }
@@ -194,17 +184,17 @@ static bool has_text(struct rt_slice all, struct rt_slice part)
 	return part.len == 0 || (all.len > 0 && memmem(all.p, all.len, part.p, part.len) != NULL);
 }
 
-static json_t *tree_node_json(const struct read_call *read, struct rt_slice path,
-	const struct wire_get_data_response *node)
+static void list_node(
+	struct read_call *read, struct rt_slice path, const struct wire_get_data_response *node)
 {
-	json_t *object = api_json_at(path);
-	if (node == NULL)
+	if (node == NULL) {
+		json_t *object = api_json_at(path);
 		os_json_set(object, "error", json_string("forbidden"));
-	if (node != NULL && read->with_data)
-		api_json_set_data(object, start_of(node->data, read->data_bytes));
-	if (node != NULL)
-		os_json_set(object, "stat", api_json_stat(&node->stat));
-	return object;
+		call_list_add(&read->call, object);
+		return;
+	}
+	struct rt_slice data = start_of(node->data, read->data_bytes);
+	call_list_add_node(&read->call, path, read->with_data ? &data : NULL, &node->stat);
 }
 
 /* A node that the filter drops has been read all the same, and counts towards the page's end. */
@@ -215,29 +205,27 @@ static bool visit_node(
 	const uint8_t *name = (const uint8_t *)memrchr(path.p, '/', path.len) + 1;
 	if (has_text(rt_slice_of(name, (size_t)(path.p + path.len - name)), read->contains) ||
 		(read->searches_values && node != NULL && has_text(node->data, read->contains)))
-		call_list_add(call, tree_node_json(read, path, node));
+		list_node(read, path, node);
 	read->bytes += path.len + (node != NULL ? node->data.len : 0);
 	return read->bytes < API_PAGE_BYTES && !call_page_is_full(call);
 }
 
 static void on_walked(struct call *call, int64_t zxid, struct rt_slice last)
 {
-	json_t *tail = json_object();
-	if (last.p != NULL)
-		os_json_set(tail, "next", os_json_text(last));
-	call_set_index(call, zxid);
-	call_list_answer(call, tail);
+	answer_page(call, last);
 }
 
 static void read_tree(struct call *call)
 {
 	struct read_call *read = read_of(call);
 	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "nodes");
+	call_list_lift_limit(call);
 	call_on_close(call, call_abort);
 	call_walk(call, &(struct walk_options){ .after = read->after,
 				.depth = read->depth,
 				.limit = (size_t)read->limit,
 				.with_data = read->with_data || read->searches_values,
+				.streams = true,
 				.visit = visit_node,
 				.done = on_walked });
 }

@@ -80,28 +80,35 @@ static bool take_branch(struct call *call, struct reply *reply, struct branch *r
 	return true;
 }
 
-static json_t *take_result(struct call *call, struct reply *reply, const char *path)
+static void list_result(struct call *call, struct reply *reply, struct rt_slice path)
 {
 	struct wire_multi_header header;
-	struct wire_create2_response node = { .path = rt_slice_str(path) };
-	struct wire_error_response error;
 	API_DECODE(reply, multi_header, &header);
-	if (op_creates(header.type))
-		API_DECODE(reply, create2_response, &node);
-	json_t *object = api_json_at(node.path);
 	if (header.type == WIRE_OP_ERROR) {
+		struct wire_error_response error;
 		API_DECODE(reply, error_response, &error);
+		json_t *object = api_json_at(path);
 		os_json_set(object, "error", json_string(call_error_of(call, error.err).code));
-		return object;
+		call_list_add(call, object);
+	} else if (op_creates(header.type)) {
+		struct wire_create2_response node;
+		API_DECODE(reply, create2_response, &node);
+		call_list_add_node(call, node.path, NULL, &node.stat);
+	} else if (op_def(header.type)->answer == OP_ANSWER_NONE) {
+		call_list_add(call, api_json_at(path));
+	} else {
+		struct wire_get_data_response node = call_decode_node(call, reply, header.type);
+		call_list_add_node(call, path, header.type == WIRE_OP_GET_DATA ? &node.data : NULL,
+			&node.stat);
 	}
-	if (op_def(header.type)->answer == OP_ANSWER_NONE)
-		return object;
-	if (header.type == WIRE_OP_GET_DATA)
-		api_json_set_data(object, rt_get_slice(&reply->body));
-	if (!op_creates(header.type))
-		API_DECODE(reply, stat, &node.stat);
-	os_json_set(object, "stat", api_json_stat(&node.stat));
-	return object;
+}
+
+static uint64_t result_bytes(const struct call *call, const struct reply *reply)
+{
+	uint64_t bytes = rt_left(&reply->body);
+	rt_list_each (port_hub_loans(call->api->hub), link, next)
+		bytes += rt_list_entry(link, struct key_loan, link)->bytes;
+	return bytes;
 }
 
 static void on_done(struct call *call, struct reply *reply)
@@ -128,7 +135,7 @@ static void on_done(struct call *call, struct reply *reply)
 		fail_operation(call, err, &branch, index);
 		return;
 	}
-	if (txn->op == WIRE_OP_MULTI_READ && rt_left(&reply->body) > API_PAGE_BYTES &&
+	if (txn->op == WIRE_OP_MULTI_READ && result_bytes(call, reply) > API_PAGE_BYTES &&
 		txn->count > 1) {
 		call_fail(call, (struct http_error){ .status = 413,
 					.code = "too_large",
@@ -136,16 +143,17 @@ static void on_done(struct call *call, struct reply *reply)
 					.remedy = "get fewer of them at a time" });
 		return;
 	}
-	json_t *object = json_object(), *results = json_array();
-	const char *path = path_at(txn, branch.first);
-	for (size_t i = 0; i < branch.count; i++, path = next_path(path))
-		os_json_append(results, take_result(call, reply, path));
+	json_t *object = json_object();
 	os_json_set(object, "zxid", json_integer(reply->zxid));
 	if (branch.name != NULL)
 		os_json_set(object, "branch", json_string(branch.name));
-	os_json_set(object, "results", results);
+	call_list_begin(call, object, "results");
+	call_list_lift_limit(call);
+	const char *path = path_at(txn, branch.first);
+	for (size_t i = 0; i < branch.count; i++, path = next_path(path))
+		list_result(call, reply, rt_slice_str(path));
 	call_set_index(call, reply->zxid);
-	call_answer(call, 200, object);
+	call_list_answer(call, json_object());
 }
 
 static bool parse_txn(struct call *call, struct api_txn_paths paths)
@@ -160,7 +168,7 @@ static void send_txn(struct call *call)
 	const struct api_txn *txn = txn_of(call);
 	rt_buf_put(call_body(call), txn->body.p, txn->body.len);
 	if (txn->op == WIRE_OP_MULTI_READ)
-		call_read(call, txn->op, 0, on_done);
+		call_read(call, txn->op, CALL_BORROW, on_done);
 	else
 		call_write(call, txn->op, CALL_FINAL | (txn->has_ephemeral ? CALL_SESSION : 0),
 			on_done);

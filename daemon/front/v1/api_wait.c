@@ -35,8 +35,7 @@ static void on_probed(struct call *call, struct reply *reply)
 	bool over = call->waiting.is_over || since > reply->zxid ||
 		    (reply->err != ZK_OK && reply->err != ZK_NO_NODE);
 	if (reply->err == ZK_OK && call->wait.kind != WAIT_TREE) {
-		struct wire_get_data_response node;
-		API_DECODE(reply, get_data_response, &node);
+		struct wire_get_data_response node = call_decode_node(call, reply, reply->op);
 		over |= (call->wait.kind == WAIT_DATA ? node.stat.mzxid : node.stat.pzxid) > since;
 		since = reply->zxid; /* the Stat vouches for the time before */
 	}
@@ -65,5 +64,5 @@ void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *
 	call->sync |= call->wait.index > call->api->zxid;
 	call->on_stop = stop_waiting;
 	port_wait_block(&call->waiting, wait_ms);
-	call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_probed);
+	call_borrow_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), on_probed);
 }

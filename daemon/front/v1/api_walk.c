@@ -78,16 +78,6 @@ static void on_listed(struct call *call, struct reply *reply)
 	step(call);
 }
 
-static struct wire_get_data_response decode_node(struct reply *reply)
-{
-	struct wire_get_data_response node = { 0 };
-	if (reply->op == WIRE_OP_GET_DATA)
-		API_DECODE(reply, get_data_response, &node);
-	else
-		API_DECODE(reply, stat, &node.stat);
-	return node;
-}
-
 static void on_node(struct call *call, struct reply *reply)
 {
 	struct walk *walk = call->walk;
@@ -95,7 +85,7 @@ static void on_node(struct call *call, struct reply *reply)
 		return;
 	struct wire_get_data_response node = { 0 };
 	if (reply->err == ZK_OK)
-		node = decode_node(reply);
+		node = call_decode_node(call, reply, reply->op);
 	ASSERT(walk->path.p != NULL);
 	walk->left--;
 	rt_buf_clear(&walk->visited);
@@ -110,8 +100,13 @@ static void on_node(struct call *call, struct reply *reply)
 
 static void read_node(struct call *call, struct rt_slice path, call_reply_fn *next)
 {
-	call_read_node(call, call->walk->options.with_data ? WIRE_OP_GET_DATA : WIRE_OP_EXISTS,
-		path, false, next);
+	call_borrow_node(call, call->walk->options.with_data ? WIRE_OP_GET_DATA : WIRE_OP_EXISTS,
+		path, next);
+}
+
+static void end_page(struct call *call)
+{
+	call->walk->options.done(call, call->walk->zxid, slice_of(&call->walk->visited));
 }
 
 static void step(struct call *call)
@@ -127,6 +122,8 @@ static void step(struct call *call)
 			level != NULL ? slice_of(&walk->visited) : (struct rt_slice){ 0 });
 		return;
 	}
+	if (walk->options.streams && walk->visited.len > 0 && call_list_flush(call, end_page, step))
+		return;
 	walk->path.len = level->path_len;
 	if (level->at == level->names.len) {
 		struct rt_buf *body = call_body(call);
@@ -168,6 +165,8 @@ static void on_root(struct call *call, struct reply *reply)
 	if (!walk->options.may_miss && !call_expect_ok(call, reply))
 		return;
 	walk->zxid = reply->zxid;
+	if (walk->options.streams)
+		call_set_index(call, walk->zxid);
 	if (walk->options.after.p == NULL) {
 		rt_buf_str(&walk->path, call->path);
 		on_node(call, reply);

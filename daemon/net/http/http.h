@@ -158,8 +158,11 @@ void http_stream_begin(struct http_request *req, int status, const char *content
 /* The same for a body that is known already, and only too long for one piece. It goes on if the client closes its own
  * side, and every client can tell if it is cut off. */
 void http_stream_begin_finite(struct http_request *req, int status, const char *content_type);
-/* The same for a handler that decides where chunks end, and so writes their framing itself, except for the empty last
- * chunk. False if the client knows no chunks, and must get no framing. */
+/* The same for a body of exactly that length. */
+void http_stream_begin_sized(
+	struct http_request *req, int status, const char *content_type, size_t length);
+/* As http_stream_begin, for a handler that decides where chunks end, and so writes their framing itself, except for
+ * the empty last chunk. False if the client knows no chunks, and must get no framing. */
 bool http_stream_begin_framed(struct http_request *req, int status, const char *content_type);
 /* Sends a piece. False if the connection has ended, or is being ended because the client has left
  * too much unread. */

@@ -163,7 +163,7 @@ struct http_request {
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
 	bool is_body_admitted;
-	bool streaming, is_finite, has_own_chunks;
+	bool streaming, is_finite, has_own_chunks, is_sized;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;
 };

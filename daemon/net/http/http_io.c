@@ -5,6 +5,7 @@
 #include <sys/ioctl.h>
 
 #include "daemon/base/minmax.h"
+#include "daemon/os/os_socket.h"
 
 #define RECORD_BYTES 16384u      /* of TLS; smaller pieces of output are sent together */
 #define BURST_BYTES (512u << 10) /* after which a fast reader lets the others have a turn */
@@ -168,7 +169,12 @@ static bool has_progressed(struct http_conn *conn)
 
 static void await_room(struct http_conn *conn)
 {
-	struct timeval stall = http_timeval(conn->server->options.timeout_ms);
+	const struct http_options *options = &conn->server->options;
+	/* A person may be paging through the reply to a command. */
+	bool may_pause = conn->is_monitoring && !http_conn_is_extra(conn) &&
+			 options->idle_timeout_ms > options->timeout_ms;
+	struct timeval stall =
+		http_timeval(may_pause ? options->idle_timeout_ms : options->timeout_ms);
 	(void)has_progressed(conn);
 	conn->burst_bytes = 0;
 	/* Timers count from libevent's cached time, and making the reply may have taken long. */
@@ -289,7 +295,7 @@ void http_io_on_writable(evutil_socket_t fd, short what, void *arg)
 	struct http_conn *conn = arg;
 	if (what & EV_WRITE) {
 		http_io_flush(conn);
-	} else if (has_progressed(conn)) {
+	} else if (has_progressed(conn) || os_socket_peer(conn->fd).is_congested) {
 		await_room(conn);
 	} else {
 		conn->server->shared->timeouts++;

@@ -274,10 +274,22 @@ static void on_evict(void *server, struct pool_claim *claim, enum pool_reason re
 			: "maxClientBytes reached and this client uses the most memory");
 }
 
+static void excuse_congested(struct http_server *server)
+{
+	rt_list_each (&server->conns, link, next) {
+		struct http_conn *conn = rt_list_entry(link, struct http_conn, link);
+		if (conn->claim.stalled_ms > POOL_STEP_MS / 2 &&
+			os_socket_peer(conn->fd).is_congested)
+			pool_excuse(&conn->claim);
+	}
+}
+
 static void on_check(evutil_socket_t fd, short what, void *arg)
 {
 	struct http_server *server = arg;
 	close_idle(server);
+	if (pool_may_evict(server->branch))
+		excuse_congested(server);
 	pool_evict_slow(server->branch, run_now_ms());
 	pool_evict(server->branch);
 	server->checks = false;

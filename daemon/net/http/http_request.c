@@ -365,6 +365,19 @@ void http_stream_begin_finite(struct http_request *req, int status, const char *
 		http_conn_set_reset(req->conn, req->message.is_1_0); /* until all is sent */
 }
 
+void http_stream_begin_sized(
+	struct http_request *req, int status, const char *content_type, size_t length)
+{
+	ASSERT(!req->streaming);
+	req->streaming = req->is_sized = true;
+	http_allow_half_close(req);
+	if (http_closed(req))
+		return;
+	req->message.keeps_alive &= !is_head(req);
+	send_head(req, status, content_type, (int64_t)length);
+	req->conn->close_when_sent = is_head(req);
+}
+
 bool http_stream_begin_framed(struct http_request *req, int status, const char *content_type)
 {
 	req->has_own_chunks = true;
@@ -374,7 +387,7 @@ bool http_stream_begin_framed(struct http_request *req, int status, const char *
 
 static void send_chunk(struct http_request *req, struct rt_slice bytes)
 {
-	if (req->message.is_1_0 || (req->has_own_chunks && bytes.len > 0)) {
+	if (req->message.is_1_0 || req->is_sized || (req->has_own_chunks && bytes.len > 0)) {
 		http_conn_write(req->conn, bytes);
 		return;
 	}

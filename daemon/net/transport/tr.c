@@ -35,6 +35,8 @@
 
 #define ACCEPTS_A_ROUND 64
 #define LINGER_MS 2000
+/* A person may be paging through the reply to a four-letter command. The pool still evicts it if others wait. */
+#define PAGER_MS 600000
 #define ACCEPT_PAUSE_MS 100 /* after the descriptors ran out */
 #define SWEEP_MS 500        /* how often silent connections are looked for */
 #define MEASURE_BYTES 4096u /* a socket that cannot hold more is not asked what it holds */
@@ -78,8 +80,8 @@ struct listener {
 /* One write to a connection. */
 struct sending {
 	struct tr_conn *conn;
-	struct rt_slice out;
-	ssize_t sent; /* afterwards: what the kernel has taken of it, 0 when it has no room, or -errno */
+	bool had_output; /* afterwards, as is the next */
+	ssize_t sent; /* what the kernel has taken of it, 0 when it has no room, or -errno */
 };
 
 struct tr_loop {
@@ -230,8 +232,10 @@ static void transmit(void *sendings, size_t i)
 {
 	struct sending *w = (struct sending *)sendings + i;
 	ssize_t n = 0;
-	while (w->out.len > 0 &&
-		(n = tls_send_frames(w->conn->tls, w->conn->fd, w->out.p, w->out.len)) < 0 &&
+	struct rt_slice pieces[TLS_PIECES_MAX];
+	size_t count = srv_output_pieces(w->conn->srv, pieces, TLS_PIECES_MAX);
+	w->had_output = count > 0;
+	while (count > 0 && (n = tls_send_frames(w->conn->tls, w->conn->fd, pieces, count)) < 0 &&
 		errno == EINTR)
 		continue;
 	w->sent = n >= 0 ? n : errno == EAGAIN ? 0 : -errno;
@@ -270,7 +274,7 @@ static void conn_sent(const struct sending *w)
 		srv_output_sent(c->loop->shard, c->srv, (size_t)w->sent);
 	struct rt_slice out = srv_output(c->srv);
 	if (out.len == 0 && srv_finished(c->srv)) {
-		if ((c->writing && w->out.len == 0) ||
+		if ((c->writing && !w->had_output) ||
 			srv_is_shed(c->srv)) /* the shard has discarded the rest */
 			conn_close(c);
 		else
@@ -283,7 +287,8 @@ static void conn_sent(const struct sending *w)
 	/* one that is to be closed and does not read its last replies is not waited for without an end */
 	if (srv_finished(c->srv) && !c->finishing) {
 		c->finishing = true;
-		c->deadline_ms = run_now_ms() + c->loop->options.close_timeout_ms;
+		c->deadline_ms = run_now_ms() + c->loop->options.close_timeout_ms +
+				 (srv_is_for_word(c->srv) ? PAGER_MS : 0);
 	}
 	want_write(c, out.len > 0);
 	want_read(c, srv_reading(c->srv));
@@ -295,7 +300,7 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 	begin(c->loop);
 	if (c->srv == NULL)
 		return;
-	struct sending w = { .conn = c, .out = srv_output(c->srv) };
+	struct sending w = { .conn = c };
 	transmit(&w, 0);
 	conn_sent(&w);
 }
@@ -305,7 +310,7 @@ static size_t take_dirty(struct tr_loop *l)
 	size_t count = 0;
 	for (struct srv_conn *sc; count < FLUSH_CONNS && (sc = srv_next_dirty(l->shard)) != NULL;) {
 		struct tr_conn *c = srv_conn_user(sc);
-		l->sendings[count++] = (struct sending){ .conn = c, .out = srv_output(sc) };
+		l->sendings[count++] = (struct sending){ .conn = c };
 	}
 	return count;
 }
@@ -338,7 +343,7 @@ bool tr_flush_inline(struct tr_loop *l)
 	struct srv_conn *sc;
 	for (uint32_t n = 0; n < INLINE_CONNS && (sc = srv_first_dirty(l->shard)) != NULL; n++) {
 		struct tr_conn *c = srv_conn_user(sc);
-		struct sending w = { .conn = c, .out = srv_output(sc) };
+		struct sending w = { .conn = c };
 		if (c->writing)
 			return false;
 		transmit(&w, 0);
@@ -515,6 +520,8 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 		struct tr_conn *c = rt_list_entry(link2, struct tr_conn, link);
 		if (c->kernel_bytes > MEASURE_BYTES || !c->reading)
 			measure_socket(c);
+		if (c->kernel_bytes > MEASURE_BYTES && os_socket_peer(c->fd).is_congested)
+			srv_note_congestion(c->srv);
 		if (c->deadline_ms > now)
 			continue;
 		if (!c->finishing && srv_has_session(c->srv)) {
@@ -595,11 +602,18 @@ static void conn_end(struct tr_conn *c)
 	conn_close(c);
 }
 
-bool tr_has_input(const struct srv_conn *sc)
+struct srv_socket tr_probe_socket(const struct srv_conn *sc)
 {
 	const struct tr_conn *c = srv_conn_user(sc);
 	int bytes = 0;
-	return tls_stream_buffered(c->tls) || (ioctl(c->fd, FIONREAD, &bytes) == 0 && bytes > 0);
+	bool has_input =
+		tls_stream_buffered(c->tls) || (ioctl(c->fd, FIONREAD, &bytes) == 0 && bytes > 0);
+	if (c->reading) /* the next rounds will find out the rest */
+		return (struct srv_socket){ .has_input = has_input };
+	struct os_socket_peer peer = os_socket_peer(c->fd);
+	return (struct srv_socket){ .has_input = has_input,
+		.is_closed = peer.has_closed,
+		.silence_ms = os_socket_usage(c->fd).is_input_full ? 0 : peer.silence_ms };
 }
 
 static void stop_listening(struct listener *listener)

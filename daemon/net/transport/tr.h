@@ -86,8 +86,8 @@ void tr_flush(struct tr_loop *l);
 /* The same for a few connections, from another thread, while the loop's is in tr_wait and `begin` would not return.
  * False if something is left for tr_flush. */
 bool tr_flush_inline(struct tr_loop *l);
-/* Whether a connection's socket holds bytes that were not read yet. */
-bool tr_has_input(const struct srv_conn *c);
+/* Asks the kernel about a connection's client. */
+struct srv_socket tr_probe_socket(const struct srv_conn *c);
 /* Reads and accepts nothing any more. */
 void tr_quiesce(struct tr_loop *l);
 

@@ -335,6 +335,15 @@ void inproc_send(struct inproc_client *c, struct rt_slice bytes)
 	rt_buf_slice(&c->to_server, bytes);
 }
 
+size_t inproc_unsent_bytes(const struct inproc_client *c)
+{
+	struct rt_slice pieces[1024];
+	size_t bytes = 0;
+	for (size_t i = srv_output_pieces(c->conn, pieces, 1024); i > 0; i--)
+		bytes += pieces[i - 1].len;
+	return bytes;
+}
+
 bool inproc_frame(struct inproc_client *c, struct rt_slice *ret)
 {
 	size_t left = c->received.len - c->received_at;
@@ -437,10 +446,10 @@ static bool hook_flush(struct replica_shard *sh, bool is_inline)
 	return is_all || !is_inline;
 }
 
-static bool hook_has_input(const struct srv_conn *conn)
+static struct srv_socket hook_probe_socket(const struct srv_conn *conn)
 {
 	const struct inproc_client *c = srv_conn_user(conn);
-	return c->to_server.len > c->to_server_at;
+	return (struct srv_socket){ .has_input = c->to_server.len > c->to_server_at };
 }
 
 static int64_t hook_now_us(void *arg) { return ((struct inproc *)arg)->now_ms * 1000; }
@@ -648,7 +657,7 @@ static const struct replica_hooks hooks = { .now_us = hook_now_us,
 	.to_core = hook_to_core,
 	.to_driver = hook_to_driver,
 	.read_lock = hook_read_lock,
-	.has_input = hook_has_input,
+	.probe_socket = hook_probe_socket,
 	.flush = hook_flush };
 
 bool inproc_core(struct inproc *p)

@@ -165,6 +165,8 @@ void inproc_hang_up(struct inproc_client *c);
 /* Likewise, and frees it. */
 void inproc_forget(struct inproc_client *c);
 void inproc_send(struct inproc_client *c, struct rt_slice bytes);
+/* What the server has for it, and its socket has not taken. */
+size_t inproc_unsent_bytes(const struct inproc_client *c);
 /* The next whole frame without its length; the slice lives until more is received. */
 bool inproc_frame(struct inproc_client *c, struct rt_slice *ret);
 

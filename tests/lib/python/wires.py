@@ -9,6 +9,7 @@ A wire that is cut swallows packets silently, each direction by itself, as a bro
 the sender's table of neighbours sends them to a hardware address that nobody has.
 """
 
+import contextlib
 import ctypes
 import os
 import shutil
@@ -122,6 +123,19 @@ class Wires:
     def prefix(self, number):
         """What stands before a command that is to run there; the process is the command itself."""
         return ["nsenter", "--net=/proc/%d/ns/net" % self.holders[number].pid, "--"]
+
+    @contextlib.contextmanager
+    def inside(self, number):
+        """The sockets that this thread makes meanwhile belong to that namespace."""
+        setns = ctypes.CDLL(None).setns
+        with open("/proc/thread-self/ns/net", "rb") as here, \
+                open("/proc/%d/ns/net" % self.holders[number].pid, "rb") as there:
+            if setns(there.fileno(), NEW_NET) != 0:
+                raise NotPermitted("cannot enter a server's namespace")
+            try:
+                yield
+            finally:
+                setns(here.fileno(), NEW_NET)
 
     def _within(self, number, *lines):
         if number == HERE:

@@ -5,7 +5,6 @@ import contextlib
 import itertools
 import os
 import pathlib
-import selectors
 import shutil
 import subprocess
 import sys
@@ -18,6 +17,7 @@ import cgroups  # noqa: E402
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 from command import TOOL  # noqa: E402
+from crowd import call_together  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
@@ -117,29 +117,6 @@ def full_tree(t, value_bytes, threads):
         for server in e:
             with connect(server) as client:
                 t.ok(client.must("get", bulk.path_of(nodes[-1]))[0] == value, "the last value after a restart")
-
-
-def call_together(requests):
-    """Sends each client's request, and returns the replies' errors. One loop serves the sockets in turn: among
-    hundreds of Python threads, one can be starved for seconds, and then it is a stalled client."""
-    with selectors.DefaultSelector() as selector:
-        for client, request in requests.items():
-            selector.register(client.sock, selectors.EVENT_WRITE, (client, memoryview(request)))
-        while selector.get_map():
-            ready = selector.select(PATIENCE)
-            assert ready, "nobody is served"
-            for key, _ in ready:
-                client, unsent = key.data
-                if unsent:
-                    unsent = unsent[client.sock.send(unsent[:65536]):]
-                    selector.modify(client.sock, key.events if unsent else selectors.EVENT_READ, (client, unsent))
-                    continue
-                data = client.sock.recv(65536)
-                assert data, "a healthy client was closed"
-                client.input += data
-                if len(client.input) >= 4 + int.from_bytes(client.input[:4], "big"):
-                    selector.unregister(client.sock)
-    return {client.recv().err for client in requests}
 
 
 def herds(t):

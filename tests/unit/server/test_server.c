@@ -639,7 +639,7 @@ TEST(test_client_that_does_not_read_its_replies_is_not_heard)
 	for (int i = 0; i < 5; i++)
 		zk_get(a, "/big", false);
 	inproc_settle(p);
-	ck_assert_uint_gt(srv_output(a->link->conn).len, LIMIT_UNREAD_BYTES);
+	ck_assert_uint_gt(inproc_unsent_bytes(a->link), LIMIT_UNREAD_BYTES);
 	inproc_advance(p, a->timeout_ms + 1);
 	inproc_begin(p, 0);
 	srv_heard(p->shards[0], a->link->conn); /* the socket is full of what it said before */

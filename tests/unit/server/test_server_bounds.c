@@ -53,7 +53,7 @@ TEST(test_client_that_does_not_read_is_not_read_either)
 	for (int i = 0; i < 10000; i++)
 		zk_ping(c);
 	inproc_settle(p);
-	size_t waiting = srv_output(c->link->conn).len;
+	size_t waiting = inproc_unsent_bytes(c->link);
 	ck_assert_uint_gt(waiting, LIMIT_UNREAD_BYTES);
 	ck_assert_uint_le(waiting, LIMIT_UNREAD_BYTES + one + 1000);
 	ck_assert(!srv_reading(c->link->conn));

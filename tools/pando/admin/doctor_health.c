@@ -303,6 +303,11 @@ void check_clients(struct doctor *d)
 			d->count - before < CLIENTS_NAMED && cons_next(&d->cons[i], &at, &line);)
 			if (*line.refused_by != 0)
 				note_refused_client(d, i, &line);
+			else if (line.watch_percent > 0)
+				doctor_note(d, VERDICT_WARNING, i,
+					"it may be leaking watches: fix that client, or raise the setting on every member",
+					"the client at %s has used %lld%% of maxWatchBytesPerConnection",
+					line.client, (long long)line.watch_percent);
 	}
 }
 

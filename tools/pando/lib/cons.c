@@ -30,6 +30,7 @@ static bool parse(const char *line, struct cons_line *ret)
 		.received = number_of(fields, "recved="),
 		.sent = number_of(fields, "sent="),
 		.delay_ms = number_of(fields, " delay="),
+		.watch_percent = number_of(fields, " watches="),
 		.has_session = *session != '\0',
 		.is_http = strstr(fields, ") http") != NULL,
 		.is_admitted = strstr(fields, " admitted") != NULL };

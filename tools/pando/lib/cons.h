@@ -13,6 +13,7 @@ struct cons_line {
 	char roles[CONS_ROLES_SIZE]; /* those that have limits */
 	char refused_by[32];         /* a setting, or "role" */
 	int64_t session_id, since_ms, timeout_ms, received, sent, delay_ms;
+	int64_t watch_percent; /* of its limit; a server shows it only if it is high */
 	bool has_session;
 	bool is_http;     /* a caller of an HTTP port; with the port 0, an address's recent calls */
 	bool is_admitted; /* access close would not shut it out */

@@ -286,6 +286,8 @@ int64_t srv_wake_at_ms(const struct srv *s)
 {
 	enum { HISTORY_POLL_MS = 5 };
 	int64_t at_ms = next_release_ms(s);
+	if (!rt_list_empty(&s->borrowers) && s->weigh_loans_ms < at_ms)
+		at_ms = s->weigh_loans_ms;
 	int64_t poll_ms = pool_has_waiters(s->branch)  ? s->now_ms + POOL_POLL_MS
 			  : s->given.history_is_behind ? s->now_ms + HISTORY_POLL_MS
 						       : INT64_MAX;

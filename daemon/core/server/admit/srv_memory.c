@@ -4,10 +4,6 @@
 
 #include "daemon/base/minmax.h"
 
-/* What a port and its socket hold of a reply that is sent from loans, however long that is. */
-#define STREAMED_BYTES (128u << 10)
-#define WEIGH_LOANS_MS 100
-
 static struct srv_conn *conn_of(struct pool_claim *claim)
 {
 	return rt_list_entry(claim, struct srv_conn, memory.claim);
@@ -37,7 +33,7 @@ static struct keys_usage keys_usage(const struct srv_conn *c)
 /* What it holds until its current request is answered, and for a caller until the port has taken that answer. */
 static uint64_t invested_bytes(const struct srv_conn *c, const struct keys_usage *keys)
 {
-	uint64_t bytes = c->memory.caller_bytes + keys->read_bytes + keys->refs_bytes;
+	uint64_t bytes = c->memory.caller_bytes + keys->read_bytes + c->loans.refs_bytes;
 	if (has_large_frame(c))
 		bytes += c->in.cap;
 	if (c->listing != NULL || c->history.answered != NULL)
@@ -74,14 +70,14 @@ void conn_weigh(struct srv *s, struct srv_conn *c)
 						     srv_partial_frame_bytes(c) > 0 &&
 						     srv_reading(c) };
 	usage.bytes[POOL_WATCHES] = c->watches.bytes + renew_bytes(c) + keys.watch_bytes;
-	usage.bytes[POOL_BACKLOG] = keys.pinned_bytes;
+	usage.bytes[POOL_BACKLOG] = c->loans.pinned_bytes;
 	usage.bytes[POOL_HELD] = c->memory.kernel_input_bytes;
 	usage.bytes[is_held ? POOL_HELD : POOL_ACTIVE] += invested_bytes(c, &keys);
 	if (!has_large_frame(c))
 		usage.bytes[usage.awaits_client ? POOL_ACTIVE : POOL_HELD] += own_input_bytes(c);
 	add_output(c, is_held, &usage);
 	/* A paused caller would keep its grant for any length of time. */
-	if (c->caller.paused && keys.lent_bytes == 0 && !pool_is_waiting(claim))
+	if (c->caller.paused && c->loans.bytes == 0 && !pool_is_waiting(claim))
 		pool_cancel(claim);
 	pool_set(claim, &usage);
 }
@@ -95,6 +91,8 @@ void srv_set_kernel_bytes(
 	c->memory.kernel_output_bytes = output_bytes;
 	conn_weigh(s, c);
 }
+
+void srv_note_congestion(struct srv_conn *c) { pool_excuse(&c->memory.claim); }
 
 void srv_set_caller_bytes(struct srv *s, struct srv_conn *c, size_t bytes)
 {
@@ -123,6 +121,7 @@ bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes)
 		request_of(s, c, (uint64_t)bytes * (expands ? SRV_CALLER_EXPANSION : 1));
 	if (pool_try(&c->memory.claim, request))
 		return true;
+	c->memory.has_waited = true;
 	/* A client that has not read its last reply gets no place in the queue. */
 	if (conn_output_bytes(c) > 0)
 		c->memory.awaits_drain = true;
@@ -172,7 +171,7 @@ void memory_after_run(struct srv *s, struct srv_conn *c)
 bool srv_may_take_output(struct srv *s, struct srv_conn *c)
 {
 	struct pool_claim *claim = &c->memory.claim;
-	bool is_lent = keys_usage(c).lent_bytes > POOL_SMALL_BYTES;
+	bool is_lent = c->loans.bytes > POOL_SMALL_BYTES;
 	if (c->phase == CONN_FINISHED || !c->for_caller)
 		return true;
 	bool has_events = c->memory.event_bytes > 0 && !c->caller.paused;
@@ -197,24 +196,16 @@ static void on_resume(void *arg, struct pool_claim *claim)
 	conn_weigh(s, c);
 	conn_mark_ready(s, c);
 	conn_mark_dirty(s, c);
-	srv_heard(s, c); /* the wait must not expire its session */
 }
 
 void memory_work(struct srv *s)
 {
-	if (!pool_has_waiters(s->branch))
-		return;
-	pool_resume(s->branch);
-	if (s->keys == NULL || s->now_ms < s->weigh_loans_ms)
-		return;
-	s->weigh_loans_ms = s->now_ms + WEIGH_LOANS_MS;
-	rt_list_each (&s->branch->queue, link, next) {
-		struct srv_conn *c = conn_of(rt_list_entry(link, struct pool_claim, waiting));
-		if (c->keys == NULL)
-			continue;
-		srv_keys_weigh_loans(c);
-		conn_weigh(s, c);
+	if (!rt_list_empty(&s->borrowers) && s->now_ms >= s->weigh_loans_ms) {
+		out_weigh_loans(s);
+		srv_shed(s);
 	}
+	if (pool_has_waiters(s->branch))
+		pool_resume(s->branch);
 }
 
 /* ---- closing ---- */

@@ -62,7 +62,6 @@ void conn_keys_begin(struct srv *s, struct srv_conn *c)
 	keys->conn = c;
 	keys->client = client_of(s, &c->peer);
 	keys->client->conn_count++;
-	rt_list_init(&keys->loans);
 	rt_list_init(&keys->watches);
 	rt_list_init(&keys->due);
 	rt_list_init(&keys->due_watches);
@@ -83,7 +82,6 @@ void srv_keys_conn_done(struct srv *s, struct srv_conn *c)
 {
 	struct key_client *client = c->keys->client;
 	conn_keys_end_reads(c->keys);
-	key_loans_free(&c->keys->loans);
 	rt_free(c->keys->lease_answers);
 	key_watches_drop(s, c);
 	if (--client->conn_count == 0) {
@@ -103,21 +101,7 @@ struct keys_usage srv_keys_usage(const struct srv_conn *c)
 {
 	const struct conn_keys *keys = c->keys;
 	return (struct keys_usage){ .watch_bytes = keys->watch_bytes,
-		.read_bytes = key_read_bytes(keys->read) + lease_read_bytes(keys->lease_read),
-		.lent_bytes = keys->lent_bytes,
-		.refs_bytes = keys->refs_bytes,
-		.pinned_bytes = keys->pinned_bytes };
-}
-
-void srv_keys_weigh_loans(struct srv_conn *c)
-{
-	size_t steps = LIMIT_KEY_STEPS;
-	c->keys->pinned_bytes = 0;
-	rt_list_each (&c->keys->loans, link, next) {
-		struct key_loan *loan = rt_list_entry(link, struct key_loan, link);
-		(void)key_loan_weigh(loan, &steps);
-		c->keys->pinned_bytes += loan->kept_bytes;
-	}
+		.read_bytes = key_read_bytes(keys->read) + lease_read_bytes(keys->lease_read) };
 }
 
 void srv_pause(struct srv *s, struct srv_conn *c, bool paused)

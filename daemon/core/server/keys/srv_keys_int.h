@@ -33,10 +33,6 @@ struct conn_keys {
 	/* At most one of these is set: the read in progress for the request at the head of the input. */
 	struct key_read *read;
 	struct lease_read *lease_read;
-	struct rt_list loans; /* of its output */
-	uint64_t lent_bytes;  /* what copies of the loans would take */
-	/* See struct keys_usage. */
-	uint64_t refs_bytes, pinned_bytes;
 
 	struct page_slot pages[PAGE_SLOTS];
 

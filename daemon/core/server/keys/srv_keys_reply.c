@@ -22,20 +22,8 @@ struct rt_writer pass_reply(
 
 void pass_lend(const struct key_pass *pass, struct key_loan *loan)
 {
-	loan->frame_at = conn_output_bytes(pass->c);
-	pass->c->keys->lent_bytes += loan->bytes;
-	pass->c->keys->refs_bytes += loan->refs.cap;
-	rt_list_append(&pass->c->keys->loans, &loan->link);
-}
-
-void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans)
-{
-	if (c->keys == NULL)
-		return;
-	if (conn_output_bytes(c) == 0) /* the connection has been aborted */
-		key_loans_free(&c->keys->loans);
-	rt_list_move(ret_loans, &c->keys->loans);
-	c->keys->lent_bytes = c->keys->refs_bytes = c->keys->pinned_bytes = 0;
+	ASSERT(pass->c->internal);
+	out_add_loan(pass->s, pass->c, loan, conn_output_bytes(pass->c));
 }
 
 void pass_refuse(

@@ -50,7 +50,7 @@ static void root_unref(struct watched_root *root)
 
 static bool has_room(const struct srv *s, const struct srv_conn *c)
 {
-	uint64_t unread = conn_output_bytes(c) + c->keys->lent_bytes;
+	uint64_t unread = conn_output_bytes(c) + c->loans.bytes;
 	return c->phase != CONN_FINISHED && !c->caller.paused && unread < LIMIT_TURN_REPLY_BYTES &&
 	       unread <= s->config.unread_bytes;
 }

@@ -1,6 +1,5 @@
 /* A trailer is a byte that says which parts there are, the key's length in two bytes, the key, and those parts, as
- * 64-bit numbers. Most keys have only the first. Last comes the one thing in a block that changes: the count of its
- * pins, at the next aligned address. */
+ * 64-bit numbers. Most keys have only the first. */
 #include "daemon/core/state/keys/key_block.h"
 
 #include "daemon/core/state/keys/keyspace_int.h"
@@ -8,7 +7,6 @@
 enum { CREATED = 1, MODIFIED = 2, LEASED = 4, ATTRIBUTED = 8 };
 #define HEAD_BYTES 3u
 #define NUMBER_BYTES sizeof(int64_t)
-#define PINS_BYTES (2 * (uint32_t)sizeof(uint32_t) - 1) /* with the most padding */
 _Static_assert(KEYS_KEY_BYTES <= UINT16_MAX, "its length has two bytes");
 
 /* The size of the numbers that a trailer with these parts holds. */
@@ -24,12 +22,6 @@ static struct rt_slice key_of(const uint8_t *trailer)
 	return (struct rt_slice){ trailer + HEAD_BYTES, (uint32_t)trailer[1] << 8 | trailer[2] };
 }
 
-static uint32_t *pins_of(const struct rt_blob *block)
-{
-	uintptr_t last = (uintptr_t)block + keyspace_block_bytes(block) - sizeof(uint32_t);
-	return (uint32_t *)(last - last % sizeof(uint32_t));
-}
-
 struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 	const struct written *written, const struct key_fields *f)
 {
@@ -39,7 +31,7 @@ struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 				  (f->owner != 0 ? LEASED : 0) |
 				  (f->user_flags != 0 || f->lock_index != 0 ? ATTRIBUTED : 0));
 	uint32_t bytes = HEAD_BYTES + f->key.len + numbers_bytes(parts);
-	struct rt_blob *block = block_with_trailer(name, data, written, bytes + PINS_BYTES);
+	struct rt_blob *block = block_with_trailer(name, data, written, bytes);
 	struct rt_writer w = rt_writer_of(block->bytes + block_trailer_at(block), bytes);
 	rt_put_u8(&w, parts);
 	rt_put_u16(&w, (uint16_t)f->key.len);
@@ -57,7 +49,6 @@ struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 		rt_put_i64(&w, f->lock_index);
 	}
 	ASSERT(!w.full);
-	*pins_of(block) = 0;
 	return block;
 }
 
@@ -109,32 +100,7 @@ size_t keyspace_block_bytes(const struct rt_blob *block)
 {
 	size_t at = block_trailer_at(block);
 	const uint8_t *trailer = block->bytes + at;
-	return sizeof *block + at + HEAD_BYTES + key_of(trailer).len + numbers_bytes(trailer[0]) +
-	       PINS_BYTES;
-}
-
-void key_block_pin(const struct rt_blob *block)
-{
-	if (rt_blob_ref((struct rt_blob *)(uintptr_t)block) != NULL)
-		__atomic_fetch_add(pins_of(block), 1, __ATOMIC_RELAXED);
-}
-
-void key_block_unpin(const struct rt_blob *block)
-{
-	if (block == NULL)
-		return;
-	__atomic_fetch_sub(pins_of(block), 1, __ATOMIC_RELAXED);
-	rt_blob_unref((struct rt_blob *)(uintptr_t)block);
-}
-
-/* Another thread may have changed one of the two counts but not yet the other. The next call corrects that error. */
-size_t key_block_pin_bytes(const struct rt_blob *block)
-{
-	if (block == NULL)
-		return 0;
-	uint32_t pins = __atomic_load_n(pins_of(block), __ATOMIC_RELAXED);
-	ASSERT(pins > 0);
-	return rt_blob_refs(block) > pins ? 0 : (keyspace_block_bytes(block) + pins - 1) / pins;
+	return sizeof *block + at + HEAD_BYTES + key_of(trailer).len + numbers_bytes(trailer[0]);
 }
 
 struct keys_pair keyspace_pair(const struct rt_blob *block)

@@ -29,11 +29,4 @@ struct rt_slice key_directory(struct rt_slice key);
 /* Only while loading, when nobody else has the block yet: fills in the id that belongs to its owner. */
 void key_block_set_lease(struct rt_blob *block, int64_t lease);
 
-/* A pin is a reference of a loan (key_loan.h). These three take NULL, and need no lock. */
-void key_block_pin(const struct rt_blob *block);
-/* Frees the block with its last reference. */
-void key_block_unpin(const struct rt_blob *block);
-/* One pin's share of the block's memory if only pins keep it alive; otherwise 0. */
-size_t key_block_pin_bytes(const struct rt_blob *block);
-
 #endif

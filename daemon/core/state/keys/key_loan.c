@@ -1,6 +1,5 @@
 #include "daemon/core/state/keys/key_loan.h"
 
-#include "daemon/core/state/keys/key_block.h"
 #include "daemon/core/state/keys/keyspace.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -32,8 +31,8 @@ static struct key_ref ref_at(const struct key_loan *loan, size_t index)
 
 static void unpin(struct key_ref ref)
 {
-	key_block_unpin(ref.block);
-	key_block_unpin(ref.previous);
+	block_unpin(ref.block);
+	block_unpin(ref.previous);
 }
 
 void key_loan_free(struct key_loan *loan)
@@ -64,6 +63,8 @@ struct key_loan *key_loans_take(struct rt_list *loans)
 
 struct key_item key_item_of(struct key_ref ref, enum key_loan_kind kind)
 {
+	if (kind == KEY_LOAN_VALUE)
+		return (struct key_item){ .pair.value = rt_blob_slice(ref.block) };
 	struct key_item item = { .deleted = ref.deleted_revision != 0,
 		.has_previous = ref.previous != NULL,
 		.pair = keyspace_pair(ref.block) };
@@ -86,15 +87,15 @@ size_t key_item_bytes(const struct key_item *item)
 static size_t copy_bytes(const struct key_loan *loan, struct key_ref ref)
 {
 	struct key_item item = key_item_of(ref, loan->kind);
-	return key_item_bytes(&item);
+	return loan->kind == KEY_LOAN_VALUE ? item.pair.value.len : key_item_bytes(&item);
 }
 
 void key_loan_add(struct key_loan *loan, struct key_ref ref)
 {
 	ASSERT(loan->kind == KEY_LOAN_EVENTS ||
 		(ref.previous == NULL && ref.deleted_revision == 0));
-	key_block_pin(ref.block);
-	key_block_pin(ref.previous);
+	block_pin(ref.block);
+	block_pin(ref.previous);
 	rt_buf_put(&loan->refs, &ref, ref_bytes(loan));
 	loan->count++;
 	loan->bytes += copy_bytes(loan, ref);
@@ -135,6 +136,14 @@ struct key_loan *key_loan_split(struct key_loan *loan, uint64_t max_bytes)
 	return front;
 }
 
+static size_t kept_bytes(const struct key_loan *loan, const struct rt_blob *block)
+{
+	if (block == NULL)
+		return 0;
+	return block_pin_share(
+		block, loan->kind == KEY_LOAN_VALUE ? block->len : keyspace_block_bytes(block));
+}
+
 bool key_loan_weigh(struct key_loan *loan, size_t *inout_steps)
 {
 	for (; loan->pass_at < loan->count; loan->pass_at++) {
@@ -142,8 +151,7 @@ bool key_loan_weigh(struct key_loan *loan, size_t *inout_steps)
 			return false;
 		--*inout_steps;
 		struct key_ref ref = ref_at(loan, loan->pass_at);
-		loan->pass_bytes +=
-			key_block_pin_bytes(ref.block) + key_block_pin_bytes(ref.previous);
+		loan->pass_bytes += kept_bytes(loan, ref.block) + kept_bytes(loan, ref.previous);
 	}
 	loan->kept_bytes = loan->pass_bytes;
 	loan->pass_bytes = loan->pass_at = 0;

@@ -1,4 +1,4 @@
-/* A loan: the pairs of one range, or the events of one notice, as references to their blocks.
+/* A loan: the pairs of one range, the events of one notice or a znode's data, as references to their blocks.
  *
  * Blocks are immutable, so a loan shows its revision for as long as it lives, whatever is written or compacted
  * meanwhile, and all readers of a value share the tree's copy. A shard fills a loan under the tree's lock. After
@@ -6,12 +6,14 @@
 #ifndef PANDO_STATE_KEY_LOAN_H
 #define PANDO_STATE_KEY_LOAN_H
 
+#include "daemon/core/state/state_pin.h"
 #include "schema/keys_gen.h"
 #include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_list.h"
 
-enum key_loan_kind { KEY_LOAN_PAIRS, KEY_LOAN_KEYS, KEY_LOAN_EVENTS };
+/* A KEY_LOAN_VALUE has one item, of which only pair.value is set. Its block may be any that can be pinned. */
+enum key_loan_kind { KEY_LOAN_PAIRS, KEY_LOAN_KEYS, KEY_LOAN_EVENTS, KEY_LOAN_VALUE };
 
 /* What is put into a loan. Only events have more than the block. */
 struct key_ref {
@@ -28,7 +30,7 @@ struct key_item {
 
 struct key_loan {
 	struct rt_list link; /* its owner's */
-	size_t frame_at;     /* see srv_take_loans */
+	size_t offset;       /* in a connection's output */
 	size_t count;        /* of its items */
 	uint64_t bytes;      /* that a copy of them would take */
 

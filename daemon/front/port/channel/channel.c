@@ -367,7 +367,7 @@ static void put_frames(
 	size_t at = 0;
 	while (at < frames.len) {
 		struct key_loan *loan = key_loans_take(loans);
-		size_t end = loan != NULL ? loan->frame_at : frames.len;
+		size_t end = loan != NULL ? loan->offset : frames.len;
 		ASSERT(at <= end && end <= frames.len);
 		put_header(&ch->replies, conn, BYTES, end - at);
 		rt_buf_put(&ch->replies, frames.p + at, end - at);

@@ -1,0 +1,218 @@
+/* Replies that may be long: nodes and lists. They go out as the client takes them, and a large value is encoded a
+ * piece at a time from the node's own block. */
+#include "daemon/front/v1/api_int.h"
+
+#include "common/text/utf8.h"
+
+#define JSON_TYPE "application/json"
+#define RAW_TYPE "application/octet-stream"
+
+/* ---- Sending ---- */
+
+void call_charge_reply(void *arg)
+{
+	struct call *call = arg;
+	port_body_charge(&call->out.body, call->req);
+}
+
+static void on_drain(struct http_request *req, void *arg)
+{
+	struct call *call = arg;
+	call_step_fn *then = call->out.on_sent;
+	if (http_closed(req)) {
+		call_abort(call);
+		return;
+	}
+	if (then == NULL)
+		return;
+	bool is_sent = port_body_stream(&call->out.body, req);
+	call_charge_reply(call);
+	if (is_sent) {
+		call->out.on_sent = NULL;
+		then(call);
+	}
+}
+
+static void stream_then(struct call *call, call_step_fn *then)
+{
+	call->out.is_streaming = true;
+	call->out.on_sent = then;
+	call_on_close(call, call_abort);
+	http_on_drain(call->req, on_drain, call);
+	on_drain(call->req, call);
+}
+
+static void end_stream(struct call *call)
+{
+	http_stream_end(call->req);
+	call_free(call);
+}
+
+/* From here on the call depends on its client alone. */
+static void stream_rest(struct call *call)
+{
+	call_release(call);
+	(void)http_reserve(call->req, 0);
+	stream_then(call, end_stream);
+}
+
+static void answer_json(struct call *call)
+{
+	static const struct http_error too_large = { .status = 413,
+		.code = "too_large",
+		.message =
+			"the reply would exceed httpMaxBufferBytes, or its share of the memory budget",
+		.remedy = "ask for less, or raise httpMaxBufferBytes or memoryBudgetBytes" };
+	struct port_body *body = &call->out.body;
+	rt_buf_char(&body->text, '\n');
+	if (body->text.overflow)
+		call_fail(call, too_large);
+	else if (!call->out.is_streaming && port_body_reply(body, call->req, 200, JSON_TYPE))
+		call_free(call);
+	else
+		stream_rest(call);
+}
+
+/* ---- Values ---- */
+
+/* The first that the shard's reply has lent, and that has not been taken; or null. */
+static struct rt_slice lent_value(const struct call *call)
+{
+	const struct rt_list *loans = port_hub_loans(call->api->hub);
+	if (rt_list_empty(loans))
+		return (struct rt_slice){ 0 };
+	return key_loan_at(rt_list_entry(loans->next, struct key_loan, link), 0).pair.value;
+}
+
+static bool is_lent(const struct call *call, struct rt_slice data)
+{
+	struct rt_slice value = lent_value(call);
+	return value.p != NULL && value.p == data.p && value.len == data.len;
+}
+
+static void put_loan(struct call *call, port_format_fn *format)
+{
+	port_body_add_loan(
+		&call->out.body, key_loans_take(port_hub_loans(call->api->hub)), format, "");
+}
+
+struct wire_get_data_response call_decode_node(
+	const struct call *call, struct reply *reply, int32_t op)
+{
+	struct wire_get_data_response node = { 0 };
+	if (op != WIRE_OP_GET_DATA) {
+		API_DECODE(reply, stat, &node.stat);
+		return node;
+	}
+	API_DECODE(reply, get_data_response, &node);
+	if (node.data.len == 0 && node.stat.data_length >= (int32_t)BLOCK_PINNABLE_BYTES)
+		node.data = lent_value(call);
+	return node;
+}
+
+static void format_raw(void *call, const struct key_item *item, struct port_body *out)
+{
+	port_body_add_value(out, item->pair.value, PORT_RAW);
+}
+
+static void format_last_member(void *call, const struct key_item *item, struct port_body *out)
+{
+	struct rt_slice value = item->pair.value;
+	bool is_text = utf8_valid(value.p, value.len);
+	rt_buf_str(&out->text, is_text ? ",\"data\":\"" : ",\"data64\":\"");
+	port_body_add_value(out, value, is_text ? PORT_JSON : PORT_BASE64);
+	rt_buf_str(&out->text, "\"}");
+}
+
+/* Appends the value without its last brackets. */
+static void put_unclosed(struct call *call, json_t *value, const char *brackets)
+{
+	struct rt_buf *text = &call->out.body.text;
+	os_json_write(value, OS_JSON_UTF8, text);
+	if (!text->overflow)
+		text->len -= strlen(brackets);
+}
+
+static void put_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
+	const struct wire_stat *stat)
+{
+	json_t *object = api_json_at(path);
+	bool has_loan = data != NULL && is_lent(call, *data);
+	if (data != NULL && !has_loan)
+		api_json_set_data(object, *data);
+	os_json_set(object, "stat", api_json_stat(stat));
+	put_unclosed(call, object, has_loan ? "}" : "");
+	if (has_loan)
+		put_loan(call, format_last_member);
+}
+
+void call_answer_node(struct call *call, const struct rt_slice *data, const struct wire_stat *stat)
+{
+	put_node(call, rt_slice_str(call->path), data, stat);
+	answer_json(call);
+}
+
+void call_answer_raw(struct call *call, struct rt_slice data)
+{
+	if (!is_lent(call, data)) {
+		http_reply(call->req, 200, RAW_TYPE, data);
+		call_free(call);
+		return;
+	}
+	put_loan(call, format_raw);
+	http_stream_begin_sized(call->req, 200, RAW_TYPE, data.len);
+	stream_rest(call);
+}
+
+/* ---- Lists ---- */
+
+void call_list_begin(struct call *call, json_t *head, const char *key)
+{
+	call->out.body.text.max = http_buffer_limit(call->api->server);
+	os_json_set(head, key, json_array());
+	put_unclosed(call, head, "]}");
+}
+
+void call_list_lift_limit(struct call *call) { call->out.body.text.max = SIZE_MAX; }
+
+static void put_comma(struct call *call)
+{
+	rt_buf_str(&call->out.body.text, call->out.count++ > 0 ? "," : "");
+}
+
+void call_list_add(struct call *call, json_t *item)
+{
+	put_comma(call);
+	os_json_write(item, OS_JSON_UTF8, &call->out.body.text);
+}
+
+void call_list_add_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
+	const struct wire_stat *stat)
+{
+	put_comma(call);
+	put_node(call, path, data, stat);
+}
+
+bool call_list_flush(struct call *call, call_step_fn *end_page, call_step_fn *then)
+{
+	ASSERT(call->out.body.text.max == SIZE_MAX);
+	if (port_body_bytes(&call->out.body) <= POOL_SMALL_BYTES)
+		return false;
+	if (!call->out.is_streaming)
+		http_stream_begin_finite(call->req, 200, JSON_TYPE);
+	call->on_failure = end_page;
+	stream_then(call, then);
+	return true;
+}
+
+void call_list_answer(struct call *call, json_t *tail)
+{
+	struct rt_buf *text = &call->out.body.text;
+	bool has_tail = json_object_size(tail) > 0;
+	rt_buf_char(text, ']');
+	size_t brace = text->len;
+	put_unclosed(call, tail, has_tail ? "" : "}");
+	if (!text->overflow)
+		text->p[brace] = has_tail ? ',' : '}';
+	answer_json(call);
+}
