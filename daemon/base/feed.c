@@ -35,7 +35,7 @@ void feed_clear(struct feed_batch *b)
 		rt_blob_unref(b->held[--b->held_count]);
 	b->change_count = 0;
 	b->provenance = false;
-	b->entry_count = 0;
+	b->entry_count = b->max_pasts = 0;
 	b->last_zxid = 0;
 	b->last_time_ms = 0;
 	b->mark = (struct feed_mark){ 0 };
@@ -134,7 +134,7 @@ struct feed_entry *feed_entry(struct feed_batch *b, int64_t zxid, int64_t time_m
 	return e;
 }
 
-static void *alloc_zeroed(struct feed_batch *b, size_t bytes, size_t align)
+void *feed_calloc(struct feed_batch *b, size_t bytes, size_t align)
 {
 	uint8_t *p = feed_alloc(b, bytes + align - 1);
 	return memset(p + -(uintptr_t)p % align, 0, bytes);
@@ -142,12 +142,12 @@ static void *alloc_zeroed(struct feed_batch *b, size_t bytes, size_t align)
 
 struct change_past *feed_past(struct feed_batch *b)
 {
-	return alloc_zeroed(b, sizeof(struct change_past), _Alignof(struct change_past));
+	return feed_calloc(b, sizeof(struct change_past), _Alignof(struct change_past));
 }
 
 struct change_key *feed_key(struct feed_batch *b)
 {
-	return alloc_zeroed(b, sizeof(struct change_key), _Alignof(struct change_key));
+	return feed_calloc(b, sizeof(struct change_key), _Alignof(struct change_key));
 }
 
 uint8_t *feed_alloc(struct feed_batch *b, size_t n)

@@ -24,6 +24,7 @@
 #define FEED_NO_SHARD UINT32_MAX
 struct feed_origin {
 	uint32_t shard;
+	uint32_t reads_bytes; /* see struct proposal */
 	uint64_t conn; /* the shard's token of the connection */
 };
 
@@ -96,7 +97,7 @@ struct change_node {
 	 * where everybody may. References held by the batch. */
 	struct rt_blob *readers;
 	struct rt_blob *parent_readers;
-	const struct change_past *past; /* NULL without provenance, and in a CHANGE_STAT */
+	const struct change_past *past; /* NULL without provenance, in a CHANGE_STAT, and beyond max_pasts */
 	const struct change_key *key;   /* NULL unless it is a key */
 };
 
@@ -185,6 +186,7 @@ static inline bool change_is_session(const struct change *c)
 enum result_kind {
 	RESULT_REQUEST = 1, /* a client's write */
 	RESULT_SESSION,     /* an open or attach; err SESSION_EXPIRED when refused */
+	RESULT_READS,       /* `number` captures, at the zxid before the write that has passed those reads */
 };
 
 /* What access by prefix had to say of a request. */
@@ -211,6 +213,7 @@ struct result {
 	union {
 		struct base_stat stat;
 		struct change_session session;
+		const struct capture *captures;
 	};
 };
 
@@ -284,6 +287,8 @@ struct feed_batch {
 	uint32_t change_cap;
 	/* Set before the first entry is applied: fill entries, and change_node.past. feed_clear resets it. */
 	bool provenance;
+	/* Unless it is 0: once the batch has so many changes, deletions get no change_node.past, to save memory. */
+	uint32_t max_pasts;
 	struct feed_entry *entries;
 	uint32_t entry_count;
 	uint32_t entry_cap;
@@ -316,6 +321,7 @@ struct change_past *feed_past(struct feed_batch *b);
 struct change_key *feed_key(struct feed_batch *b);
 /* Bytes that live as long as the batch's contents. */
 uint8_t *feed_alloc(struct feed_batch *b, size_t n);
+void *feed_calloc(struct feed_batch *b, size_t bytes, size_t align);
 struct rt_slice feed_copy(struct feed_batch *b, struct rt_slice s);
 /* Results may point into this blob: takes a reference until feed_clear. */
 void feed_hold(struct feed_batch *b, struct rt_blob *blob);

@@ -454,6 +454,29 @@ static size_t apart_bytes(const struct history_queue *q, const struct wire_histo
 	       (value_is_large(c->after.data) ? c->after.data.len : 0);
 }
 
+/* Leaves a gap in place of a change of the entry at the head. */
+static void drop_change(struct history_queue *q, struct rt_slice path,
+	const struct history_head *before, bool ends_protection)
+{
+	const struct wire_history_gap gap = { before->zxid, q->load.head.zxid, before->time_ms,
+		q->load.head.time_ms, WIRE_GAP_REASON_OVERLOAD };
+	subtree_gaps_add(&q->load.gaps, path, &gap, LOAD_GAPS);
+	/* A query for a command cannot tell which subtrees concern it, so it heeds this gap. */
+	if (q->is_of_command)
+		subtree_gaps_add(&q->load.gaps, rt_slice_str(""), &gap, LOAD_GAPS);
+	if (ends_protection)
+		subtree_gaps_add(&q->load.acl_gaps, path, &gap, LOAD_GAPS);
+	q->dropped_changes++;
+}
+
+/* fold_ends_protection for a deletion without a past. Of its ACL only the readers are known, so this errs to true. */
+static bool may_end_protection(const struct change_node *n)
+{
+	const struct base_stat *st = &n->stat;
+	return st->aversion != 0 ||
+	       (n->readers != NULL && (st->pzxid != st->czxid || st->cversion != 0));
+}
+
 static void add_change(struct history_queue *q, const struct change *ch, struct record *record,
 	const struct history_head *before)
 {
@@ -480,15 +503,7 @@ static void add_change(struct history_queue *q, const struct change *ch, struct 
 	} else if (queue_record(q, ch, record, slot)) {
 		q->recorded_changes++;
 	} else {
-		const struct wire_history_gap gap = { before->zxid, change->zxid, before->time_ms,
-			change->time_ms, WIRE_GAP_REASON_OVERLOAD };
-		subtree_gaps_add(&q->load.gaps, change->path, &gap, LOAD_GAPS);
-		/* A query for a command cannot tell which subtrees concern it, so it heeds this gap. */
-		if (q->is_of_command)
-			subtree_gaps_add(&q->load.gaps, rt_slice_str(""), &gap, LOAD_GAPS);
-		if (fold_ends_protection(change))
-			subtree_gaps_add(&q->load.acl_gaps, change->path, &gap, LOAD_GAPS);
-		q->dropped_changes++;
+		drop_change(q, change->path, before, fold_ends_protection(change));
 	}
 }
 
@@ -529,6 +544,10 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 			continue;
 		record.change.index = index++;
 		record.change.op = op;
+		if (ch->kind == CHANGE_DELETED && ch->node.past == NULL) {
+			drop_change(q, ch->node.path, before, may_end_protection(&ch->node));
+			continue;
+		}
 		describe(e, identities, ch, &record);
 		if (is_left_out(q, &record.change)) {
 			if (!q->is_of_command || has_unrecorded)

@@ -24,7 +24,8 @@
 #define NODE_BYTES 128u
 #define EPHEMERAL_BYTES 48u
 #define SESSION_BYTES 512u
-#define ENTRY_BYTES 256u /* of an entry that is replayed, beside its payload */
+#define ENTRY_BYTES 256u     /* of an entry that is replayed, beside its payload */
+#define DELETION_BYTES 2048u /* of a deletion that the history records, in all its copies */
 
 /* The copies of one write that exist at once: network buffers, entry, log batch, node, and SQLite's row. */
 #define WRITE_COPIES 6u
@@ -132,6 +133,14 @@ uint64_t budget_work_bytes(const struct budget *b, uint64_t tree_bytes)
 uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
 {
 	return less(rest_bytes(b), tree_bytes + budget_work_bytes(b, tree_bytes));
+}
+
+uint32_t budget_recorded_deletions(const struct budget *b, uint64_t tree_bytes)
+{
+	uint64_t bytes = budget_work_bytes(b, tree_bytes) + budget_unused_bytes(b, tree_bytes);
+	if (b->total_bytes == 0)
+		return UINT32_MAX;
+	return (uint32_t)min_u64(max_u64(bytes, WORK_MIN_BYTES) / DELETION_BYTES, UINT32_MAX);
 }
 
 struct budget budget_beside(const struct budget *b, uint64_t tree_bytes)

@@ -18,6 +18,11 @@ void data_taps_prepare(struct data *r, struct feed_batch *fb)
 	for (const struct data_tap *t = r->taps; t < r->taps + r->tap_count; t++)
 		if (t->wants_provenance == NULL || t->wants_provenance(t->arg, node_state(r->node)))
 			fb->provenance = true;
+	if (!fb->provenance)
+		return;
+	struct state_counts counts;
+	state_counts(node_state(r->node), &counts);
+	fb->max_pasts = budget_recorded_deletions(&r->budget, budget_tree_bytes(&counts));
 }
 
 void taps_consume(struct data *r, const struct feed_batch *fb)

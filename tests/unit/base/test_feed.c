@@ -95,7 +95,7 @@ TEST(test_truncate_cannot_add, .signal = SIGABRT) { feed_truncate(&b, 1); }
 TEST(test_results_are_of_their_shard_in_order)
 {
 	for (uint32_t i = 0; i < 300; i++) {
-		struct feed_origin to = { i % LIMIT_IO_THREADS, i };
+		struct feed_origin to = { .shard = i % LIMIT_IO_THREADS, .conn = i };
 		struct result *r = feed_result(&b, to, RESULT_REQUEST, i + 1);
 		ck_assert_int_eq(r->err, 0);
 		ck_assert_ptr_null(r->body.p);
@@ -110,7 +110,7 @@ TEST(test_results_are_of_their_shard_in_order)
 		}
 	feed_clear(&b);
 	ck_assert_uint_eq(b.results[0].count, 0);
-	ck_assert_int_eq(feed_result(&b, (struct feed_origin){ 0, 1 }, RESULT_SESSION, 1)->err, 0);
+	ck_assert_int_eq(feed_result(&b, (struct feed_origin){ .conn = 1 }, RESULT_SESSION, 1)->err, 0);
 }
 
 TEST(test_result_for_nobody_is_a_mistake, .signal = SIGABRT)
