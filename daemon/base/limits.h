@@ -144,6 +144,11 @@
  * watch one, and its path may be long. */
 #define LIMIT_TURN_EVENT_BYTES (16u << 20)
 
+/* The reads of one connection that its later writes may pass (server/srv_defer.c): the nodes that they name, and the
+ * expected size of their replies. */
+#define LIMIT_DEFERRED_NODES 4096u
+#define LIMIT_DEFERRED_BYTES (4u << 20)
+
 /* Bytes that a shard proposes in one turn; above it requests wait for the next. */
 #define LIMIT_TURN_PROPOSAL_BYTES (8u << 20)
 

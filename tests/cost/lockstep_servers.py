@@ -40,11 +40,15 @@ class Session:
 
     def call_each(self, name: str, arguments: Sequence[tuple[object, ...]], **kwargs: object) -> Counts:
         """Likewise, with a request for each tuple of arguments."""
-        self.client.send_bytes(b"".join(self.client.encode(name, *args, **kwargs) for args in arguments))
+        return self.pipeline([(name, *args) for args in arguments], **kwargs)
+
+    def pipeline(self, requests: Sequence[tuple[object, ...]], **kwargs: object) -> Counts:
+        """Likewise, where each tuple begins with the request's name."""
+        self.client.send_bytes(b"".join(self.client.encode(*request, **kwargs) for request in requests))
         counts = self.scheduler.run()
-        for args in arguments:
+        for request in requests:
             reply = self.client.recv()
-            assert reply.err == 0, f"{name}{args!r} has failed with {reply.err}"
+            assert reply.err == 0, f"{request!r} has failed with {reply.err}"
             self.value = reply.value
         return counts
 

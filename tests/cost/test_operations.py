@@ -32,10 +32,10 @@ COLUMNS = {"calls": "system calls", "syncs": "syncs", "messages": "messages", "m
            "wakeups": "wake-ups", "logged_bytes": "bytes logged", "allocations": "allocations", "locks": "locks"}
 SAMPLES = 7  # the median leaves out what happens once in many operations, such as the growth of a buffer
 WARM_UP = 40  # writes, after which buffers are reused
-PIPELINED = 100
+PIPELINED, MIXED = 100, 50
 WATCHERS = 6
 VALUE = b"x" * 128
-EPHEMERAL_SEQUENTIAL = 3
+EPHEMERAL_SEQUENTIAL = ANY_WATCH = 3
 
 
 # Each takes the session that acts and another one, and returns the cost of one operation.
@@ -54,6 +54,11 @@ def read(actor: Session, _: Session) -> Counts:
 
 def pipelined_reads(actor: Session, _: Session) -> Counts:
     return actor.call("get", "/node", times=PIPELINED)
+
+
+def mixed(*between: tuple[object, ...]) -> Callable[[Session, Session], Counts]:
+    """Pipelined writes, with these requests after each."""
+    return lambda actor, _: actor.pipeline([("set", "/node", VALUE), *between] * MIXED)
 
 
 def watched_write(actor: Session, other: Session) -> Counts:
@@ -94,6 +99,10 @@ OPERATIONS: dict[str, Callable[[Session, Session], Counts]] = {
     f"{PIPELINED} pipelined reads": pipelined_reads,
     f"{PIPELINED} pipelined writes": pipelined_writes,
     f"a write with {WATCHERS} watch events": much_watched_write,
+    f"{MIXED} x write, read": mixed(("get", "/node")),
+    f"{MIXED} x write, list, multiRead": mixed(("children", "/"), ("multi_read", [("get", "/node")])),
+    f"{MIXED} x write, ping, sync": mixed(("ping",), ("sync", "/")),
+    f"{MIXED} x write, watch, unwatch": mixed(("add_watch", "/lock", 0), ("remove_watches", "/lock", ANY_WATCH)),
 }
 
 

@@ -11,7 +11,7 @@
 static bool decodes(int32_t op, const struct rt_buf *body)
 {
 	struct rt_slice bytes = rt_slice_of(body->p, body->len);
-	return state_write_survey(op, bytes, (struct rt_vec){ 0 }, 0).decodes;
+	return state_write_survey(op, bytes, (struct rt_vec){ 0 }, 0, DISK_LEVEL).decodes;
 }
 
 enum kind { VALUE, NODE, TXN, DELEGATED, KINDS };

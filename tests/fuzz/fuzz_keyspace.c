@@ -41,8 +41,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 		size_t bytes = rt_get_u16(&r);
 		bytes = bytes < rt_left(&r) ? bytes : rt_left(&r);
 		struct rt_slice body = rt_slice_of(rt_take(&r, bytes), bytes);
-		bool decodes =
-			state_write_survey(op, body, make_vec(&rig.identities), UINT32_MAX).decodes;
+		bool decodes = state_write_survey(
+			op, body, make_vec(&rig.identities), UINT32_MAX, DISK_LEVEL)
+				       .decodes;
 		struct rig_reply reply = rig_request(&rig, op, body);
 		ASSERT(decodes || reply.err == ZK_MARSHALLING_ERROR);
 	}

@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 	struct rt_slice body = rt_slice_of(data + 1, (uint32_t)len - 1);
 	struct small_tree t;
 	small_tree_init(&t);
-	struct write_survey weight = state_write_survey(op, body, (struct rt_vec){ 0 }, UINT32_MAX);
+	struct write_survey weight = state_write_survey(op, body, (struct rt_vec){ 0 }, UINT32_MAX, DISK_LEVEL);
 	uint64_t parts = body.len / WIRE_MULTI_HEADER_BYTES;
 	ASSERT(weight.memory - body.len <= WIRE_TXN_BYTES_MAX + parts * LIMIT_PART_WEIGHT);
 	ASSERT(weight.in_flight - body.len <= WIRE_TXN_BYTES_MAX);

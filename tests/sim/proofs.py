@@ -54,6 +54,15 @@ ARCHIVE = seeds(5, 40, ["--scenario", "archived-keys"])
 LOCKS, QUERIES = (seeds(first, 5, ["--scenario", "busy-keys"]) for first in (5, 3))
 CONTENDER = "daemon/core/etcd/etcd_contender.c"
 CALM = scenario("reconfigs")
+# Replaces the captures from before an entry with new ones, whose data and zxid agree.
+LATE_CAPTURE = """if (e->origin.reads_bytes > 0 && e->payload.p[0] == DISK_ENTRY_KIND_%s) {
+    void state_capture(const struct state *, struct rt_slice, struct feed_origin, struct feed_batch *);
+    state_capture(n->state, rt_slice_of(e->payload.p + e->payload.len, origin.reads_bytes), origin, fb);
+    struct feed_results *all = &fb->results[origin.shard];
+    all->count--;
+    all->v[all->count - 2] = all->v[all->count];
+}
+"""
 
 # A proof is the runs, a pattern for their report, and a defect: its name in defects.py, or all its fields.
 REGRESSIONS = [
@@ -140,6 +149,12 @@ INVARIANTS = {
          "struct result x = *r; if (!c->extended && x.op == WIRE_OP_SET_DATA) x.err = ZK_SYSTEM_ERROR; "
          "reply_write(s, c, &x, one.xid);"),
     ],
+    "A read shows its connection's": [
+        (ANY, "an earlier reply had that zxid", f"a read sees its own later write, which is a {kind}",
+         "daemon/core/node/node.c", "\t\tn->last_term = rc == 0 ?", LATE_CAPTURE % kind + "\t\tn->last_term = rc == 0 ?")
+        for kind in ("REQUEST", "NUMBERED_REQUEST")
+    ] + [(ANY, "told of", "a deferred sync does not wait", "daemon/core/server/srv_defer.c",
+          "->barrier > s->barrier_passed", " == NULL")],
     "A session's writes": [
         (ANY, "is applied after its write", "what a broken connection lost is not sent again"),
     ],

@@ -815,4 +815,12 @@ struct sim {
 	uint64_t bad_times;
 };
 
+/* A clock's rate. Two differ by up to the 1 % that guarantees.md allows, and half are at an end of that range. */
+#define SIM_PPM_MAX 4975
+static inline int64_t sim_draw_ppm(struct rt_rand *r)
+{
+	int64_t ppm = sim_draw(r, 4 * SIM_PPM_MAX + 1) - 2 * SIM_PPM_MAX;
+	return ppm < -SIM_PPM_MAX ? -SIM_PPM_MAX : ppm > SIM_PPM_MAX ? SIM_PPM_MAX : ppm;
+}
+
 #endif

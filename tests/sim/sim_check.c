@@ -14,7 +14,7 @@
 #include "tests/sim/sim_roles.h"
 
 /* Clocks differ by 2 in 1000 at most (server_init), several of them are involved, and milliseconds are cut. */
-int64_t check_clocks_ms(int32_t timeout_ms) { return timeout_ms * 4 / 1000 + 3; }
+int64_t check_clocks_ms(int32_t timeout_ms) { return (int64_t)timeout_ms * 2 * SIM_PPM_MAX / 1000000 + 3; }
 
 uint64_t check_value(struct rt_slice data)
 {

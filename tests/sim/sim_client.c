@@ -113,6 +113,15 @@ static void send_some_request(struct sim_client *c)
 	rt_buf_done(&b);
 }
 
+static void send_burst(struct sim_client *c)
+{
+	for (uint32_t left = load_draw_burst(c); left > 0 && c->op_count < CLIENT_OPS; left--) {
+		send_some_request(c);
+		if (left % 4 == 0)
+			send_frame(c, WIRE_XID_PING, WIRE_OP_PING, rt_slice_str(""));
+	}
+}
+
 /* ---- connections ---- */
 
 static void hang_up(struct sim_client *c)
@@ -171,7 +180,7 @@ static void run_act(struct sim *sim, struct sim_event *event)
 		send_frame(c, WIRE_XID_PING, WIRE_OP_PING, rt_slice_str(""));
 	else if (c->phase == CLIENT_OPEN && c->op_count < CLIENT_OPS && c->pause_us > 0 &&
 		 progress_admits_request(c))
-		send_some_request(c);
+		send_burst(c);
 	int64_t pause_us = c->pause_us > 0 ? c->pause_us : timeout_us / 10;
 	sim_after(sim, &c->act, 1 + sim_draw(&sim->load, pause_us));
 }
@@ -427,7 +436,7 @@ void client_init(struct sim *sim, uint32_t id)
 		c->kind = CLIENT_KEYS;
 	c->only = sim_draw(r, 4) == 0 ? 1 + (uint32_t)sim_draw(r, sim->plan.founders) : 0;
 	c->clock_ms = 1 + sim_draw(r, 1000000);
-	c->ppm = sim_draw(r, 2001) - 1000;
+	c->ppm = sim_draw_ppm(r);
 	c->timeout_ms = sim->plan.timeout_ms + (int32_t)sim_draw(r, 6000);
 	c->pause_us = sim_draw(r, 2) ? sim_draw(r, 100 * MS) : 0;
 	c->pause_us += 1 + sim_draw(r, SECOND);

@@ -202,3 +202,8 @@ void load_encode(struct rt_buf *b, const struct load_op *o, bool watch)
 	else
 		MAKE(b, wire_path_watch_request, { path, watch });
 }
+
+uint32_t load_draw_burst(struct sim_client *c)
+{
+	return sim_draw(&c->sim->load, 24) == 0 ? 3 + (uint32_t)sim_draw(&c->sim->load, 8) : 1;
+}

@@ -50,5 +50,7 @@ void load_add_transactions(struct sim_client *c, struct load_request *q);
 int32_t load_mode(const struct load_op *o);
 /* Appends the operation as a stock client sends it, without a header. `variant` is ignored. */
 void load_encode(struct rt_buf *b, const struct load_op *o, bool watch);
+/* How many requests to send at once, as the threads of a service do: mostly one. */
+uint32_t load_draw_burst(struct sim_client *c);
 
 #endif

@@ -419,7 +419,7 @@ void server_init(struct sim *sim, uint32_t id)
 		.relapse.run = run_relapse,
 		.awake.run = run_missed };
 	s->clock_ms = 1000 + sim_draw(&sim->turns, 100000000);
-	s->ppm = sim_draw(&sim->turns, 2001) - 1000;
+	s->ppm = sim_draw_ppm(&sim->turns);
 	s->wall_ms = SIM_WALL_MS + sim_draw(&sim->turns, 2000);
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		s->io[i].run = run_io;

@@ -96,7 +96,8 @@ static void check_write(struct exchange *x)
 	const struct model_entry *e = model_entry(x->model, x->told.zxid);
 	if (e == NULL || !e->has_reply || e->session_id != tap->session_id || e->number != n.number)
 		wrong(x, "that entry is not this write");
-	if (n.number == 0 && x->told.zxid <= tap->zxid)
+	/* An entry from before this connection is that of a numbered write which has been sent again. */
+	if ((n.number == 0 || x->told.zxid > tap->opened_zxid) && x->told.zxid <= tap->zxid)
 		wrong(x, "an earlier reply had that zxid or a later one");
 	if (e->op != WIRE_OP_ERROR &&
 		(e->op != x->asked.op || !rt_slice_eq(e->request, rest_of(&x->request))))
@@ -312,7 +313,10 @@ static void reply_received(struct sim_client *c, struct rt_reader *r)
 	if (x.asked.xid != x.told.xid)
 		wrong(&x, "the reply is to another request");
 	check_exchange(&x);
-	tap->zxid = x.told.zxid;
+	if (x.told.zxid < tap->zxid && op_def(x.asked.op)->route != OP_ROUTE_WRITE)
+		wrong(&x, "an earlier reply had a later zxid");
+	if (x.told.zxid > tap->zxid)
+		tap->zxid = x.told.zxid;
 	rt_buf_drop(&tap->sent, at);
 }
 

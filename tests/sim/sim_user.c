@@ -427,7 +427,8 @@ static void ask_something(struct sim_client *c)
 void user_act(struct sim_client *c)
 {
 	if (c->user->asked < CLIENT_OPS && c->pause_us > 0 && progress_admits_request(c))
-		ask_something(c);
+		for (uint32_t left = load_draw_burst(c); left > 0 && c->user->asked < CLIENT_OPS; left--)
+			ask_something(c);
 	pump(c);
 }
 

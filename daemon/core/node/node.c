@@ -283,7 +283,7 @@ static void step_proposals(struct node *n, const struct node_event *ev)
 	uint8_t *payload;
 	bool leads = members_accept_clients(n) && !forward_has_unsent(n);
 	while ((payload = proposals_next(ev->proposals, ev->proposals_len, &at, &p)) != NULL) {
-		struct feed_origin origin = { .shard = ev->shard, .conn = p.conn };
+		struct feed_origin origin = { ev->shard, p.reads_bytes, p.conn };
 		n->own_bytes += p.bytes;
 		if (leads)
 			node_propose(n, payload, p.bytes, ev->chunk, origin);
@@ -819,8 +819,8 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 		known--;
 		bytes += e->payload.len;
 		struct feed_origin origin = e->origin;
-		if (n->forward.by_key.count > 0)
-			forward_applied(n, e->payload, &origin); /* N2 */
+		if (n->forward.by_key.count > 0 || origin.reads_bytes > 0)
+			origin = forward_applied(n, e, fb); /* N2 */
 		if (origin.shard != FEED_NO_SHARD)
 			n->own_bytes -= n->own_bytes < e->payload.len ? n->own_bytes
 								      : e->payload.len;

@@ -11,6 +11,7 @@
 #include "daemon/base/member.h"
 #include "daemon/core/node/node_int.h"
 
+#include "daemon/core/state/state_capture.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen.h"
@@ -326,16 +327,20 @@ void forward_go_on(struct node *n)
 			send_some(n);
 }
 
-void forward_applied(struct node *n, struct rt_slice payload, struct feed_origin *inout_origin)
+struct feed_origin forward_applied(struct node *n, const struct raft_entry *e, struct feed_batch *fb)
 {
 	struct key key;
-	if (!key_of(payload, &key))
-		return;
-	struct waiting *w = find(n, &key, hash_of(n, &key));
-	if (w == NULL)
-		return;
-	*inout_origin = w->origin;
-	let_go(n, w);
+	struct waiting *w = n->forward.by_key.count > 0 && key_of(e->payload, &key)
+				    ? find(n, &key, hash_of(n, &key))
+				    : NULL;
+	/* An origin stays with the payload as its shard proposed it, and never goes with a copy. */
+	struct feed_origin origin = w != NULL ? w->origin : e->origin;
+	struct rt_slice proposed = w != NULL ? w->payload : e->payload;
+	if (origin.reads_bytes > 0)
+		state_capture(n->state, rt_slice_of(proposed.p + proposed.len, origin.reads_bytes), origin, fb);
+	if (w != NULL)
+		let_go(n, w);
+	return origin;
 }
 
 bool forward_has_attach(const struct node *n, int64_t session_id)

@@ -84,8 +84,9 @@ void forward_lead(struct node *n);
 void forward_again(struct node *n);
 /* Sends what can be sent. */
 void forward_go_on(struct node *n);
-/* An entry is being applied: whoever waits for it, waits no more. */
-void forward_applied(struct node *n, struct rt_slice payload, struct feed_origin *inout_origin);
+/* An entry is being applied: whoever waits for it, waits no more, and the reads that it has passed are captured.
+ * Returns who that is. */
+struct feed_origin forward_applied(struct node *n, const struct raft_entry *e, struct feed_batch *fb);
 /* Whether a client waits that comes back to that session, or one that gets a new one, which might be that. */
 bool forward_has_attach(const struct node *n, int64_t session_id);
 /* Handshakes wait no more: their shards get no result, even if they are applied. */

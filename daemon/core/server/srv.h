@@ -1,10 +1,9 @@
 /* The server's shard: the clients of one I/O thread. Pure: bytes, the feed and srv_conditions in; bytes and messages
  * (srv_message.h) out. daemon/core/replica/replica_shard.c has its loop.
  *
- * How a connection keeps its order without queueing requests: frames stay in its input buffer until their
- * turn. A write is proposed and counted; a read waits until no write of its connection is on its way, and
- * what is behind it waits with it. So a connection holds its input buffer, its output buffer and a few bytes
- * for each write in flight, whatever its client does.
+ * How a connection keeps its order: frames stay in its input buffer until their turn. A write is proposed and counted.
+ * A read waits until the writes before it are answered: in a bounded queue that later writes pass (srv_defer.c), or
+ * else in the input, with all that is behind it.
  *
  * Ownership: a srv_conn lives from srv_accept to srv_closed; its driver closes the socket and then calls
  * srv_closed. One thread at a time. */
@@ -324,43 +323,10 @@ struct srv_stats {
 	uint64_t watches;
 	uint64_t watch_paths;
 	uint64_t watching;         /* connections with a watch */
-	uint64_t sessions_refused; /* handshakes answered with "expired" */
-	uint64_t closed_ahead;     /* handshakes that had seen more than this server */
-	uint64_t frames_refused;   /* connections ended for a frame that cannot be framed */
-	uint64_t undecodable;      /* requests answered with MARSHALLING_ERROR */
-	uint64_t access_refused;   /* requests, commands and watch events that no role allowed */
-	uint64_t access_would_refuse; /* the same in a dry run */
-	uint64_t auth_failed;
-	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
-	uint64_t auth_missing;    /* connections ended for a request before the required login */
-	uint64_t wrong_ensemble;  /* and for naming another ensemble */
-	uint64_t children_examined; /* for listings, pages and their indexes */
-	uint64_t replies_refused; /* requests answered with SYSTEM_ERROR because of maxReplyBytes */
-	uint64_t growth_refused;  /* requests answered with SYSTEM_ERROR because the disk is full */
-	uint64_t events;          /* watch events sent */
-	uint64_t repeated;        /* writes sent again, and answered as the first time */
-	uint64_t put_off;         /* numbered writes answered with LATER */
-	/* how often a limit bit, beside replies_refused */
-	uint64_t frames_too_long;   /* of frames_refused */
-	uint64_t unread_waits;      /* requests that waited until their client read its replies */
-	uint64_t unread_closed;     /* connections ended because their client did not */
-	uint64_t writes_waited;     /* writes that waited for others of their connection */
-	uint64_t writes_waited_all; /* or of all connections */
-	uint64_t writes_paced;      /* or for the window that protects quiet clients */
-	uint64_t sessions_over;     /* handshakes for a new session, when there were too many */
-	uint64_t cost_refused;      /* requests over a limit of enum cost_limit */
-	uint64_t watches_refused;
-	uint64_t identities_refused;
-	uint64_t shed;   /* connections ended by srv_shed or srv_polled */
-	uint64_t let_go; /* and for lack of a leader */
-	uint64_t
-		renewals_past; /* setWatches that were owed something of the past, and got it from the ring */
-	uint64_t renewals_short; /* those for which the ring did not reach back far enough */
 	uint64_t key_watches;    /* of keyspaces, now */
-	uint64_t key_events;     /* sent to those */
-	uint64_t key_steps;      /* keys and past changes that reads and watches have looked at */
-	uint64_t key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
 	struct histogram durations[SRV_OP_KINDS]; /* of requests; srst leaves them */
+#define SHARD_COUNTER(field, ...) uint64_t field;
+#include "daemon/base/counters.def"
 };
 void srv_stats(const struct srv *s, struct srv_stats *ret);
 void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one);

@@ -197,6 +197,33 @@ struct access conn_access(struct srv *s, struct srv_conn *c, uint32_t rights, st
 	return request;
 }
 
+static bool is_masked(const struct srv *s, const struct srv_conn *c, struct rt_slice path)
+{
+	if (s->accounts == NULL || !rt_slice_is(path, ACCOUNTS_PATH) || srv_conn_is_super(c))
+		return false;
+	uint32_t count;
+	(void)accounts_entries(s->accounts, &count);
+	return count == 0;
+}
+
+struct access read_access(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+{
+	return is_masked(s, c, path) ? access_begin(conn_caller(s, c), rights, path)
+				     : conn_access(s, c, rights, path);
+}
+
+const struct node_image *read_masked(const struct srv *s, const struct srv_conn *c,
+	struct rt_slice path, const struct node_image *n, struct node_image *room)
+{
+	if (n == NULL || !is_masked(s, c, path))
+		return n;
+	*room = *n;
+	room->data = rt_slice_str("");
+	room->stat.data_bytes = 0;
+	room->acl.world_perms = WIRE_PERM_READ;
+	return room;
+}
+
 bool conn_may(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path,
 	struct access_acl acl)
 {

@@ -35,9 +35,11 @@ void srv_audit_certificate(const struct srv *s, const struct srv_conn *c)
 			.scheme = "x509" });
 }
 
-/* The request that is being served, which is at the head of the input. False if there is none. */
+/* The request that is being served: a deferred one, or that at the head of the input. False if there is none. */
 static bool current_request(const struct srv_conn *c, int32_t *ret_op, struct rt_reader *ret_body)
 {
+	if (defer_current_request(c, ret_op, ret_body))
+		return true;
 	ASSERT(c->in_at <= c->in.len);
 	size_t waiting = c->in.len - c->in_at;
 	if (waiting < 4 || rt_load32(c->in.p + c->in_at) > waiting - 4)

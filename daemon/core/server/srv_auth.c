@@ -31,11 +31,14 @@ bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes)
 
 bool srv_conn_is_super(const struct srv_conn *c) { return caller_of(conn_identities(c)).is_super; }
 
-/* Whether a port acts in the server's name. A caller who is the super user has a third identity besides that and its
- * address: the login that made it so. */
+/* Whether a port acts in the server's name. A caller who is the super user also has the login that made it so. */
 static bool is_server_itself(const struct srv_conn *c)
 {
-	return c->for_caller && srv_conn_is_super(c) && conn_identities(c).count == 2;
+	struct rt_reader r = rt_reader_of_vec(conn_identities(c));
+	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;)
+		if (who.id.len > 0 && !rt_slice_is(who.scheme, "ip")) /* markers have no id */
+			return false;
+	return c->for_caller && srv_conn_is_super(c);
 }
 
 bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)

@@ -36,6 +36,8 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
 	rt_list_init(&s->borrowers);
+	rt_list_init(&s->deferred.due);
+	rt_list_init(&s->deferred.syncing);
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
 	fair_init(s);
@@ -61,6 +63,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	history_conn_done(c);
 	rt_blob_unref(c->command.marker);
 	listing_drop(s, c);
+	defer_discard(c);
 	fair_conn_done(s, c);
 	if (c->keys != NULL)
 		srv_keys_conn_done(s, c);
@@ -167,6 +170,8 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	rt_list_init(&c->ready);
 	rt_list_init(&c->dirty);
 	rt_list_init(&c->watches.list);
+	rt_list_init(&c->deferred.queue);
+	rt_list_init(&c->deferred.link);
 	rt_list_init(&c->loans.all);
 	rt_list_init(&c->loans.link);
 	rt_list_init(&c->fair.quiet);
@@ -341,7 +346,7 @@ void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
 	}
 	if (c == s->carrier.conn)
 		carrier_asked(s);
-	else if (frame_waits(c) && !c->memory.has_waited)
+	else if (conn_has_deferred(c) || (frame_waits(c) && !c->memory.has_waited))
 		srv_heard(s, c);
 	struct node_touch t = { .session_id = session_id,
 		.generation = generation,
@@ -380,6 +385,7 @@ void conn_finish(struct srv *s, struct srv_conn *c)
 	pool_cancel(&c->memory.claim);
 	rt_list_remove(&c->ready);
 	listing_drop(s, c);
+	defer_discard(c);
 	conn_mark_dirty(s, c);
 }
 
@@ -534,7 +540,7 @@ static void frame_done(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	c->in_at += bytes;
 	c->sync.bytes -= bytes < c->sync.bytes ? bytes : c->sync.bytes;
-	c->waited = c->limits.charged = false;
+	c->waited = c->limits.charged = c->deferred.is_too_costly = false;
 	c->limits.scanned_bytes -= bytes < c->limits.scanned_bytes ? bytes : c->limits.scanned_bytes;
 	ASSERT(c->in_at <= c->in.len);
 	/* Some clients do not ping while replies arrive, however slowly their requests get memory. */
@@ -556,11 +562,6 @@ void conn_served(struct srv *s, struct srv_conn *c, const struct wire_request_he
 	request_count(s, c, h);
 	frame_done(s, c, frame_bytes(c));
 	conn_mark_ready(s, c);
-}
-
-static bool turn_is_full(const struct srv *s)
-{
-	return s->turn_reads >= LIMIT_TURN_READS || s->turn_bytes >= LIMIT_TURN_REPLY_BYTES;
 }
 
 /* Says which nodes the next frames read; how many frames that are. */
@@ -627,6 +628,10 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		}
 		if (!shaking)
 			served = request_serve(s, c, frame, view);
+		if (served == WAIT_VIEW && s->fair.served == c && c->fair.deficit > 0 && conn_owes_replies(c)) {
+			s->fair.wants_view = true; /* or each read would end its turn */
+			served = WAIT_SHARE;
+		}
 		if (served == WAIT_VIEW) {
 			bool sliced = c->listing != NULL || c->awaits_index ||
 				      (c->keys != NULL && srv_keys_is_reading(c));
@@ -669,8 +674,13 @@ void srv_work(struct srv *s, const struct state *view)
 	memory_work(s);
 	if (!rt_list_empty(&s->carrier.dirty))
 		carrier_work(s);
-	fair_work(s); /* before anybody else can take the room */
 	s->turn_bytes = 0; /* what the feed had to say before is no read's doing */
+	fair_work(s, view); /* before anybody else can take the room */
+	if (view != NULL && !rt_list_empty(&s->deferred.due)) {
+		s->turn_bytes = s->turn_reads = 0;
+		defer_work(s, view);
+	}
+	s->turn_bytes = s->turn_reads = 0; /* each kind has its own budget, so that none starves */
 	while (!rt_list_empty(from) && (view == NULL || !turn_is_full(s)))
 		conn_run_first(s, from, view);
 	if (slice) {
@@ -686,7 +696,8 @@ void srv_work(struct srv *s, const struct state *view)
 bool srv_idle(const struct srv *s)
 {
 	if (srv_has_work(s) || pool_has_waiters(s->branch) || !rt_list_empty(&s->carrier.waiting) ||
-		!rt_list_empty(&s->want_barrier) || s->in_flight > 0 || s->proposals.len > 0)
+		!rt_list_empty(&s->want_barrier) || s->in_flight > 0 || s->proposals.len > 0 ||
+		!rt_list_empty(&s->deferred.syncing))
 		return false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		const struct srv_conn *c = s->conns[i];
@@ -708,6 +719,7 @@ bool srv_wants_view(const struct srv *s)
 {
 	/* Limits also bind clients that never read. */
 	return !rt_list_empty(&s->want_view) || !rt_list_empty(&s->want_slice) ||
+	       !rt_list_empty(&s->deferred.due) || s->fair.wants_view ||
 	       (!s->policy_known && s->config.tenants != NULL) ||
 	       (s->keys != NULL && srv_keys_wants_view(s));
 }
@@ -740,6 +752,8 @@ void srv_stats(const struct srv *s, struct srv_stats *ret)
 	ret->connections = s->conn_count;
 	ret->outstanding = s->in_flight;
 	rt_list_each (&s->want_barrier, link, next)
+		ret->syncs++;
+	rt_list_each (&s->deferred.syncing, link, next)
 		ret->syncs++;
 	ret->watches = s->watch_count;
 	ret->watch_paths = s->watch_paths.count;
@@ -782,40 +796,9 @@ void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one)
 	sum->watches += one->watches;
 	sum->watch_paths += one->watch_paths;
 	sum->watching += one->watching;
-	sum->sessions_refused += one->sessions_refused;
-	sum->closed_ahead += one->closed_ahead;
-	sum->frames_refused += one->frames_refused;
-	sum->undecodable += one->undecodable;
-	sum->access_refused += one->access_refused;
-	sum->access_would_refuse += one->access_would_refuse;
-	sum->auth_failed += one->auth_failed;
-	sum->auth_delayed += one->auth_delayed;
-	sum->auth_missing += one->auth_missing;
-	sum->wrong_ensemble += one->wrong_ensemble;
-	sum->growth_refused += one->growth_refused;
-	sum->children_examined += one->children_examined;
-	sum->cost_refused += one->cost_refused;
-	sum->replies_refused += one->replies_refused;
-	sum->frames_too_long += one->frames_too_long;
-	sum->unread_waits += one->unread_waits;
-	sum->unread_closed += one->unread_closed;
-	sum->writes_waited += one->writes_waited;
-	sum->writes_waited_all += one->writes_waited_all;
-	sum->writes_paced += one->writes_paced;
-	sum->sessions_over += one->sessions_over;
-	sum->watches_refused += one->watches_refused;
-	sum->identities_refused += one->identities_refused;
-	sum->shed += one->shed;
-	sum->let_go += one->let_go;
-	sum->events += one->events;
-	sum->repeated += one->repeated;
-	sum->put_off += one->put_off;
-	sum->renewals_past += one->renewals_past;
-	sum->renewals_short += one->renewals_short;
 	sum->key_watches += one->key_watches;
-	sum->key_events += one->key_events;
-	sum->key_steps += one->key_steps;
-	sum->key_history_misses += one->key_history_misses;
+#define SHARD_COUNTER(field, ...) sum->field += one->field;
+#include "daemon/base/counters.def"
 	for (unsigned i = 0; i < SRV_OP_KINDS; i++)
 		histogram_add(&sum->durations[i], &one->durations[i]);
 }

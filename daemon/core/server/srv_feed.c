@@ -139,6 +139,8 @@ static void request_result(struct srv *s, struct srv_conn *c, const struct resul
 	if (r->limit != COST_WITHIN_LIMITS)
 		(void)request_refuse_costly(s, c, r->limit);
 	reply_write(s, c, r, one.xid);
+	if (conn_has_deferred(c))
+		defer_schedule(s, c);
 	if (c->phase == CONN_CLOSING && c->writes.count == 0)
 		conn_finish(s, c);
 	else if (c->phase == CONN_OPEN && c->in.len > c->in_at)
@@ -152,6 +154,8 @@ static void feed_result_seen(struct srv *s, const struct result *r)
 		access_result(s, c, r);
 	if (r->kind == RESULT_SESSION)
 		handshake_result(s, c, r);
+	else if (c != NULL && r->kind == RESULT_READS)
+		defer_result(s, c, r);
 	else if (c != NULL)
 		request_result(s, c, r);
 }
@@ -190,8 +194,10 @@ static bool change_is_light(const struct srv *s, const struct feed_batch *batch,
 
 bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch)
 {
-	bool light = batch->change_count <= LIGHT_CHANGES &&
-		     batch->results[s->config.shard].count <= LIGHT_RESULTS;
+	const struct feed_results *results = &batch->results[s->config.shard];
+	bool light = batch->change_count <= LIGHT_CHANGES && results->count <= LIGHT_RESULTS;
+	for (uint32_t i = 0; light && i < results->count; i++)
+		light = results->v[i].kind != RESULT_READS;
 	for (uint32_t i = 0; light && i < batch->change_count; i++)
 		light = change_is_light(s, batch, i);
 	return light;

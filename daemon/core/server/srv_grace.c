@@ -19,6 +19,13 @@ bool ping_may_precede_login(const struct srv *s, const struct srv_conn *c,
 	       s->now_ms - c->handshake.attach_ms <= c->timeout_ms / 3;
 }
 
+bool ping_ends_connection(const struct srv_conn *c, struct rt_slice body)
+{
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct wire_ping_request q;
+	return has_grace_field(c, &r) && wire_ping_request_decode(&r, &q) == 0 && q.grace_ms == 0;
+}
+
 void ping_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body)
 {

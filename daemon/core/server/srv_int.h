@@ -6,6 +6,7 @@
 #include "daemon/core/server/admit/srv_window.h"
 #include "daemon/core/server/srv.h"
 #include "daemon/core/server/srv_callers.h"
+#include "daemon/core/state/state_capture.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_heap.h"
@@ -37,8 +38,15 @@ struct inflight {
 	uint32_t bytes; /* of its frame */
 	uint32_t input_us; /* its connection's, when it was proposed */
 	uint32_t number;   /* the lower half of that in its entry */
+	uint32_t reads;    /* deferred just before it, and not answered yet */
 	bool windowed;     /* beyond its connection's allowance */
 	bool exempt;       /* see fair_is_exempt */
+};
+
+/* What deferred reads count against the limits on them. */
+struct deferred_load {
+	uint32_t nodes;
+	uint64_t bytes, growth_bytes;
 };
 
 /* See srv_fair.c. */
@@ -61,6 +69,7 @@ struct fair {
 	bool has_heavy;
 	const struct srv_conn *served; /* the one that is having its turn now, or NULL */
 	bool share_was_last;
+	bool wants_view; /* the turn of the first in want_share goes on with the tree */
 	uint64_t allowance_writes; /* in flight */
 	uint64_t renewals;         /* of leases, likewise */
 	struct rt_list quiet;      /* of conn_fair.quiet */
@@ -185,6 +194,14 @@ struct srv_conn {
 		uint64_t bytes;
 		uint64_t number; /* of the last write proposed */
 	} writes;
+	struct { /* srv_defer.c */
+		struct rt_list queue;
+		struct rt_list link; /* in a list of srv.deferred, or in none */
+		struct deferred_load load;
+		uint32_t unattached;
+		bool is_too_costly; /* the request at the head of the input, which is not priced again */
+		const struct deferred_read *answering;
+	} deferred;
 	struct { /* srv_auth.c */
 		struct wire_request_header header; /* of the request that waits in CONN_AUTH */
 		void *state; /* the driver's */
@@ -321,6 +338,11 @@ struct srv {
 	struct rt_list want_login;   /* in CONN_AUTH, and not given to the driver yet */
 	struct rt_list want_barrier; /* syncs; by number of their barriers */
 	uint64_t barrier;            /* the newest that the driver was given */
+	uint64_t barrier_passed;
+	bool needs_barrier;
+	struct {
+		struct rt_list due, syncing;
+	} deferred;
 	struct rt_list dirty;
 	struct rt_list dirty_internal;
 	uint32_t level;          /* of apply, as of the last batch fed */
@@ -419,6 +441,17 @@ static inline size_t conn_output_bytes(const struct srv_conn *c)
 /* Whether its client speaks only ZooKeeper's protocol. */
 static inline bool conn_is_plain(const struct srv_conn *c) { return !c->extended && !c->internal; }
 
+static inline bool conn_has_deferred(const struct srv_conn *c) { return !rt_list_empty(&c->deferred.queue); }
+/* Whether a reply to the request at the head of its input would overtake another. */
+static inline bool conn_owes_replies(const struct srv_conn *c) { return c->writes.count > 0 || conn_has_deferred(c); }
+/* False while a deferred read is being answered, which is done at once, whatever it takes. */
+static inline bool conn_can_wait(const struct srv_conn *c) { return c->deferred.answering == NULL; }
+
+static inline bool turn_is_full(const struct srv *s)
+{
+	return s->turn_reads >= LIMIT_TURN_READS || s->turn_bytes >= LIMIT_TURN_REPLY_BYTES;
+}
+
 /* Its next request waits because of a limit, which that counts. */
 static inline void conn_note_wait(struct srv_conn *c, uint64_t *counter)
 {
@@ -443,7 +476,7 @@ bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes);
 /* The same for its reply. */
 static inline bool conn_admit_reply(struct srv *s, struct srv_conn *c, size_t bytes)
 {
-	return bytes + c->memory.caller_bytes <= POOL_SMALL_BYTES || conn_admit(s, c, bytes);
+	return bytes + c->memory.caller_bytes <= POOL_SMALL_BYTES || !conn_can_wait(c) || conn_admit(s, c, bytes);
 }
 /* The same for one that copies and lends so much. A loan takes only what the socket holds of it. */
 #define STREAMED_BYTES (128u << 10)
@@ -514,6 +547,30 @@ enum served request_serve(
 /* Counts a request that was answered, and keeps it for `cons`. */
 void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
 
+/* srv_defer.c */
+/* SERVED if the request has joined the queue. Otherwise WAIT_VIEW, or WAIT_WRITES if it cannot. */
+enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_slice body, const struct state *view);
+/* Gives the reads that no write follows yet to the last proposal, which is at that offset. Returns their number. */
+uint32_t defer_attach(struct srv *s, struct srv_conn *c, size_t proposal_at);
+/* Answer reads from a RESULT_READS, and a turn's worth from the tree. */
+void defer_result(struct srv *s, struct srv_conn *c, const struct result *r);
+void defer_work(struct srv *s, const struct state *view);
+/* After a write of the connection has been answered, and after a barrier. */
+void defer_schedule(struct srv *s, struct srv_conn *c);
+void defer_barrier_passed(struct srv *s);
+/* Drops the reads of a connection that ends. */
+void defer_discard(struct srv_conn *c);
+/* The one that is being answered; false if there is none. */
+bool defer_current_request(const struct srv_conn *c, int32_t *ret_op, struct rt_reader *ret_body);
+
+/* Where a read finds its nodes: in the tree, or else in its capture. */
+struct read_source {
+	const struct state *view;
+	const struct capture *capture;
+	uint32_t next; /* of the capture's nodes */
+};
+
 /* srv_write.c */
 struct write_request {
 	const struct wire_request_header *header;
@@ -563,7 +620,7 @@ void fair_write_ends(struct srv *s, const struct inflight *w);
 void fair_note_handshake(struct srv *s, struct srv_conn *c);
 void fair_conn_done(struct srv *s, struct srv_conn *c);
 /* Serves those that wait, as far as there is room; and whether it would serve anybody. */
-void fair_work(struct srv *s);
+void fair_work(struct srv *s, const struct state *view);
 bool fair_has_work(const struct srv *s);
 /* Makes all that wait ready, to ask again. */
 void fair_release_all(struct srv *s);
@@ -711,7 +768,7 @@ enum listed { LISTED_PART, LISTED_ALL, LISTED_TOO_LONG };
 /* The next part of a listing of node for the request at the head of the input. Once all of it is there, the
  * connection waits for listings_answer. */
 enum listed listing_slice(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	const struct state *view, const struct znode *node);
+	const struct state *view, const struct node_image *parent);
 bool listing_is_complete(const struct srv_conn *c); /* of one that has a listing */
 /* Leaves a complete listing's watch, until it turns out that no reply holds the listing. False: as watch_add. */
 bool listing_watch(struct srv *s, struct srv_conn *c, struct rt_slice path);
@@ -723,7 +780,7 @@ void listings_answer(struct srv *s);
 
 /* srv_page.c: answers a request for a page of children, or sets awaits_index: it is to be served again. */
 void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	struct rt_reader *body, const struct state *view);
+	struct rt_reader *body, struct read_source *source);
 
 /* srv_contact.c */
 /* Part of srv_turn. */
@@ -742,6 +799,8 @@ void command_serve(struct srv *s, struct srv_conn *c, const struct wire_request_
 /* srv_grace.c */
 void ping_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body);
+/* Whether the ping cancels the grace period, after which the connection is closed. */
+bool ping_ends_connection(const struct srv_conn *c, struct rt_slice body);
 /* A client with a grace period pings at once, perhaps before its program has logged in. Where a login is required,
  * such pings are allowed until an ordinary client would send its first. */
 bool ping_may_precede_login(const struct srv *s, const struct srv_conn *c,
@@ -775,31 +834,38 @@ void history_conn_done(struct srv_conn *c);
 /* Whether the sync at the head of the input, a frame of so many bytes with its length, may be answered; if not, the
  * connection belongs into want_barrier. */
 bool sync_passed(struct srv *s, struct srv_conn *c, size_t bytes);
+/* The number of the barrier for a sync that has just come. */
+uint64_t sync_next_barrier(struct srv *s);
 /* Adds a SRV_BARRIER if any have begun to wait since the last. */
 void sync_ask_barrier(struct srv *s);
 
 /* srv_read.c */
 /* A node's Stat as this connection gets it: on an extended one the owner also says what kind of node it is. */
-struct wire_stat read_stat(
-	const struct srv_conn *c, const struct state *view, const struct znode *n);
-/* The node that a read of the path means, or NULL. As in ZooKeeper, the empty path is the root. */
-const struct znode *read_find(const struct state *view, struct rt_slice path);
+struct wire_stat read_stat(const struct srv_conn *c, const struct node_image *n);
+/* The next node that the request names, which has that path; or NULL. It may be in `room`. */
+const struct node_image *read_next_node(struct read_source *source, struct rt_slice path, struct node_image *room);
+/* While the accounts' node holds only the key for tokens, others than the super user read it as empty, so that an open
+ * tree can be walked. So whoever uses read_access in place of conn_access must show the node through read_masked,
+ * which may put its result into `room`. n may be NULL. */
+struct access read_access(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
+const struct node_image *read_masked(const struct srv *s, const struct srv_conn *c,
+	struct rt_slice path, const struct node_image *n, struct node_image *room);
 /* The ACL with "x" for the hash of each digest id, in `room`. */
 struct rt_vec read_mask_acl(struct srv *s, struct rt_vec acl, struct rt_buf *room);
 /* Bytes of the names of all children, encoded; counts no further than a reply may be long. */
-size_t read_names_bytes(const struct srv *s, const struct state *view, const struct znode *n);
+size_t read_names_bytes(const struct srv *s, const struct state *view, const struct node_image *n);
 /* Appends a node's data and Stat to the reply that was begun last, whose room is without reply_lent_bytes. */
 void read_put_node(struct srv *s, struct srv_conn *c, int32_t xid, struct wire_get_data_response node,
 	struct rt_writer *w);
 /* The children's count and their names. */
 void read_put_names(
-	struct srv *s, const struct state *view, const struct znode *n, struct rt_writer *w);
+	struct srv *s, const struct state *view, const struct node_image *n, struct rt_writer *w);
 void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	struct rt_reader *body, const struct state *view);
+	struct rt_reader *body, struct read_source *source);
 
 /* srv_multi_read.c */
 void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	const struct rt_reader *body, const struct state *view);
+	const struct rt_reader *body, struct read_source *source);
 
 /* srv_handshake.c */
 /* The list in which it has to wait, or NULL when it was served. */

@@ -146,8 +146,9 @@ bool listing_watch(struct srv *s, struct srv_conn *c, struct rt_slice path)
 }
 
 enum listed listing_slice(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	const struct state *view, const struct znode *node)
+	const struct state *view, const struct node_image *parent)
 {
+	const struct znode *node = parent->node;
 	struct listing *l = c->listing != NULL ? c->listing : listing_new(s, c, h);
 	bool overrun = l->new_names.overflow || l->new_ids.overflow || l->gone.overflow;
 	if (!l->begun || overrun || l->parent_id != state_node_id(node) ||
@@ -164,7 +165,7 @@ enum listed listing_slice(struct srv *s, struct srv_conn *c, const struct wire_r
 		return LISTED_TOO_LONG;
 	if (l->next.handle != 0)
 		return LISTED_PART;
-	l->stat = read_stat(c, view, node);
+	l->stat = read_stat(c, parent);
 	s->stats.children_examined += (uint32_t)l->stat.num_children;
 	l->complete = true;
 	s->listings_complete++;

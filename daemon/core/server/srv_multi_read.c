@@ -8,7 +8,8 @@
 struct multi_read {
 	struct srv *s;
 	struct srv_conn *c;
-	const struct state *view;
+	struct read_source *source;
+	struct node_image room;
 	struct acl_memo acls;
 	uint64_t children;
 	int32_t xid;
@@ -19,36 +20,26 @@ struct multi_read {
 struct part {
 	int32_t op;
 	struct rt_slice path;
-	const struct znode *node;
+	const struct node_image *node;
 	int32_t err;
 	bool refused_by_acl;
 };
 
-/* Decodes the next read. False at the end, and also, with r->bad set, if the request is malformed. */
 static bool next_part(struct rt_reader *r, struct part *ret)
 {
-	struct wire_multi_header h;
-	struct wire_path_watch_request request;
-	if (wire_multi_header_decode(r, &h) != 0 || h.done)
-		return false;
-	if (op_def(h.type)->multi != OP_MULTI_AFTER_IF_OR_READ ||
-		wire_path_watch_request_decode(r, &request) != 0 || request.path.p == NULL) {
-		r->bad = true;
-		return false;
-	}
-	*ret = (struct part){ .op = h.type, .path = request.path };
-	return true;
+	return multi_read_next(r, &ret->op, &ret->path);
 }
 
 /* Sets the part's node and error, and returns what the roles say. Both passes come to the same result. */
 static enum policy_verdict look_up(struct multi_read *m, struct part *part)
 {
 	uint32_t right = op_def(part->op)->right;
-	struct access access = conn_access(m->s, m->c, right, part->path);
+	struct access access = read_access(m->s, m->c, right, part->path);
 	access.memo = &m->acls;
-	part->node = access.roles != POLICY_REFUSED ? read_find(m->view, part->path) : NULL;
-	part->refused_by_acl = part->node != NULL &&
-			       !access_decide(&access, right, state_acl(m->view, part->node));
+	part->node = read_next_node(m->source, part->path, &m->room);
+	part->node = read_masked(m->s, m->c, part->path, part->node, &m->room);
+	part->refused_by_acl = access.roles != POLICY_REFUSED && part->node != NULL &&
+			       !access_decide(&access, right, part->node->acl);
 	part->err = access.roles == POLICY_REFUSED || part->refused_by_acl ? ZK_NO_AUTH
 		    : part->node == NULL                                   ? ZK_NO_NODE
 									   : ZK_OK;
@@ -68,13 +59,13 @@ static enum cost_limit measure(struct multi_read *m, struct part *part)
 	if (part->err != ZK_OK) {
 		m->reply_bytes += WIRE_ERROR_RESPONSE_BYTES;
 	} else if (part->op == WIRE_OP_GET_DATA) {
-		m->lent_bytes += reply_lent_bytes(m->c, m->xid, state_node_data(part->node));
-		m->reply_bytes += rt_slice_size(state_node_data(part->node)) + WIRE_STAT_BYTES;
+		m->lent_bytes += reply_lent_bytes(m->c, m->xid, part->node->data);
+		m->reply_bytes += rt_slice_size(part->node->data) + WIRE_STAT_BYTES;
 	} else {
-		m->children += (uint32_t)read_stat(m->c, m->view, part->node).num_children;
+		m->children += part->node->stat.children;
 		if (m->children > LIMIT_MULTI_READ_CHILDREN)
 			return COST_LISTED_CHILDREN;
-		m->reply_bytes += 4 + read_names_bytes(m->s, m->view, part->node);
+		m->reply_bytes += 4 + read_names_bytes(m->s, m->source->view, part->node);
 	}
 	/* The HTTP API would refuse more, but only after it has been copied there. */
 	size_t for_api = (size_t)WIRE_TXN_BYTES_MAX + m->s->config.frame_bytes;
@@ -93,10 +84,10 @@ static void put_part(struct multi_read *m, struct part *part, struct rt_writer *
 	else if (type == WIRE_OP_GET_DATA)
 		read_put_node(m->s, m->c, m->xid,
 			(struct wire_get_data_response){
-				state_node_data(part->node), read_stat(m->c, m->view, part->node) },
+				part->node->data, read_stat(m->c, part->node) },
 			w);
 	else
-		read_put_names(m->s, m->view, part->node, w);
+		read_put_names(m->s, m->source->view, part->node, w);
 }
 
 static void answer(struct multi_read *m, struct rt_reader parts)
@@ -106,6 +97,7 @@ static void answer(struct multi_read *m, struct rt_reader parts)
 		reply_begin(m->s, m->c, m->xid, m->s->zxid, ZK_OK, m->reply_bytes - m->lent_bytes);
 	if (w.full)
 		return; /* the connection has been closed */
+	m->source->next = 0;
 	while (next_part(&parts, &part))
 		put_part(m, &part, &w);
 	wire_multi_header_encode(
@@ -121,9 +113,8 @@ static size_t longest_reply(const struct srv *s)
 }
 
 void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	const struct rt_reader *body, const struct state *view)
+	const struct rt_reader *body, struct read_source *source)
 {
-	ASSERT(state_zxid(view) == s->zxid);
 	struct part part;
 	struct rt_reader r = *body;
 	while (next_part(&r, &part))
@@ -133,7 +124,8 @@ void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_reque
 		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	struct multi_read m = { s, c, view, .xid = h->xid, .reply_bytes = WIRE_MULTI_HEADER_BYTES };
+	struct multi_read m = { s, c, source, .xid = h->xid,
+		.reply_bytes = WIRE_MULTI_HEADER_BYTES };
 	enum cost_limit limit = COST_WITHIN_LIMITS;
 	r = *body;
 	while (limit == COST_WITHIN_LIMITS && m.reply_bytes <= longest_reply(s) &&

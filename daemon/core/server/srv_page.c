@@ -2,8 +2,6 @@
  * Its cursor is a name: the server keeps nothing between pages. */
 #include "daemon/core/server/srv_int.h"
 
-#define DETAIL_FLAGS (WIRE_PAGE_FLAG_STAT | WIRE_PAGE_FLAG_DATA | WIRE_PAGE_FLAG_WATCH_FIRST)
-#define ALL_FLAGS (DETAIL_FLAGS | WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE)
 #define FIXED_BYTES (3 * 4u + WIRE_STAT_BYTES) /* of a reply: three counts and the parent's Stat */
 
 /* Data that the details leave out, at that offset. */
@@ -15,10 +13,15 @@ struct lent_data {
 struct page {
 	struct srv *srv;
 	struct srv_conn *conn;
-	const struct state *view;
+	struct read_source *source;
 	struct wire_children_page_request request;
 	struct rt_name_range range;
 	uint32_t limit; /* of children */
+
+	/* In the tree, or else in the capture. */
+	struct state_children *children;
+	const struct znode *child;
+	struct rt_reader captured_names;
 
 	int32_t count;
 	struct rt_buf names;   /* encoded */
@@ -32,6 +35,34 @@ struct page {
 	size_t work_bytes;       /* of the names, paths and ACLs that were looked at */
 };
 
+/* False while the index is being built. */
+static bool open_children(struct page *p, const struct node_image *parent)
+{
+	if (parent->node == NULL) {
+		p->captured_names = rt_reader_of(parent->names.p, parent->names.len);
+		p->children->count = p->source->capture->range_count;
+		p->children->examined = 0;
+		return true;
+	}
+	while (!state_children_open(
+		p->source->view, parent->node, &p->range, p->limit, p->children))
+		if (conn_can_wait(p->conn))
+			return false;
+	return true;
+}
+
+static bool next_child(struct page *p, struct rt_slice *ret_name)
+{
+	if (p->source->capture != NULL) {
+		*ret_name = rt_get_slice(&p->captured_names);
+		return !p->captured_names.bad;
+	}
+	p->child = state_children_next(p->children);
+	if (p->child != NULL)
+		*ret_name = state_node_name(p->child);
+	return p->child != NULL;
+}
+
 static struct rt_slice child_path(struct page *p, struct rt_slice name)
 {
 	rt_buf_clear(&p->path);
@@ -44,35 +75,36 @@ static struct rt_slice child_path(struct page *p, struct rt_slice name)
 }
 
 /* The Stat alone follows the rules of exists; data and a watch follow those of getData. */
-static bool may_read_child(struct page *p, const struct znode *child)
+static bool may_read_child(struct page *p, struct rt_slice path, const struct node_image *child)
 {
-	bool needs_path = p->srv->policy != NULL || p->srv->accounts != NULL;
-	struct rt_slice path = needs_path ? child_path(p, state_node_name(child)) : p->request.path;
-	struct access access = conn_access(p->srv, p->conn, WIRE_PERM_READ, path);
+	struct access access = read_access(p->srv, p->conn, WIRE_PERM_READ, path);
 	access.work_bytes = NULL; /* the page has a budget of its own */
 	if (!access_report(p->srv, p->conn, access.roles, WIRE_PERM_READ, path))
 		return false;
-	if ((p->request.flags & DETAIL_FLAGS) == WIRE_PAGE_FLAG_STAT &&
+	if ((p->request.flags & PAGE_DETAIL_FLAGS) == WIRE_PAGE_FLAG_STAT &&
 		!p->srv->config.exists_needs_read)
 		return true;
-	p->work_bytes += state_node_acl(p->view, child).bytes;
-	return access_decide(&access, WIRE_PERM_READ, state_acl(p->view, child));
+	p->work_bytes += child->acl_entries.bytes;
+	return access_decide(&access, WIRE_PERM_READ, child->acl);
 }
 
-static struct wire_child_detail detail_of(struct page *p, const struct znode *child)
+static struct wire_child_detail detail_of(struct page *p, struct rt_slice name)
 {
-	if (!may_read_child(p, child))
+	struct node_image room;
+	const struct node_image *child = &room;
+	if (p->source->capture != NULL)
+		child = read_next_node(p->source, name, &room);
+	else
+		state_image(p->source->view, p->child, &room);
+	bool needs_path = p->srv->policy != NULL || p->srv->accounts != NULL;
+	struct rt_slice path = needs_path ? child_path(p, name) : p->request.path;
+	child = read_masked(p->srv, p->conn, path, child, &room);
+	if (!may_read_child(p, path, child))
 		return (struct wire_child_detail){ .err = ZK_NO_AUTH };
-	struct wire_child_detail detail = { .stat = read_stat(p->conn, p->view, child) };
+	struct wire_child_detail detail = { .stat = read_stat(p->conn, child) };
 	if (p->request.flags & WIRE_PAGE_FLAG_DATA)
-		detail.data = state_node_data(child);
+		detail.data = child->data;
 	return detail;
-}
-
-/* What the client asks for within the server's bound; 0 asks for the bound. */
-static size_t bounded(int32_t asked, size_t bound)
-{
-	return asked > 0 && (size_t)asked < bound ? (size_t)asked : bound;
 }
 
 /* The HTTP API may ask for more, so that one of its listings is as of one zxid too. */
@@ -95,18 +127,17 @@ static void add_detail(struct page *p, struct wire_child_detail detail)
 }
 
 /* False if the page has no room for the child. The first always fits. */
-static bool add_child(struct page *p, const struct znode *child)
+static bool add_child(struct page *p, struct rt_slice name)
 {
 	if ((uint32_t)p->count == p->limit)
 		return false;
-	struct rt_slice name = state_node_name(child);
-	bool detailed = (p->request.flags & DETAIL_FLAGS) != 0;
-	struct wire_child_detail detail = detailed ? detail_of(p, child)
+	bool detailed = (p->request.flags & PAGE_DETAIL_FLAGS) != 0;
+	struct wire_child_detail detail = detailed ? detail_of(p, name)
 						   : (struct wire_child_detail){ 0 };
 	size_t name_bytes = rt_slice_size(name);
 	size_t detail_bytes = detailed ? wire_child_detail_size(&detail) : 0;
 	size_t bytes = p->names.len + p->details.len + p->lent_bytes + name_bytes + detail_bytes;
-	if (p->count > 0 && (bytes > bounded(p->request.max_bytes, LIMIT_PAGE_BYTES) ||
+	if (p->count > 0 && (bytes > page_bounded(p->request.max_bytes, LIMIT_PAGE_BYTES) ||
 				    FIXED_BYTES + bytes + name_bytes > p->srv->config.reply_bytes))
 		return false;
 
@@ -120,18 +151,17 @@ static bool add_child(struct page *p, const struct znode *child)
 }
 
 /* Looks past a full page, so that the last page says that it is the last. */
-static void collect(struct page *p, struct state_children *children)
+static void collect(struct page *p)
 {
-	const struct znode *child;
+	struct rt_slice name;
 	uint32_t scan_limit = p->limit > LIMIT_PAGE_SCAN_CHILDREN ? p->limit
 								  : LIMIT_PAGE_SCAN_CHILDREN;
-	for (uint32_t scanned = 0; (child = state_children_next(children)) != NULL; scanned++) {
+	for (uint32_t scanned = 0; next_child(p, &name); scanned++) {
 		if (scanned == scan_limit || p->work_bytes > LIMIT_PAGE_BYTES)
 			return;
-		struct rt_slice name = state_node_name(child);
 		bool selected = rt_name_is_selected(&p->range, name);
 		p->work_bytes += name.len;
-		if (selected && !add_child(p, child))
+		if (selected && !add_child(p, name))
 			return;
 		if (selected || p->count == 0)
 			p->next = name;
@@ -149,11 +179,12 @@ static bool add_watch(struct page *p)
 	       watch_add(p->srv, p->conn, WATCH_DATA, child_path(p, p->watched), 0);
 }
 
-static void answer(struct page *p, const struct wire_request_header *h, const struct znode *parent)
+static void answer(
+	struct page *p, const struct wire_request_header *h, const struct node_image *parent)
 {
 	struct wire_children_page_response response = {
 		.children = { p->names.p, (uint32_t)p->names.len, p->count },
-		.stat = read_stat(p->conn, p->view, parent),
+		.stat = read_stat(p->conn, parent),
 		.details = { p->details.p, (uint32_t)p->details.len,
 			p->details.len > 0 ? p->count : 0 },
 		.next = p->next,
@@ -182,56 +213,48 @@ static void answer(struct page *p, const struct wire_request_header *h, const st
 }
 
 /* Decodes and checks the request. Returns an error code, or ZK_OK and the parent. */
-static int32_t accept_request(
-	struct page *p, struct rt_reader *body, const struct znode **ret_parent)
+static int32_t accept_request(struct page *p, struct rt_reader *body, struct node_image *room,
+	const struct node_image **ret_parent)
 {
 	struct wire_children_page_request *r = &p->request;
-	if (wire_children_page_request_decode(body, r) != 0 || r->path.p == NULL)
-		return ZK_MARSHALLING_ERROR;
-	if ((r->flags & ~(uint32_t)ALL_FLAGS) != 0 || r->limit < 0 || r->max_bytes < 0 ||
-		r->marks.bytes > WIRE_PAGE_MARKS_BYTES_MAX ||
-		(r->watch && r->flags & WIRE_PAGE_FLAG_WATCH_FIRST))
-		return ZK_BAD_ARGUMENTS;
-	struct access access = conn_access(p->srv, p->conn, WIRE_PERM_READ, r->path);
+	int32_t err = page_decode(body, r, &p->range);
+	if (err != ZK_OK)
+		return err;
+	struct access access = read_access(p->srv, p->conn, WIRE_PERM_READ, r->path);
 	if (!access_report(p->srv, p->conn, access.roles, WIRE_PERM_READ, r->path))
 		return ZK_NO_AUTH;
-	const struct znode *parent = read_find(p->view, r->path);
+	const struct node_image *parent = read_next_node(p->source, r->path, room);
+	parent = read_masked(p->srv, p->conn, r->path, parent, room);
 	if (parent == NULL)
 		return ZK_NO_NODE;
-	if (!access_decide(&access, WIRE_PERM_READ, state_acl(p->view, parent)))
+	if (!access_decide(&access, WIRE_PERM_READ, parent->acl))
 		return ZK_NO_AUTH;
-	p->range = (struct rt_name_range){ .by_sequence = r->flags & WIRE_PAGE_FLAG_BY_SEQUENCE,
-		.reverse = r->flags & WIRE_PAGE_FLAG_REVERSE,
-		.after = r->after,
-		.prefix = r->prefix,
-		.contains = r->contains,
-		.marks = r->marks };
-	p->limit = (uint32_t)bounded(r->limit, children_bound(p));
+	p->limit = page_bounded(r->limit, children_bound(p));
 	*ret_parent = parent;
 	return ZK_OK;
 }
 
 void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	struct rt_reader *body, const struct state *view)
+	struct rt_reader *body, struct read_source *source)
 {
-	ASSERT(state_zxid(view) == s->zxid);
-	struct page p = { .srv = s, .conn = c, .view = view };
-	const struct znode *parent = NULL;
-	int32_t err = accept_request(&p, body, &parent);
+	struct state_children children;
+	struct page p = { .srv = s, .conn = c, .source = source, .children = &children };
+	struct node_image room;
+	const struct node_image *parent = NULL;
+	int32_t err = accept_request(&p, body, &room, &parent);
 	if (err != ZK_OK) {
 		if (err == ZK_MARSHALLING_ERROR)
 			request_note_undecodable(s, c, h->op);
 		reply_error(s, c, h->xid, h->op, err);
 		return;
 	}
-	struct state_children children;
-	c->awaits_index = !state_children_open(view, parent, &p.range, p.limit, &children);
+	c->awaits_index = !open_children(&p, parent);
 	if (!c->awaits_index) {
 		rt_buf_init(&p.names, SIZE_MAX);
 		rt_buf_init(&p.details, SIZE_MAX);
 		rt_buf_init(&p.loans, SIZE_MAX);
 		rt_buf_init(&p.path, SIZE_MAX);
-		collect(&p, &children);
+		collect(&p);
 		ASSERT((uint32_t)p.count <= p.limit);
 		ASSERT(children.count < 0 || children.count >= p.count);
 		p.remaining = children.count >= 0 ? (int32_t)(children.count - p.count) : -1;

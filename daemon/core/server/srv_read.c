@@ -1,4 +1,4 @@
-/* Reads: answered from the tree, in one atomic step with the watches that they leave. */
+/* Reads: answered from the tree or from a capture of it, in one atomic step with the watches that they leave. */
 #include "daemon/core/server/srv_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -7,7 +7,8 @@
 struct reading {
 	struct srv *s;
 	struct srv_conn *c;
-	const struct state *view;
+	struct read_source *source;
+	struct node_image *room;
 	const struct wire_request_header *h;
 	struct rt_reader *body;
 	uint32_t right; /* that the operation needs */
@@ -26,36 +27,41 @@ static void refuse(const struct reading *q, int32_t err)
 	reply_error(q->s, q->c, q->h->xid, q->h->op, err);
 }
 
-struct wire_stat read_stat(
-	const struct srv_conn *c, const struct state *view, const struct znode *n)
+struct wire_stat read_stat(const struct srv_conn *c, const struct node_image *n)
 {
-	if (c->extended || c->internal)
-		return state_marked_stat(view, n);
-	struct base_stat st;
-	state_node_stat(view, n, &st);
-	return state_wire_stat(&st);
+	return conn_is_plain(c) ? state_wire_stat(&n->stat) : state_mark_stat(&n->stat, n->ttl_ms);
 }
 
-const struct znode *read_find(const struct state *view, struct rt_slice path)
+const struct node_image *read_next_node(struct read_source *source, struct rt_slice path, struct node_image *room)
 {
-	return state_find(view, path.len == 0 ? rt_slice_str("/") : path);
+	if (source->capture != NULL) {
+		ASSERT(source->next < source->capture->count);
+		return source->capture->nodes[source->next++];
+	}
+	const struct znode *n = read_find(source->view, path);
+	if (n == NULL)
+		return NULL;
+	state_image(source->view, n, room);
+	return room;
 }
 
-static struct wire_stat stat_of(const struct reading *q, const struct znode *n)
+static const struct node_image *find(const struct reading *q, struct rt_slice path)
 {
-	return read_stat(q->c, q->view, n);
+	return read_masked(q->s, q->c, path, read_next_node(q->source, path, q->room), q->room);
 }
 
-static bool permitted(const struct reading *q, const struct znode *n, uint32_t perms)
+static struct wire_stat stat_of(const struct reading *q, const struct node_image *n) { return read_stat(q->c, n); }
+
+static bool permitted(const struct reading *q, const struct node_image *n, uint32_t perms)
 {
-	return access_decide(q->access, perms, state_acl(q->view, n));
+	return access_decide(q->access, perms, n->acl);
 }
 
 /* Roles come before any look at the tree, so that a refusal is the same whether the node exists or not. True when that
  * was answered. */
 static bool refused_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
 {
-	*q->access = conn_access(q->s, q->c, rights, path);
+	*q->access = read_access(q->s, q->c, rights, path);
 	if (access_report(q->s, q->c, q->access->roles, rights, path))
 		return false;
 	refuse(q, ZK_NO_AUTH);
@@ -74,7 +80,7 @@ static bool is_keeper_probe(const struct reading *q, const struct wire_path_watc
 }
 
 /* A path and a watch flag; the node, or NULL when that was answered. */
-static const struct znode *readable_node(
+static const struct node_image *readable_node(
 	const struct reading *q, struct wire_path_watch_request *ret)
 {
 	if (wire_path_watch_request_decode(q->body, ret) != 0 || ret->path.p == NULL) {
@@ -88,7 +94,7 @@ static const struct znode *readable_node(
 	else if (refused_by_roles(q, q->right, ret->path))
 		return NULL;
 	bool hidden = q->access->roles == POLICY_REFUSED;
-	const struct znode *n = hidden ? NULL : read_find(q->view, ret->path);
+	const struct node_image *n = hidden ? NULL : find(q, ret->path);
 	if (n == NULL)
 		refuse(q, ZK_NO_NODE);
 	else if (!permitted(q, n, q->right))
@@ -109,7 +115,7 @@ static void read_exists(const struct reading *q)
 	}
 	if (refused_by_roles(q, r.watch ? q->right : POLICY_LOOKUP, r.path))
 		return;
-	const struct znode *n = read_find(q->view, r.path);
+	const struct node_image *n = find(q, r.path);
 	if (n == NULL && memchr(r.path.p, '\0', r.path.len) != NULL) {
 		refuse(q, ZK_BAD_ARGUMENTS); /* ZooKeeper checks this here, and in no other read */
 		return;
@@ -128,9 +134,10 @@ static void read_exists(const struct reading *q)
 	}
 	struct rt_writer w = answer(q, WIRE_STAT_BYTES);
 	/* The Stat of an ancestor would show what others do below it. */
-	struct access_acl acl = q->s->config.exists_needs_read ? state_acl(q->view, n)
+	struct access_acl acl = q->s->config.exists_needs_read ? n->acl
 							       : (struct access_acl){ .world_perms = q->right };
-	struct wire_stat st = conn_may(q->s, q->c, q->right, r.path, acl) ? stat_of(q, n) : (struct wire_stat){ 0 };
+	struct access access = read_access(q->s, q->c, q->right, r.path);
+	struct wire_stat st = access_decide(&access, q->right, acl) ? stat_of(q, n) : (struct wire_stat){ 0 };
 	wire_stat_encode(&w, &st);
 }
 
@@ -147,10 +154,10 @@ void read_put_node(struct srv *s, struct srv_conn *c, int32_t xid, struct wire_g
 static void read_data(const struct reading *q)
 {
 	struct wire_path_watch_request r;
-	const struct znode *n = readable_node(q, &r);
+	const struct node_image *n = readable_node(q, &r);
 	if (n == NULL)
 		return;
-	struct wire_get_data_response a = { .data = state_node_data(n), .stat = stat_of(q, n) };
+	struct wire_get_data_response a = { .data = n->data, .stat = stat_of(q, n) };
 	size_t lent = reply_lent_bytes(q->c, q->h->xid, a.data);
 	size_t room = rt_slice_size(a.data) - lent + WIRE_STAT_BYTES;
 	if (!conn_admit_lending(q->s, q->c, room, lent))
@@ -163,10 +170,12 @@ static void read_data(const struct reading *q)
 	read_put_node(q->s, q->c, q->h->xid, a, &w);
 }
 
-size_t read_names_bytes(const struct srv *s, const struct state *view, const struct znode *n)
+size_t read_names_bytes(const struct srv *s, const struct state *view, const struct node_image *n)
 {
+	if (n->node == NULL)
+		return n->names.len;
 	size_t names = 0;
-	for (const struct znode *child = state_first_child(view, n);
+	for (const struct znode *child = state_first_child(view, n->node);
 		child != NULL && names <= s->config.reply_bytes;
 		child = state_next_sibling(view, child))
 		names += rt_slice_size(state_node_name(child));
@@ -174,26 +183,28 @@ size_t read_names_bytes(const struct srv *s, const struct state *view, const str
 }
 
 void read_put_names(
-	struct srv *s, const struct state *view, const struct znode *n, struct rt_writer *w)
+	struct srv *s, const struct state *view, const struct node_image *n, struct rt_writer *w)
 {
-	struct base_stat stat;
-	state_node_stat(view, n, &stat);
-	s->stats.children_examined += stat.children;
-	rt_put_u32(w, stat.children);
-	for (const struct znode *child = state_first_child(view, n); child != NULL;
+	s->stats.children_examined += n->stat.children;
+	rt_put_u32(w, n->stat.children);
+	if (n->node == NULL) {
+		rt_put_bytes(w, n->names.p, n->names.len);
+		return;
+	}
+	for (const struct znode *child = state_first_child(view, n->node); child != NULL;
 		child = state_next_sibling(view, child))
 		rt_put_slice(w, state_node_name(child));
 }
 
 /* A long listing, of which a turn makes a part. */
 static void read_many_children(
-	const struct reading *q, const struct znode *n, struct rt_slice path, bool watch)
+	const struct reading *q, const struct node_image *n, struct rt_slice path, bool watch)
 {
 	/* At first it asks for about all that it will take, or it would pass for small work. */
-	size_t slices = q->c->listing != NULL ? 1 : (size_t)stat_of(q, n).num_children / LIMIT_SLICE_CHILDREN;
+	size_t slices = q->c->listing != NULL ? 1 : n->stat.children / LIMIT_SLICE_CHILDREN;
 	if (!conn_admit(q->s, q->c, slices * SLICE_BYTES))
 		return;
-	switch (listing_slice(q->s, q->c, q->h, q->view, n)) {
+	switch (listing_slice(q->s, q->c, q->h, q->source->view, n)) {
 	case LISTED_PART:
 		break;
 	case LISTED_ALL:
@@ -213,17 +224,17 @@ static void read_many_children(
 static void read_children(const struct reading *q)
 {
 	struct wire_path_watch_request r;
-	const struct znode *n = readable_node(q, &r);
+	const struct node_image *n = readable_node(q, &r);
 	if (n == NULL) {
 		listing_drop(q->s, q->c);
 		return;
 	}
-	if (q->c->listing != NULL || stat_of(q, n).num_children > (int32_t)LIMIT_SLICE_CHILDREN) {
+	if (q->c->listing != NULL || (n->stat.children > LIMIT_SLICE_CHILDREN && conn_can_wait(q->c))) {
 		read_many_children(q, n, r.path, r.watch);
 		return;
 	}
 	bool with_stat = q->h->op == WIRE_OP_GET_CHILDREN2;
-	size_t room = 4 + read_names_bytes(q->s, q->view, n) + (with_stat ? WIRE_STAT_BYTES : 0);
+	size_t room = 4 + read_names_bytes(q->s, q->source->view, n) + (with_stat ? WIRE_STAT_BYTES : 0);
 	if (room > q->s->config.reply_bytes) {
 		q->c->watches.too_large |= r.watch;
 		reply_too_long(q->s, q->c, q->h, room);
@@ -236,7 +247,7 @@ static void read_children(const struct reading *q)
 		return;
 	}
 	struct rt_writer w = answer(q, room);
-	read_put_names(q->s, q->view, n, &w);
+	read_put_names(q->s, q->source->view, n, &w);
 	if (with_stat) {
 		struct wire_stat st = stat_of(q, n);
 		wire_stat_encode(&w, &st);
@@ -274,7 +285,7 @@ static void read_acl(const struct reading *q)
 	}
 	if (refused_by_roles(q, q->right, r.path))
 		return;
-	const struct znode *n = read_find(q->view, r.path);
+	const struct node_image *n = find(q, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);
 		return;
@@ -283,7 +294,7 @@ static void read_acl(const struct reading *q)
 		refuse(q, ZK_NO_AUTH);
 		return;
 	}
-	struct wire_get_acl_response a = { .acl = state_node_acl(q->view, n),
+	struct wire_get_acl_response a = { .acl = n->acl_entries,
 		.stat = stat_of(q, n) };
 	if (!conn_admit_reply(q->s, q->c, rt_vec_size(a.acl)))
 		return;
@@ -291,7 +302,7 @@ static void read_acl(const struct reading *q)
 	rt_buf_init(&copy, SIZE_MAX);
 	rt_buf_init(&effective, SIZE_MAX);
 	a.acl = accounts_effective_acl(q->s->accounts, a.acl, &effective);
-	if (!conn_may(q->s, q->c, WIRE_PERM_ADMIN, r.path, state_acl(q->view, n)))
+	if (!conn_may(q->s, q->c, WIRE_PERM_ADMIN, r.path, n->acl))
 		a.acl = read_mask_acl(q->s, a.acl, &copy);
 	struct rt_writer w = answer(q, rt_vec_size(a.acl) + WIRE_STAT_BYTES);
 	wire_get_acl_response_encode(&w, &a);
@@ -323,7 +334,7 @@ static void read_check(const struct reading *q)
 	}
 	if (refused_by_roles(q, q->right, r.path))
 		return;
-	const struct znode *n = read_find(q->view, r.path);
+	const struct node_image *n = find(q, r.path);
 	if (!state_path_valid(r.path))
 		refuse(q, ZK_BAD_ARGUMENTS);
 	else if (n == NULL)
@@ -338,7 +349,7 @@ static void read_check(const struct reading *q)
 
 static void read_multi(const struct reading *q)
 {
-	multi_read_serve(q->s, q->c, q->h, q->body, q->view);
+	multi_read_serve(q->s, q->c, q->h, q->body, q->source);
 }
 
 /* A session's own ephemeral nodes, as far as they begin with the text. */
@@ -375,7 +386,7 @@ static void read_ephemerals(const struct reading *q)
 	}
 	struct own_list l = { .q = q, .prefix = r.prefix_path };
 	rt_buf_init(&l.paths, q->s->config.reply_bytes - 4);
-	state_each_own(q->view, q->c->session_id, put_own, &l);
+	state_each_own(q->source->view, q->c->session_id, put_own, &l);
 	if (l.paths.overflow) {
 		reply_too_long(q->s, q->c, q->h, q->s->config.reply_bytes);
 	} else if (conn_admit_reply(q->s, q->c, 4 + l.paths.len)) {
@@ -395,14 +406,14 @@ static void read_descendants(const struct reading *q)
 	}
 	if (refused_by_roles(q, q->right, r.path))
 		return;
-	const struct znode *n = read_find(q->view, r.path);
+	const struct node_image *n = find(q, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);
 	} else if (!permitted(q, n, q->right)) {
 		refuse(q, ZK_NO_AUTH);
 	} else {
 		struct rt_writer w = answer(q, 4);
-		rt_put_u32(&w, state_descendants(n));
+		rt_put_u32(&w, n->descendants);
 	}
 }
 
@@ -430,7 +441,7 @@ static void read_who_am_i(const struct reading *q)
 	struct rt_buf subtrees;
 	rt_buf_init(&subtrees, SIZE_MAX);
 	if (wire_who_am_i_request_decode(q->body, &request) == 0 && request.with_subtrees)
-		count += access_put_subtrees(q->s, q->c, q->view, &subtrees);
+		count += access_put_subtrees(q->s, q->c, q->source->view, &subtrees);
 	struct rt_writer w = answer(q, 4 + (size_t)(l.p - list) + subtrees.len);
 	rt_put_i32(&w, count);
 	rt_put_bytes(&w, list, (size_t)(l.p - list));
@@ -447,7 +458,7 @@ static void read_results(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	if (!state_results(q->view, &r, LIMIT_TURN_REPLY_BYTES, &found)) {
+	if (!state_results(q->source->view, &r, LIMIT_TURN_REPLY_BYTES, &found)) {
 		refuse(q, ZK_SESSION_EXPIRED);
 		return;
 	}
@@ -466,10 +477,10 @@ static void read_results(const struct reading *q)
 	rt_free(results);
 }
 
-static void read_page(const struct reading *q) { page_serve(q->s, q->c, q->h, q->body, q->view); }
+static void read_page(const struct reading *q) { page_serve(q->s, q->c, q->h, q->body, q->source); }
 
 void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
-	struct rt_reader *body, const struct state *view)
+	struct rt_reader *body, struct read_source *source)
 {
 	static void (*const functions[OP_ROWS])(const struct reading *q) = {
 #define SERVER(by, function, where) function
@@ -480,5 +491,6 @@ void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 	const struct op_def *def = op_def(h->op);
 	ASSERT(def->route == OP_ROUTE_READ);
 	struct access access = { .roles = POLICY_REFUSED };
-	functions[def->row](&(struct reading){ s, c, view, h, body, def->right, &access });
+	struct node_image room;
+	functions[def->row](&(struct reading){ s, c, source, &room, h, body, def->right, &access });
 }

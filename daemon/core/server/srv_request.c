@@ -127,7 +127,7 @@ static enum served serve_read(struct srv *s, struct srv_conn *c, const struct wi
 	if (view == NULL)
 		return WAIT_VIEW;
 	c->awaits_index = false;
-	read_serve(s, c, h, body, view);
+	read_serve(s, c, h, body, &(struct read_source){ .view = view });
 	if (conn_awaits_memory(c))
 		return WAIT_ANSWER;
 	if (c->awaits_index)
@@ -168,6 +168,9 @@ static enum served serve_allowed(struct srv *s, struct srv_conn *c, const struct
 	struct rt_reader *r, size_t frame_bytes, const struct state *view)
 {
 	struct rt_slice body = rt_slice_of(r->p, rt_left(r));
+	if (conn_has_deferred(c) && /* D2 in srv_defer.c: these writes do more than enter the log */
+		(h->op == WIRE_OP_RECONFIG || h->op == WIRE_OP_CLOSE_SESSION || op_is_keys(h->op)))
+		return WAIT_WRITES;
 	if (h->op == WIRE_OP_RECONFIG && s->config.reconfig_enabled && s->config.members_change)
 		return reconfig_serve(s, c, h, r, view);
 	if (op_is_keys(h->op))
@@ -176,7 +179,11 @@ static enum served serve_allowed(struct srv *s, struct srv_conn *c, const struct
 	if (is_numbered || write_is_served(s, c, op_def(h->op)))
 		return write_serve(s, c, h, r, is_numbered);
 	/* Everything else waits for the writes before it: a read must see them and nothing behind it. */
-	return c->writes.count > 0 ? WAIT_WRITES : serve_here(s, c, h, r, frame_bytes, view);
+	if (conn_owes_replies(c))
+		return defer_request(s, c, h, body, view);
+	if (h->op == WIRE_OP_SYNC && frame_bytes > c->sync.bytes && defer_request(s, c, h, body, view) == SERVED)
+		return SERVED;
+	return serve_here(s, c, h, r, frame_bytes, view);
 }
 
 enum served request_serve(

@@ -10,7 +10,7 @@ struct write_request write_request_of(const struct srv *s, const struct srv_conn
 	struct write_request w = { .header = h,
 		.body = body,
 		.survey = state_write_survey(
-			h->op, body, conn_identities(c), s->config.frame_bytes) };
+			h->op, body, conn_identities(c), s->config.frame_bytes, s->level) };
 	/* The policy's size is bounded, and whoever fills the tree must not prevent their own revocation. */
 	if (w.survey.names_policy && srv_conn_is_super(c))
 		w.survey.grows = false;
@@ -45,7 +45,7 @@ static uint32_t in_flight_bytes(uint64_t weight)
 }
 
 static void inflight_push(
-	struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, uint64_t weight)
+	struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, uint64_t weight, uint32_t reads)
 {
 	uint32_t bytes = in_flight_bytes(weight);
 	bool windowed = fair_write_begins(s, c, op, bytes);
@@ -66,6 +66,7 @@ static void inflight_push(
 			.bytes = bytes,
 			.input_us = c->input_us,
 			.number = (uint32_t)c->writes.number,
+			.reads = reads,
 			.windowed = windowed,
 			.exempt = fair_is_exempt(c, op) };
 	c->writes.bytes += bytes;
@@ -91,6 +92,7 @@ static void propose_write(struct srv *s, struct srv_conn *c, const struct wire_r
 		rt_buf_init(&plain, SIZE_MAX);
 		e.identities = accounts_plain_identities(c, &plain);
 	}
+	size_t proposal_at = s->proposals.len;
 	struct rt_writer w = propose_begin(s, conn_token(c),
 		number != NULL ? DISK_ENTRY_KIND_NUMBERED_REQUEST : DISK_ENTRY_KIND_REQUEST,
 		disk_entry_request_size(&e) + (number != NULL ? WIRE_WRITE_NUMBER_BYTES : 0) +
@@ -102,7 +104,8 @@ static void propose_write(struct srv *s, struct srv_conn *c, const struct wire_r
 		wire_write_number_encode(&w, number);
 	rt_put_bytes(&w, body.p, body.len);
 	ASSERT(!w.full);
-	inflight_push(s, c, h->xid, op, weight);
+	inflight_push(s, c, h->xid, op, weight,
+		conn_has_deferred(c) ? defer_attach(s, c, proposal_at) : 0);
 	if (h->op == WIRE_OP_CLOSE_SESSION)
 		c->phase = CONN_CLOSING;
 }
@@ -198,7 +201,7 @@ static void propose(struct srv *s, struct srv_conn *c, const struct write_reques
 			propose_on_terms(s, c, w);
 		else
 			internal_propose(s, c, &op, w->body);
-		inflight_push(s, c, w->header->xid, op, w->survey.in_flight);
+		inflight_push(s, c, w->header->xid, op, w->survey.in_flight, 0);
 	} else if (is_open) {
 		propose_write(s, c, w->header, number, op, w->body, w->survey.in_flight);
 	}
@@ -289,7 +292,7 @@ static void reply_multi_error(
 
 static enum served refuse_in_order(struct srv *s, struct srv_conn *c, const struct write_request *w)
 {
-	if (c->writes.count > 0)
+	if (conn_owes_replies(c))
 		return WAIT_WRITES;
 	int32_t err = refuse(s, c, w);
 	if (w->survey.multi_ops > 0 && conn_is_plain(c) && !c->is_clickhouse)

@@ -225,10 +225,12 @@ static bool creates_transient(const struct write *w)
 	       mode == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL || mode == WIRE_CREATE_MODE_CONTAINER;
 }
 
-struct write_survey state_write_survey(
-	int32_t op, struct rt_slice body, struct rt_vec identities, uint32_t data_bytes)
+struct write_survey state_write_survey(int32_t op, struct rt_slice body, struct rt_vec identities,
+	uint32_t data_bytes, uint32_t level)
 {
-	struct txn_expansion sum = { .identities = identities, .data_bytes = data_bytes };
+	struct txn_expansion sum = {
+		.identities = identities, .data_bytes = data_bytes, .level = level
+	};
 	struct rt_reader r = rt_reader_of(body.p, body.len);
 	struct write w;
 	w.op = op;

@@ -49,8 +49,8 @@ void txn_forget_failure(const struct op_context *c);
 
 /* The most that operations can do beyond what their requests show, in bytes. */
 struct txn_expansion {
-	struct rt_vec identities; /* these two as for state_write_survey */
-	uint32_t data_bytes;
+	struct rt_vec identities; /* these three as for state_write_survey */
+	uint32_t data_bytes, level;
 	uint32_t parts;             /* of a multi */
 	struct write_survey survey; /* so far, and without its weights */
 	uint64_t parents;           /* that they create */

@@ -49,8 +49,12 @@ struct wire_stat state_marked_stat(const struct state *s, const struct znode *n)
 {
 	struct base_stat st;
 	state_stat_of(s, n, &st);
-	struct wire_stat stat = state_wire_stat(&st);
-	int64_t ttl_ms = ttl_of(n);
+	return state_mark_stat(&st, ttl_of(n));
+}
+
+struct wire_stat state_mark_stat(const struct base_stat *st, int64_t ttl_ms)
+{
+	struct wire_stat stat = state_wire_stat(st);
 	if (ttl_ms != 0)
 		stat.ephemeral_owner = (int64_t)(ttl_ms < 0 ? WIRE_OWNER_CONTAINER
 							    : WIRE_OWNER_TTL + (uint64_t)ttl_ms);

@@ -127,6 +127,7 @@ int64_t state_node_ttl_ms(const struct znode *n);
 struct wire_stat state_wire_stat(const struct base_stat *st);
 /* A node's Stat for clients that know WIRE_OWNER_CONTAINER and WIRE_OWNER_TTL. */
 struct wire_stat state_marked_stat(const struct state *s, const struct znode *n);
+struct wire_stat state_mark_stat(const struct base_stat *st, int64_t ttl_ms);
 
 /* The body of the reply to a write that succeeded. */
 struct result;
@@ -194,9 +195,10 @@ struct write_survey {
 	bool is_small;       /* KEYS_SPACE_FLAG_SMALL */
 };
 
-/* identities: of the client. data_bytes: the most that a node is expected to hold. */
+/* identities: of the client. data_bytes: the most that a node is expected to hold. level: one that the state has
+ * reached, so that the write is applied at that level or a later one. */
 struct write_survey state_write_survey(
-	int32_t op, struct rt_slice body, struct rt_vec identities, uint32_t data_bytes);
+	int32_t op, struct rt_slice body, struct rt_vec identities, uint32_t data_bytes, uint32_t level);
 
 struct state_counts {
 	uint64_t nodes;

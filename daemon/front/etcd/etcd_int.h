@@ -97,6 +97,9 @@ struct rpc {
 	bool needs_leader; /* the metadata `hasleader` */
 	bool from_python;  /* by gRPC's user-agent */
 	bool has_request, requests_ended;
+	/* Offsets in the stream of requests: the end of what has arrived, and of the request that was taken last. Both
+	 * stay 0 if the transport is half-duplex. */
+	uint64_t received_bytes, taken_bytes;
 	/* The replies that the client has not read yet. They are kept after the call has ended. */
 	struct port_body out;
 	bool congested; /* `out` has grown too long */

@@ -28,6 +28,8 @@ struct watch_stream {
 	struct rt_set by_id;
 	struct rt_list watches;
 	int64_t next_id;
+	/* The requests that end before this offset had arrived when the last barrier was asked for. */
+	uint64_t barrier_bytes;
 	bool is_ending; /* the server stops, and has asked for the last progress */
 	struct event tick, linger;
 };
@@ -275,6 +277,8 @@ static void on_created(struct rpc *call, struct arena *arena, struct port_reply 
 	if (status.code == GRPC_UNAVAILABLE || (is_own_error && call->from_python)) {
 		rpc_finish(call, status);
 	} else if (status.code != GRPC_OK) {
+		stream_of(call)->barrier_bytes =
+			0; /* the refusal may have come before the barrier */
 		watch_free(call, watch_find(call, call->number));
 		refuse(call, arena, call->etcd->revision, reason_of(arena, status));
 	} else {
@@ -369,10 +373,14 @@ static void create_watch(
 		return;
 	}
 	call->number = watch_new(call, create)->id;
-	/* "From now on" must not begin before a write that another member has acknowledged. */
+	/* "From now on" must not begin before a write that another member has acknowledged. One barrier ensures
+	 * that for all the requests that were there before it. */
+	bool needs_barrier = start == 0 && call->taken_bytes >= stream_of(call)->barrier_bytes;
+	if (needs_barrier)
+		stream_of(call)->barrier_bytes = call->received_bytes + 1;
 	ask(call, WIRE_OP_PANDO_KEYS_WATCH,
-		ARENA_ENCODE(arena, keys_watch_request, rpc_space(call, start != 0), call->number,
-			span, start, flags_of(create)),
+		ARENA_ENCODE(arena, keys_watch_request, rpc_space(call, !needs_barrier),
+			call->number, span, start, flags_of(create)),
 		on_created);
 }
 

@@ -52,6 +52,7 @@ enum lane_kind {
 	LANE_STALE_READS,
 	LANE_WRITES,
 	LANE_RENEWALS,
+	LANE_LEASE_READS, /* in a row they share one question to the leader, and hold up no other read */
 	LANE_ARCHIVE_READS,
 	LANE_WATCHES
 };
@@ -600,6 +601,8 @@ void port_send_frame(struct port_login *login, int32_t op, struct port_frame fra
 	enum lane_kind kind = renews ? LANE_RENEWALS : LANE_WRITES;
 	if (reads || op == WIRE_OP_SYNC || op == WIRE_OP_WHO_AM_I)
 		kind = is_stale(op, blob) ? LANE_STALE_READS : LANE_READS;
+	if (kind == LANE_READS && op == WIRE_OP_PANDO_KEYS_LEASES)
+		kind = LANE_LEASE_READS;
 	lane_send(&login->lanes[kind], op, blob, request, on_reply);
 }
 

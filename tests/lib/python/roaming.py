@@ -13,7 +13,7 @@ import time
 
 import linear
 import zkwire
-from pandotest import wait_until
+from pandotest import Pandod, wait_until
 from zkwire import EPHEMERAL, NODEEXISTS, OK, SEQUENTIAL, Closed
 
 SYSTEMERROR = -1
@@ -132,6 +132,20 @@ class Roamer:
             self.drop()
 
 
+def shows(read, reply, data):
+    """Whether the reply fits an only child with these data, or for None a missing one."""
+    value, count = reply.value, int(data is not None)
+    if reply.err != OK:
+        return data is None and reply.err == zkwire.NONODE
+    if read == "multi_read":
+        return (value[0][1][0] if value[0][0] != -1 else None) == data
+    if read in ("get", "get_acl", "exists"):
+        return count and (value if read == "exists" else value[1]).version == bool(data)
+    if read.startswith("children"):
+        return (value if read == "children" else value[0]) == ["n"] * count
+    return read != "all_children_number" or value == count
+
+
 class Worker(threading.Thread):
     """One client of the load."""
 
@@ -180,6 +194,8 @@ class Worker(threading.Thread):
         version = self.guess.get(path, -1) if self.dice.random() < 0.5 else -1
         if chance < 0.05:
             self.queue(value)
+        elif chance < 0.08:
+            self.burst(value.encode())
         elif chance < 0.35:
             self.note(path, "get", -1, None, self.load.barrier(self.number), ("get", path))
         elif chance < 0.45:
@@ -227,6 +243,29 @@ class Worker(threading.Thread):
         self.ops.append(linear.Op(self.number, path, kind, version, value, begin, end, result, zxid))
         if kind != "get":
             self.wrote(begin, end)
+
+    def burst(self, value):
+        """Reads of every kind between writes of a node of its own: each must show just the writes before it."""
+        parent = "%s/barrier/%d" % (self.load.root, self.number)
+        path = parent + "/n"
+        reads = [("get", path), ("exists", path), ("get_acl", path), ("children", parent), ("children2", parent),
+                 ("all_children_number", parent), ("multi_read", [("get", path)]), ("sync", path), ("ping",)]
+        if not self.load.ensemble.real and all(one.path == Pandod.path for one in self.load.ensemble):
+            reads.append(("children_page", parent))
+        requests = []
+        for write in ("delete", path), ("create", path, b""), ("set", path, value), ("delete", path):
+            requests += [write, *self.dice.sample(reads, 3)]
+        try:
+            replies = self.roamer.call(*requests)
+        except Lost:
+            return
+        data = None
+        for request, reply in zip(requests, replies):
+            if request not in reads:
+                if reply.err == OK:
+                    data = None if request[0] == "delete" else request[2]
+            elif not shows(request[0], reply, data):
+                self.roamer.wrong.append("%r in a burst does not show %r: %r" % (request, data, reply))
 
     def wrote(self, begin, now):
         self.write_begun = begin

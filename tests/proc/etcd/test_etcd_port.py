@@ -467,6 +467,25 @@ def log_in(t, audit_key):
         wait_until(lambda: "wrong_super_password" in server.stderr(), "its audit line")
 
 
+def the_token_key_stays_out_of_the_way(t):
+    path, super_user = "/zookeeper/accounts", {logins.SUPER_DIGEST: logins.digest_id("super:right")}
+    for settings in {}, {"skipACL": "yes", "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}:
+        with serving(t, settings | super_user) as server, server.client() as client:
+            token_of(server.etcd, "ann", "a")
+            client.must("auth", "digest", b"ann:a")
+            t.eq((client.must("get", path)[0], client.must("children", path)), (b"", []), "as others see it")
+            client.send_bytes(b"".join(client.encode(*one) for one in [
+                ("set", "/", b""), ("get", path), ("multi_read", [("get", path)]), ("set", "/", b"")]))
+            t.ok("key " not in repr([client.recv().value for _ in range(4)]), "in a pipeline")
+            for line in "ls -R /", "tree /", "find /", "acl get -R /":
+                command.expect(t, command.pando(server, *line.split(), PANDO_AUTH="digest:ann:a"), 0, "accounts")
+            text = command.expect(t, command.pando(server, "get", path, PANDO_AUTH="digest:super:right"), 0, "key ")
+            key = text.split()[-1]
+            for line in "get --at now " + path, "log -p -r /zookeeper", "dump /zookeeper":
+                t.ok(key not in command.pando(server, *line.split(), PANDO_AUTH="digest:ann:a")[1], line)
+            command.expect(t, command.pando(server, "user", "list", PANDO_AUTH="digest:ann:a"), 7, "only the super user")
+
+
 def client_urls(port, headers=None):
     return {member["ID"]: member.get("clientURLs") for member in ask(port, "cluster/member/list", headers)["members"]}
 
@@ -543,7 +562,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (gateway, framing, floods, timeouts, flow_control, fragments_and_progress, locks, elections, tls,
                  required_login, members, configuration, json_over_http2, bodies_over_both_versions,
-                 probes_of_a_member_that_does_not_serve):
+                 probes_of_a_member_that_does_not_serve, the_token_key_stays_out_of_the_way):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

@@ -83,7 +83,9 @@ def long_replies(t, server):
     hits = 'pando_limit_hits_total{limit="http_memory"}'
     before = http.metrics()[hits]
     with flood(http.number, 12, b"GET /v1/nodes/big/0 HTTP/1.1\r\n" + LOGIN_LINE + b"\r\n"):
-        wait_until(lambda: http.metrics()[hits] > before, "unread replies to be shed")
+        wait_until(lambda: http.metrics()["pando_http_buffer_bytes"] > 12 << 15, "the replies to begin")
+        t.eq(len(http.get("/v1/nodes/big/0", LOGIN).json["data"]), 900000, "a reader beside those that have stalled")
+        t.eq(http.metrics()[hits], before, "connections that were closed")
 
 
 def missing_ancestors(t, server):

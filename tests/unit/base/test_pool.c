@@ -67,12 +67,12 @@ TEST(test_waiters_go_in_order_across_threads)
 {
 	begin();
 	hold(A, POOL_ACTIVE, 60);
-	ck_assert(!ask(D, 10, 0) && !ask(B, 10, 0));
+	ck_assert(!ask(D, 11, 0) && !ask(B, 11, 0));
 	hold(A, POOL_ACTIVE, 55);
-	ck_assert(!ask(C, 1, 0));
+	ck_assert(!ask(C, 11, 0));
 	run(1000);
 	ck_assert_str_eq(calls, "d");
-	ck_assert(ask(D, 10, 0));
+	ck_assert(ask(D, 11, 0));
 	hold(D, POOL_ACTIVE, 0);
 	run(1000);
 	ck_assert_str_eq(calls, "db");
@@ -95,7 +95,7 @@ TEST(test_only_a_stalled_client_is_evicted_and_only_while_others_wait)
 	hold(A, POOL_ACTIVE, 70);
 	hold(B, POOL_ACTIVE, 1);
 	run(60000);
-	ck_assert(!ask(D, 1, 0));
+	ck_assert(!ask(D, 10, 0));
 	run(POOL_STEP_MS / 2);
 	now_ms += 60000; /* the server itself was stopped */
 	run(1);
@@ -131,6 +131,39 @@ TEST(test_what_cannot_wait_costs_its_largest_holder_the_connection, .to = 2)
 	run(1);
 	ck_assert_str_eq(calls, "D");
 	ck_assert_uint_eq(pool_used_bytes(&pool), 531 * MIB);
+}
+
+TEST(test_a_fair_share_skips_the_queue)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 30);
+	hold(B, POOL_ACTIVE, 30);
+	ck_assert(!ask(C, 30, 0) && ask(D, 4, 0) && !ask(D, 4, 0));
+}
+
+TEST(test_a_congested_path_is_no_stall)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 70);
+	ck_assert(!ask(D, 20, 0));
+	for (int i = 0; i < 20; i++) {
+		pool_excuse(&claims[A]);
+		run(POOL_STEP_MS / 2);
+	}
+	ck_assert_str_eq(calls, "");
+}
+
+TEST(test_the_slowest_reader_of_old_values_goes_first)
+{
+	begin();
+	for (int who = A; who <= B; who++)
+		pool_set(&claims[who], &(struct pool_usage){ .bytes[POOL_BACKLOG] = 30 * MIB,
+					       .awaits_client = true });
+	run(2000);
+	pool_progress(&claims[A], POOL_STEP_BYTES);
+	hold(C, POOL_BACKLOG, 31);
+	run(1);
+	ck_assert_str_eq(calls, "B");
 }
 
 TEST(test_wide_windows_are_bounded)

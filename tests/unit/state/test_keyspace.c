@@ -340,6 +340,31 @@ TEST(test_bytes_are_bounded)
 			i < 15 ? KEYS_STATUS_OK : KEYS_STATUS_LEASE_FULL);
 }
 
+/* What a small request weighs in flight, beyond its body. */
+static uint64_t small_price(struct rt_vec ops, uint32_t level)
+{
+	struct keys_space space = rig.space;
+	space.flags |= KEYS_SPACE_FLAG_SMALL;
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	MAKE(&body, keys_txn_request, { space, { .failure = ops } });
+	struct write_survey w = state_write_survey(
+		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 1u << 20, level);
+	uint64_t price = w.in_flight - body.len;
+	rt_buf_done(&body);
+	return price;
+}
+
+TEST(test_a_small_write_is_charged_what_apply_allows_it)
+{
+	struct rt_vec gets = RIG_OPS(PUT("/a"), RANGE("/b", ""), RANGE("/c", ""), RANGE("/d", ""));
+	struct rt_vec prefixes = RIG_OPS(DELETE("/a", "/b"), DELETE("/c", "/d"));
+	ck_assert_uint_lt(small_price(gets, DISK_PRICE_LEVEL), 4u << 10);
+	ck_assert_uint_lt(small_price(prefixes, DISK_PRICE_LEVEL), 16u << 10);
+	ck_assert_uint_gt(small_price(gets, DISK_PRICE_LEVEL - 1), 256u << 10);
+	ck_assert_uint_gt(small_price(prefixes, DISK_PRICE_LEVEL - 1), 64u << 10);
+}
+
 TEST(test_a_write_weighs_what_it_can_add)
 {
 	struct rt_buf body;
@@ -347,15 +372,15 @@ TEST(test_a_write_weighs_what_it_can_add)
 	const char *deep = long_key(KEYS_KEY_BYTES, KEYS_KEY_BYTES / KEYS_KEY_DEPTH);
 	MAKE(&body, keys_txn_request, { rig.space, { .failure = RIG_OPS(PUT(deep)) } });
 	struct write_survey w = state_write_survey(
-		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 1);
+		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 1, DISK_LEVEL);
 	ck_assert(w.decodes && w.memory > KEYS_KEY_BYTES * (KEYS_KEY_DEPTH / 2));
 	ck_assert(state_write_survey(
-		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 0)
+		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 0, DISK_LEVEL)
 			  .grows);
 	rt_buf_clear(&body);
 	MAKE(&body, keys_txn_request, { rig.space, { .success = RIG_OPS(DELETE("/a", "/b")) } });
 	ck_assert(!state_write_survey(
-		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 0)
+		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 0, DISK_LEVEL)
 			   .grows);
 	rt_buf_done(&body);
 }

@@ -178,8 +178,8 @@ TEST(test_work_that_is_rolled_back_ends_the_batch)
 
 static void expect_weight(int32_t op, uint64_t memory, uint64_t in_flight)
 {
-	struct write_survey weight =
-		state_write_survey(op, make_slice(&body), (struct rt_vec){ 0 }, DATA_BYTES);
+	struct write_survey weight = state_write_survey(
+		op, make_slice(&body), (struct rt_vec){ 0 }, DATA_BYTES, DISK_LEVEL);
 	ck_assert(weight.decodes);
 	ck_assert_uint_eq(weight.memory, body.len + memory);
 	ck_assert_uint_eq(weight.in_flight, body.len + in_flight);
@@ -209,8 +209,8 @@ TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
 		put_then(0); /* so the operation is in the else branch */
 		put_part(cases[i].op, "/a/b/c");
 		MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
-		ck_assert_int_eq(state_write_survey(
-					 WIRE_OP_MULTI, make_slice(&body), (struct rt_vec){ 0 }, 0)
+		ck_assert_int_eq(state_write_survey(WIRE_OP_MULTI, make_slice(&body),
+					 (struct rt_vec){ 0 }, 0, DISK_LEVEL)
 					 .grows,
 			cases[i].grows);
 		expect_weight(
@@ -219,9 +219,9 @@ TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
 			continue;
 		rt_buf_clear(&body);
 		put(cases[i].op, "/a/b/c");
-		ck_assert_int_eq(
-			state_write_survey(cases[i].op, make_slice(&body), (struct rt_vec){ 0 }, 0)
-				.grows,
+		ck_assert_int_eq(state_write_survey(cases[i].op, make_slice(&body),
+					 (struct rt_vec){ 0 }, 0, DISK_LEVEL)
+					 .grows,
 			cases[i].grows);
 		expect_weight(cases[i].op, cases[i].memory, cases[i].in_flight);
 	}
@@ -256,7 +256,7 @@ TEST(test_only_a_path_names_a_quota)
 			{ rt_slice_str("/b"), rt_slice_str(QUOTA_ROOT), -1 });
 		MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
 		struct write_survey survey = state_write_survey(
-			WIRE_OP_MULTI, make_slice(&body), (struct rt_vec){ 0 }, 0);
+			WIRE_OP_MULTI, make_slice(&body), (struct rt_vec){ 0 }, 0, DISK_LEVEL);
 		ck_assert(survey.decodes);
 		ck_assert_int_eq(survey.names_quota, i == 0);
 	}

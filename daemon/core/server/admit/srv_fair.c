@@ -286,7 +286,7 @@ static int64_t quantum_of(const struct srv *s, const struct srv_conn *c)
 }
 
 /* Serves the first connection that waits for its share, or passes it over while it is in debt. */
-static void serve_share(struct srv *s)
+static void serve_share(struct srv *s, const struct state *view)
 {
 	struct fair *f = &s->fair;
 	struct srv_conn *c = first_of(&f->want_share);
@@ -302,27 +302,32 @@ static void serve_share(struct srv *s)
 	}
 	note_flooding(s, c);
 	f->served = c;
-	conn_run_first(s, &f->want_share, NULL);
+	conn_run_first(s, &f->want_share, view);
 	f->served = NULL;
 	if (alone && c->fair.deficit < 0)
 		c->fair.deficit = 0; /* it has taken nothing from others */
 }
 
-void fair_work(struct srv *s)
+void fair_work(struct srv *s, const struct state *view)
 {
 	struct fair *f = &s->fair;
 	ASSERT(f->allowance_writes <= writes_without_renewals(s));
 	/* Invariant Q1. */
 	ASSERT((f->window.in_flight == 0) == (f->allowance_writes == writes_without_renewals(s)));
 	window_adjust(&f->window, s->now_ms);
+	if (f->wants_view && view != NULL) {
+		f->wants_view = false;
+		if (!rt_list_empty(&f->want_share))
+			serve_share(s, view); /* its read needs no room */
+	}
 	/* Where a limit on all writes is reached, the two kinds alternate, so that neither starves. */
 	for (;;) {
-		bool room = room_is_due(s), share = share_is_due(s);
+		bool room = room_is_due(s), share = !f->wants_view && share_is_due(s);
 		if (!room && !share)
 			return;
 		f->share_was_last = share && (!room || !f->share_was_last);
 		if (f->share_was_last)
-			serve_share(s);
+			serve_share(s, view);
 		else
 			conn_run_first(s, &f->want_room, NULL);
 	}

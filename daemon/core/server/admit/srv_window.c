@@ -13,6 +13,8 @@
 
 /* Where latency has other causes than the queue, a smaller window would only cost throughput. */
 #define LEAST_SIZE (128u << 10)
+/* After idleness, so that a burst shares one commit. A lasting flood gets it only once. */
+#define BURST_CREDIT (2u << 20)
 /* Added in every round, which evens out the windows of different shards. */
 #define INCREMENT (32u << 10)
 
@@ -48,7 +50,7 @@ void window_enforce(struct window *w, bool enforced)
 
 bool window_admits(const struct window *w, uint64_t cost)
 {
-	return !w->enforced || w->in_flight == 0 ||
+	return !w->enforced || w->in_flight == 0 || cost <= w->credit ||
 	       (w->probe_writes == 0 && w->in_flight + cost <= w->size);
 }
 
@@ -57,6 +59,7 @@ void window_enter(struct window *w, uint64_t cost, int64_t now_ms)
 	ASSERT(cost > 0);
 	ASSERT(w->enforced || w->probe_writes == 0);
 	if (w->in_flight == 0 && now_ms - w->idle_since_ms >= IDLE_MS) {
+		w->credit = BURST_CREDIT;
 		w->size = LEAST_SIZE;
 		w->probe_writes = 0;
 		start_round(w, now_ms);
@@ -65,6 +68,7 @@ void window_enter(struct window *w, uint64_t cost, int64_t now_ms)
 		w->probe_writes--;
 		start_round(w, now_ms);
 	}
+	w->credit = cost < w->credit ? w->credit - cost : 0;
 	w->in_flight += cost;
 }
 

@@ -21,6 +21,7 @@ struct window {
 	bool enforced;
 	uint64_t size;
 	uint64_t in_flight;
+	uint64_t credit;       /* that a burst may still bring in, whatever the size */
 	int64_t idle_since_ms; /* when in_flight last fell to 0 */
 
 	/* The size is adjusted once a round. */
@@ -39,7 +40,7 @@ void window_init(struct window *w);
 /* A window that is not enforced admits everything, and only measures latency. */
 void window_enforce(struct window *w, bool enforced);
 
-/* Whether a write fits. Any write fits into an empty window. */
+/* Whether a write fits, or has credit. Any write fits into an empty window. */
 bool window_admits(const struct window *w, uint64_t cost);
 /* A write enters the window, and leaves it with its result or its connection. */
 void window_enter(struct window *w, uint64_t cost, int64_t now_ms);

@@ -1,6 +1,7 @@
 /* What a transaction shows by itself: whether it is well formed and within the limits, and what it weighs. */
 #include "daemon/core/state/keys/keyspace_int.h"
 
+#define SMALL_KEYS ((uint64_t)KEYS_TXN_KEYS / KEYS_SMALL_FRACTION)
 #define RANGE_FLAGS                                                                                \
 	(KEYS_RANGE_FLAG_DESCENDING | KEYS_RANGE_FLAG_KEYS_ONLY | KEYS_RANGE_FLAG_COUNT_ONLY |     \
 		KEYS_RANGE_FLAG_LAST_CHANGE)
@@ -193,6 +194,12 @@ bool keyspace_expand_write(struct txn_expansion *sum, const struct keys_txn_requ
 	sum->parts += v.facts.puts;
 	sum->keys += v.new_bytes;
 	/* Answers are not kept, so they count as copies. */
+	if (sum->survey.is_small && sum->level >= DISK_PRICE_LEVEL) {
+		/* Apply's limits are for the whole request, however many operations it has. */
+		sum->copies += v.single_answers + v.wide_spans > 0 ? KEYS_SMALL_ANSWER_BYTES : 0;
+		sum->deletes += v.wide_spans > 0 ? SMALL_KEYS * LIMIT_TXN_NODE_WEIGHT : 0;
+		return !v.facts.is_malformed;
+	}
 	if (!sum->survey.is_small) {
 		sum->copies += (uint64_t)v.single_answers * KEYS_REQUEST_BYTES;
 		sum->is_heavy = v.wide_spans > 0 || sum->copies > WIRE_TXN_BYTES_MAX;

@@ -214,7 +214,7 @@ def test_pages_in_progress_share_a_budget(t, _):
         api = small.api
         for i in range(8):
             api.put("/nodes/big/lock-%010d?parents" % i, b"x" * 200000)
-        t.eq(api.get("/nodes/big?tree")["next"], "/big/lock-0000000001", "a page ends early")
+        t.eq(len(api.get("/nodes/big?tree")["nodes"]), 9, "a subtree is streamed, and needs none of it")
         t.eq(api.get("/nodes/big?tree&contains=none")["nodes"], [], "a page without nodes")
         t.eq(api.get("/locks/big").outcome, (413, "too_large"), "a reply without pages")
         for target in "/nodes/big?tree", "/locks/big?limit=1":

@@ -63,6 +63,8 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 				"%s is an ordinary node, created before the servers knew %s, and has no "
 				"effect; delete it first",
 				kind->path, kind->what);
+		else if (ret->text.len == 0) /* as others see it */
+			r = refused(a, kind, PANDO_NO_AUTH, kind->level);
 	}
 	ask_free(sync);
 	ask_free(acl);

@@ -1,0 +1,257 @@
+/* Deferred reads. The threads of a service share one connection, so its reads and writes alternate. A read has to wait
+ * for the writes before it. If the writes behind it waited too, no two of them would share an fsync.
+ *
+ * So such a read leaves the input for a queue, and the next write, at zxid z, takes a copy of it along. Just before z,
+ * apply captures what the read would find (state_capture.h), and puts that into the feed. When the shard gets there, it
+ * has sent every event and reply up to z - 1 and none of z, and its roles are those of z - 1. Answering the read and
+ * setting its watch at that moment is exactly what it would have done with the tree at z - 1.
+ *
+ * A read need not wait for z. Once the writes before it are answered, the tree will do: a shard that holds it has
+ * drained the feed, and would have answered the read already if z had been applied.
+ *
+ * Pings, syncs and requests about watches keep their place in the same way, with an empty capture. A sync is over when
+ * its barrier passes, or at z: that entry was proposed after the sync came, so all that was committed then precedes it.
+ *
+ * D1  the queue has the `reads` of each write in flight, in order, and then `unattached` more
+ * D2  while it has any, the connection serves nothing but writes, and defers or holds back the rest
+ * D3  a connection whose first request follows no write in flight is in deferred.due, or for a sync in deferred.syncing */
+#include "daemon/core/server/srv_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+/* What a listing is expected to grow by through other connections' writes. */
+#define LISTING_GROWTH_BYTES (32u << 10)
+
+struct deferred_read {
+	struct rt_list link;
+	struct wire_request_header header;
+	struct deferred_load load;
+	uint64_t barrier; /* of a sync; otherwise 0 */
+	int64_t since_ms;
+	uint32_t input_us;
+	uint32_t body_bytes;
+	uint8_t body[];
+};
+
+static struct deferred_read *read_of(const struct rt_list *link)
+{
+	return rt_list_entry((uintptr_t)link, struct deferred_read, link);
+}
+
+/* The count of those that no write in flight precedes (D1). */
+static uint32_t *foremost_of(struct srv_conn *c)
+{
+	return c->writes.count > 0 ? &c->writes.ring[c->writes.first].reads
+				   : &c->deferred.unattached;
+}
+
+static bool awaits_barrier(const struct srv *s, const struct srv_conn *c)
+{
+	return read_of(c->deferred.queue.next)->barrier > s->barrier_passed;
+}
+
+/* D3 */
+void defer_schedule(struct srv *s, struct srv_conn *c)
+{
+	rt_list_remove(&c->deferred.link);
+	if (conn_has_deferred(c) && *foremost_of(c) > 0)
+		rt_list_append(awaits_barrier(s, c) ? &s->deferred.syncing : &s->deferred.due,
+			&c->deferred.link);
+}
+
+void defer_barrier_passed(struct srv *s)
+{
+	rt_list_each (&s->deferred.syncing, link, next) {
+		struct srv_conn *c = rt_list_entry(link, struct srv_conn, deferred.link);
+		if (!awaits_barrier(s, c))
+			defer_schedule(s, c);
+	}
+}
+
+/* ---- Deferring ---- */
+
+static bool can_defer(const struct srv *s, struct srv_conn *c, int32_t op, struct rt_slice body)
+{
+	/* Others may be refused requests at once, which would overtake the queue. */
+	if (c->internal || c->read_only || s->config.inspect || auth_is_missing(s, c, WIRE_OP_SYNC))
+		return false;
+	if (op == WIRE_OP_PING)
+		return !ping_ends_connection(c, body);
+	return op == WIRE_OP_SYNC || op_def(op)->route == OP_ROUTE_WATCH || state_can_capture(op);
+}
+
+/* A name is shorter than the write that creates it, so a connection's own writes cannot make a capture fail. */
+static bool has_room(const struct srv *s, const struct srv_conn *c, struct deferred_load more)
+{
+	const struct deferred_load *load = &c->deferred.load;
+	uint64_t bytes = load->bytes + more.bytes;
+	return load->nodes + more.nodes <= LIMIT_DEFERRED_NODES && bytes <= LIMIT_DEFERRED_BYTES &&
+	       load->growth_bytes + more.growth_bytes <= CAPTURE_BYTES_MAX / 2 &&
+	       (bytes <= POOL_SMALL_BYTES || pool_level(s->config.pool) == POOL_AMPLE);
+}
+
+static void enqueue(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_slice body, struct deferred_load load)
+{
+	struct deferred_read *read = rt_alloc(sizeof *read + body.len);
+	*read = (struct deferred_read){ .header = *h,
+		.load = load,
+		.barrier = h->op == WIRE_OP_SYNC ? sync_next_barrier(s) : 0,
+		.since_ms = s->now_ms,
+		.input_us = c->input_us,
+		.body_bytes = body.len };
+	memcpy(read->body, body.p, body.len);
+	rt_list_append(&c->deferred.queue, &read->link);
+
+	c->deferred.load.nodes += load.nodes;
+	c->deferred.load.bytes += load.bytes;
+	c->deferred.load.growth_bytes += load.growth_bytes;
+	c->deferred.unattached++;
+	if (rt_list_empty(&c->deferred.link))
+		defer_schedule(s, c);
+}
+
+enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_slice body, const struct state *view)
+{
+	struct deferred_load load = { .nodes = 1,
+		.bytes = sizeof(struct deferred_read) + 2 * (uint64_t)body.len };
+	if (c->deferred.is_too_costly || !can_defer(s, c, h->op, body) || !has_room(s, c, load))
+		return WAIT_WRITES;
+	bool captures = state_can_capture(h->op);
+	if (view == NULL && (captures || !s->policy_known))
+		return WAIT_VIEW;
+
+	if (captures) {
+		struct capture_cost cost;
+		bool is_priced = state_capture_cost(view, h->op, body, LIMIT_PAGE_BYTES, &cost);
+		s->turn_reads++;
+		s->turn_bytes += cost.copied_bytes;
+		load.nodes = cost.nodes;
+		load.bytes += cost.copied_bytes + cost.shared_bytes;
+		load.growth_bytes = cost.listings * (LISTING_GROWTH_BYTES + c->writes.bytes);
+		if (!is_priced || !has_room(s, c, load)) {
+			c->deferred.is_too_costly = !is_priced ||
+						    cost.copied_bytes > POOL_SMALL_BYTES;
+			return WAIT_WRITES;
+		}
+	}
+	enqueue(s, c, h, body, load);
+	return SERVED;
+}
+
+uint32_t defer_attach(struct srv *s, struct srv_conn *c, size_t proposal_at)
+{
+	uint32_t count = c->deferred.unattached;
+	const struct rt_list *link = &c->deferred.queue;
+	for (uint32_t i = 0; i < count; i++)
+		link = link->prev;
+	for (; link != &c->deferred.queue; link = link->next) {
+		const struct deferred_read *read = read_of(link);
+		struct rt_slice body = rt_slice_of(read->body, read->body_bytes);
+		struct rt_writer w = proposals_add_reads(
+			&s->proposals, proposal_at, 4 + (uint32_t)rt_slice_size(body));
+		rt_put_i32(&w, read->header.op);
+		rt_put_slice(&w, body);
+	}
+	c->deferred.unattached = 0;
+	return count;
+}
+
+/* ---- Answering ---- */
+
+static struct deferred_read *dequeue(struct srv_conn *c)
+{
+	struct deferred_read *read = read_of(c->deferred.queue.next);
+	rt_list_remove(&read->link);
+	c->deferred.load.nodes -= read->load.nodes;
+	c->deferred.load.bytes -= read->load.bytes;
+	c->deferred.load.growth_bytes -= read->load.growth_bytes;
+	return read;
+}
+
+void defer_discard(struct srv_conn *c)
+{
+	rt_list_each (&c->deferred.queue, link, next)
+		rt_free(read_of(link));
+	rt_list_init(&c->deferred.queue);
+	rt_list_remove(&c->deferred.link);
+	c->deferred.load = (struct deferred_load){ 0 };
+	c->deferred.unattached = 0;
+}
+
+bool defer_current_request(const struct srv_conn *c, int32_t *ret_op, struct rt_reader *ret_body)
+{
+	const struct deferred_read *read = c->deferred.answering;
+	if (read == NULL)
+		return false;
+	*ret_op = read->header.op;
+	*ret_body = rt_reader_of(read->body, read->body_bytes);
+	return true;
+}
+
+/* This may finish the connection, which empties the queue. */
+static void answer_first(struct srv *s, struct srv_conn *c, struct read_source source)
+{
+	--*foremost_of(c);
+	struct deferred_read *read = dequeue(c);
+	struct rt_reader body = rt_reader_of(read->body, read->body_bytes);
+	enum op_route route = op_def(read->header.op)->route;
+	size_t expected_len = c->out.len + read->load.bytes;
+
+	c->deferred.answering = read;
+	if (route == OP_ROUTE_READ)
+		read_serve(s, c, &read->header, &body, &source);
+	else if (route == OP_ROUTE_PING)
+		ping_serve(s, c, &read->header, &body);
+	else
+		watch_serve(s, c, &read->header, &body);
+	c->deferred.answering = NULL;
+	c->audited = 0;
+
+	if (c->out.len > expected_len)
+		c->memory.event_bytes += c->out.len - expected_len;
+	conn_note_latency(s, c, read->since_ms);
+	latency_note(&s->latency, read->header.op, read->input_us);
+	rt_free(read);
+}
+
+void defer_result(struct srv *s, struct srv_conn *c, const struct result *r)
+{
+	ASSERT(c->writes.count > 0 && s->zxid == r->zxid);
+	if (c->phase == CONN_FINISHED || *foremost_of(c) == 0)
+		return;
+	if (r->captures == NULL) {
+		conn_notice(s, c,
+			"connection closed: directories grew too much while their listings waited behind its writes",
+			0, NOTICE_WARN_BARE);
+		conn_finish(s, c);
+		return;
+	}
+
+	ASSERT(*foremost_of(c) <= r->number); /* D1 */
+	uint64_t left = r->number;
+	for (const struct capture *capture = r->captures; capture != NULL && conn_has_deferred(c);
+		capture = capture->next)
+		if (left-- ==
+			*foremost_of(c)) /* the first ones may have been answered from the tree */
+			answer_first(s, c, (struct read_source){ .capture = capture });
+	rt_list_remove(&c->deferred.link);
+}
+
+void defer_work(struct srv *s, const struct state *view)
+{
+	while (!rt_list_empty(&s->deferred.due) && !turn_is_full(s)) {
+		struct srv_conn *c =
+			rt_list_entry(s->deferred.due.next, struct srv_conn, deferred.link);
+		if (state_is_stub(view)) {
+			conn_cut(s, c);
+			continue;
+		}
+		answer_first(s, c, (struct read_source){ .view = view });
+		s->turn_reads++;
+		defer_schedule(s, c);
+		if (c->phase == CONN_OPEN && c->in.len > c->in_at)
+			conn_mark_ready(s, c);
+	}
+}

@@ -1,0 +1,156 @@
+/* Reads between the writes of one connection, which the later writes pass (srv_defer.c). */
+#include "tests/unit/server/one_server.h"
+
+#include "daemon/core/state/state_capture.h"
+
+static struct zk_client *a, *b;
+
+static void begin_with_node(void)
+{
+	begin();
+	a = zk_session(p, 0);
+	b = zk_session(p, 1);
+	zk_create(b, "/n", "0", 0);
+	inproc_settle(p);
+}
+
+static void finish(void)
+{
+	zk_free(a);
+	zk_free(b);
+	end();
+}
+
+static void run_without_sync(void)
+{
+	while (inproc_io(p, 0) || inproc_core(p))
+		continue;
+}
+
+static void sync_once(void)
+{
+	ck_assert(inproc_sync(p));
+	run_without_sync();
+}
+
+static uint64_t writes_in_flight(void)
+{
+	struct srv_stats stats;
+	run_without_sync();
+	srv_stats(p->shards[0], &stats);
+	return stats.outstanding;
+}
+
+TEST(test_a_read_shows_the_writes_before_it_and_watches_those_behind_it)
+{
+	begin_with_node();
+	zk_set(a, "/n", "1");
+	zk_get(a, "/n", true);
+	zk_sync(a, "/");
+	zk_set(a, "/n", "2");
+	zk_get(a, "/n", false);
+	zk_create(a, "/n", "fails", 0);
+	zk_get(a, "/n", false);
+	zk_delete(a, "/n");
+	zk_get(a, "/n", false);
+	ck_assert_uint_eq(writes_in_flight(), 4);
+	ck_told(a, "");
+	inproc_settle(p);
+	ck_told(a, "1 OK\n2 OK \"1\"\n3 OK \"/\"\nEVENT DATA_CHANGED \"/n\"\n4 OK\n5 OK \"2\"\n"
+		   "6 NODE_EXISTS\n7 OK \"2\"\n8 OK\n9 NO_NODE\n");
+	finish();
+}
+
+TEST(test_a_read_does_not_wait_for_the_write_that_has_passed_it)
+{
+	begin_with_node();
+	zk_set(a, "/n", "1");
+	zk_get(a, "/n", false);
+	run_without_sync();
+	zk_set(a, "/n", "2");
+	ck_assert_uint_eq(writes_in_flight(), 2);
+	sync_once();
+	ck_told(a, "1 OK\n2 OK \"1\"\n");
+	sync_once();
+	ck_told(a, "3 OK\n");
+	finish();
+}
+
+TEST(test_neither_a_refusal_nor_a_close_overtakes_a_read)
+{
+	begin_with_node();
+	zk_sync(a, "/");
+	zk_send(a, WIRE_OP_SET_DATA, rt_slice_str(""));
+	zk_create(a, "/e", "e", 1);
+	zk_get(a, "/e", false);
+	zk_close(a);
+	inproc_settle(p);
+	ck_told(a, "1 OK \"/\"\n2 MARSHALLING_ERROR\n3 OK \"/e\"\n4 OK \"e\"\n5 OK\nCLOSED\n");
+	finish();
+}
+
+TEST(test_a_session_that_has_moved_gets_no_reply)
+{
+	begin_with_node();
+	struct zk_client *again = zk_new(p, 1);
+	zk_attach(again, a);
+	inproc_io(p, 1);
+	zk_set(a, "/n", "1");
+	zk_get(a, "/n", true);
+	zk_set(a, "/n", "2");
+	ck_assert_uint_eq(writes_in_flight(), 2);
+	inproc_settle(p);
+	ck_told(a, "CLOSED\n");
+	ck_assert(!srv_has_watches(p->shards[0]));
+	zk_free(again);
+	finish();
+}
+
+/* Too many reads, too large replies, and a long listing. */
+TEST(test_huge_reads_hold_up_the_writes_behind_them, .to = 3)
+{
+	begin_with_node();
+	zk_set(b, "/n", big(_i == 1 ? 1000000 : 1));
+	for (uint32_t i = 0; _i == 2 && i <= LIMIT_SLICE_CHILDREN; i++)
+		zk_create(b, "/n/", "", 2);
+	inproc_settle(p);
+
+	const uint32_t counts[] = { LIMIT_DEFERRED_NODES + 1, 5, 1 };
+	zk_set(a, "/", "");
+	for (uint32_t i = 0; i < counts[_i]; i++)
+		(_i == 2 ? zk_children : zk_get)(a, "/n", false);
+	int32_t last = zk_set(a, "/", ""), xid = 0;
+	ck_assert_uint_eq(writes_in_flight(), 1);
+	inproc_settle(p);
+	for (struct zk_reply reply; zk_next(a, &reply);)
+		ck_assert(reply.xid == ++xid && reply.err == ZK_OK);
+	ck_assert_int_eq(xid, last);
+	finish();
+}
+
+/* The names are in the log, but not in the tree yet, when the listings are deferred. */
+TEST(test_a_directory_that_grows_meanwhile_is_listed_up_to_a_bound, .to = 3)
+{
+	enum { NAME_BYTES = 200000, LISTINGS = CAPTURE_BYTES_MAX / NAME_BYTES + 1 };
+	static char path[NAME_BYTES + 4] = "/n/";
+	memset(path + 3, 'x', NAME_BYTES);
+	begin_with_node();
+	struct zk_client *creator = _i == 2 ? a : b;
+	zk_create(creator, path, "", 0);
+	while (inproc_io(p, 1))
+		continue;
+
+	int listings = _i == 0 ? 2 : LISTINGS, listed = 0;
+	zk_set(a, "/", "");
+	for (int i = 0; i < listings; i++)
+		zk_children(a, "/n", false);
+	zk_delete(a, "/none");
+	while (inproc_io(p, 0))
+		continue;
+	inproc_settle(p);
+	for (struct zk_reply reply; zk_next(a, &reply);)
+		listed += reply.op == WIRE_OP_GET_CHILDREN && reply.body.len > NAME_BYTES;
+	ck_assert_int_eq(listed, _i == 1 ? 0 : listings);
+	ck_assert((a->link->conn == NULL) == (_i == 1));
+	finish();
+}
