@@ -10,11 +10,13 @@ from typing import Iterator
 from from_headers import item
 
 TABLE = pathlib.Path(__file__).resolve().parents[1] / "daemon/admin/admin_metrics.c"
+COUNTERS = "daemon/base/counters.def"
 REGION = re.compile(r"^> Described in \[admin_metrics\.c\].*(?:\n> .*)*", re.M)
 FIELD = r'(NULL|(?:"[^"]*"\s*)+)'
 ROW = re.compile(rf"\{{ {FIELD},\s+{FIELD},\s+{FIELD},([^,]*),")
 # The macros that stand for a row's names.
 MACROS = {
+    r'(?s)\w+_COUNTER\(\w+, (.*?)\)\n': r'{ \1, 0, }',
     r'LIMIT\("(\w+)"\)': r'"pando_limit_hits_total{limit=\1}"',
     rf'HANDLED\("(\w+)", \w+, {FIELD}\)': r'"grpc_server_handled_total{grpc_code=\1}", \2, ETCD,',
     rf'TLS_REFUSED\("(\w+)", \w+,\s+{FIELD},\s+{FIELD}\)':
@@ -36,6 +38,8 @@ def string(field: str) -> str:
 
 def blocks() -> Iterator[str]:
     table = TABLE.read_text(encoding="utf-8").partition("metrics[] = {")[2].partition("\n};")[0]
+    counters = (TABLE.parents[2] / COUNTERS).read_text(encoding="utf-8").rpartition("#endif")[2]
+    table = table.replace(f'#include "{COUNTERS}"', counters)
     for macro, row in MACROS.items():
         table = re.sub(macro, row, table)
     rows = [(string(m[1]), string(m[2])) for m in ROW.finditer(table)]

@@ -33,6 +33,7 @@ foreach name : man_names
   endif
 endforeach
 generator_inputs = files('manual.py', 'from_headers.py', 'from_metrics.py', '../daemon/admin/admin_metrics.c',
+  '../daemon/base/counters.def',
   'from_schema.py', '../schema/gen.py', '../schema/keys.def', '../schema/wire.def',
   '../schema/errors.def', run_command('sh', '-c', 'cd "$0" && echo ../*/include/pando/*.h', meson.current_source_dir(),
     check: true).stdout().split())

@@ -14,22 +14,22 @@
 
 /* Counters since the start, and gauges. admin_metrics.c has the metric's name of each. */
 struct admin_counters {
-	uint64_t fsyncs, fsync_us, fsync_us_max, paced_fsyncs;
-	uint64_t log_bytes, log_spares, log_recycled;
+	uint64_t fsyncs, fsync_us, fsync_us_max;
+	uint64_t log_bytes, log_spares;
 	uint64_t state_index, state_bytes, wal_bytes, fold_rows;
 	uint64_t disk_full, disk_free_bytes, disk_reserve_bytes;
-	uint64_t writes_held;
 	uint64_t entry_bytes, entry_bytes_min, entry_bytes_max;
-	uint64_t quotas_passed, quotas_refused, ephemerals_refused, lists_refused;
-	uint64_t late_handshakes, late_replies, connections_refused;
+	uint64_t connections_refused;
 	uint64_t client_bytes, client_limit_bytes, memory_waits, session_limit;
-	uint64_t slow_fsyncs, slow_turns, slow_applies, slow_locks;
-	uint64_t backups, backup_failures, backup_age_ms, backup_command_failed, backup_key_id;
+	uint64_t backup_age_ms, backup_command_failed, backup_key_id;
 	uint64_t history_gap_age_ms, setup_revision;
 	bool has_backup; /* whether backup_age_ms is valid */
 	struct tls_stats client_tls, peer_tls;
 	struct audit_stats audit;
 	struct history_stats history;
+#define SERVER_COUNTER(field, ...) uint64_t field;
+#define DATA_COUNTER SERVER_COUNTER
+#include "daemon/base/counters.def"
 };
 
 enum admin_stage { STAGE_QUEUE, STAGE_LOG_SYNC, STAGE_QUORUM, STAGE_APPLY, STAGES };

@@ -20,6 +20,12 @@ static void post(void *arg, enum data_queue to, struct run_letter *letter)
 
 static void rest(void *arg, int64_t us) { usleep((useconds_t)us); }
 
+static struct run_letter *await_store_letters(void *arg, int64_t until_ms)
+{
+	struct run *r = arg;
+	return mail_wait(&r->store_mail, until_ms);
+}
+
 void disk_init(struct run *r)
 {
 	data_init(&r->data, r->conf, &store_fs_posix,
@@ -27,6 +33,7 @@ void disk_init(struct run *r)
 			.post = post,
 			.step = core_step,
 			.rest = rest,
+			.await_store_letters = await_store_letters,
 			.backup_reply = backup_reply });
 	mail_init(&r->core_mail, NULL, NULL);
 	mail_init(&r->log_mail, NULL, NULL);

@@ -80,11 +80,10 @@ struct run_clients {
 
 /* For monitoring; the data directory has its own. */
 struct run_counters {
-	atomic_ullong late_handshakes, late_replies; /* connections closed for it */
-	atomic_ullong quotas_passed, quotas_refused, ephemerals_refused, lists_refused;
-	atomic_ullong slow_turns, slow_applies, slow_locks;
 	atomic_ullong http_access_refused,
 		http_access_would_refuse; /* the shards count the others */
+#define SERVER_COUNTER(field, ...) atomic_ullong field;
+#include "daemon/base/counters.def"
 };
 
 /* A listening socket for clients. */

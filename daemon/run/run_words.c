@@ -12,10 +12,8 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.fsyncs = atomic_load(&r->data.gauges.fsyncs),
 		.fsync_us = atomic_load(&r->data.gauges.fsync_us),
 		.fsync_us_max = atomic_load(&r->data.gauges.fsync_us_max),
-		.paced_fsyncs = atomic_load(&r->data.gauges.paced_fsyncs),
 		.log_bytes = atomic_load(&r->data.gauges.log_bytes),
 		.log_spares = atomic_load(&r->data.gauges.log_spares),
-		.log_recycled = atomic_load(&r->data.gauges.log_recycled),
 		.state_index = atomic_load(&r->data.gauges.state_index),
 		.state_bytes = atomic_load(&r->data.gauges.state_bytes),
 		.wal_bytes = atomic_load(&r->data.gauges.wal_bytes),
@@ -23,26 +21,16 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.disk_full = atomic_load(&r->data.gauges.disk_full),
 		.disk_free_bytes = atomic_load(&r->data.gauges.disk_free_bytes),
 		.disk_reserve_bytes = atomic_load(&r->data.gauges.disk_reserve_bytes),
-		.writes_held = atomic_load(&r->data.gauges.writes_held),
 		.entry_bytes = atomic_load(&r->data.gauges.entry_bytes),
 		.entry_bytes_min = atomic_load(&r->data.gauges.entry_bytes_min),
 		.entry_bytes_max = atomic_load(&r->data.gauges.entry_bytes_max),
-		.quotas_passed = atomic_load(&r->counters.quotas_passed),
-		.quotas_refused = atomic_load(&r->counters.quotas_refused),
-		.ephemerals_refused = atomic_load(&r->counters.ephemerals_refused),
-		.lists_refused = atomic_load(&r->counters.lists_refused),
-		.late_handshakes = atomic_load(&r->counters.late_handshakes),
-		.late_replies = atomic_load(&r->counters.late_replies),
-		.slow_fsyncs = atomic_load(&r->data.gauges.slow_fsyncs),
-		.slow_turns = atomic_load(&r->counters.slow_turns),
-		.slow_applies = atomic_load(&r->counters.slow_applies),
-		.slow_locks = atomic_load(&r->counters.slow_locks),
-		.backups = atomic_load(&r->data.gauges.backups),
-		.backup_failures = atomic_load(&r->data.gauges.backup_failures),
 		.backup_command_failed = backup_thread_command_failed(r->backups),
 		.backup_key_id = backup_thread_key_id(r->backups),
 		.setup_revision = atomic_load(&r->setup_revision),
 	};
+#define SERVER_COUNTER(field, ...) ret->field = atomic_load(&r->counters.field);
+#define DATA_COUNTER(field, ...) ret->field = atomic_load(&r->data.gauges.field);
+#include "daemon/base/counters.def"
 	audit_thread_stats(r->audit, &ret->audit);
 	ret->history = history_thread_stats(r->history);
 	tls_context_stats(r->tls.clients, &ret->client_tls);

@@ -11,24 +11,26 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 import cgroups
+import crowd
 import disks
 import figures
 import pandotest
 import surroundings
 import wires
 import zkwire
+from ensemble import Ensemble
 from figures import Round
-from load import Group, in_ms
+from load import Group, in_ms, period
 from slow_links import preloaded
 
 CHART_MEMORY, MUCH_MEMORY = 1 << 30, 16 << 30
 ROUND_TRIP_US = 600
 SESSION_MS = 600000  # since these clients send no pings
 DISTURBANCE_PERIOD_S = 5
-BACKUP_PATIENCE_S = 90  # a backup that takes longer counts as failed
+PATIENCE_S = 90  # a backup or a resync that takes longer counts as failed
 
 
 class Trial:
@@ -60,10 +62,15 @@ class Trial:
         """With so many nodes of 1 kB. Returns the load that sets them at random."""
         volume = surroundings.Volume(self.stack)
         self.start(volume.prefix, volume.folder, MUCH_MEMORY, "127.0.0.1", **settings)
+        return self.fill(nodes, [self.server], [volume])
+
+    def fill(self, nodes: int, servers: Iterable[pandotest.Server],
+             volumes: Iterable[surroundings.Volume]) -> tuple[object, ...]:
         load = ("set", "--nodes", nodes, "--size", 1000)
         self.bench(*load, "--keep", "--count", 1000, "--warmup", 0)
-        figures.settle([self.server], 60, 2)
-        volume.limit()
+        figures.settle(servers, 60, 2)
+        for volume in volumes:
+            volume.limit()
         return (*load, "--kept")
 
     def group(self) -> Group:
@@ -176,6 +183,31 @@ def herd(trial: Trial) -> Round:
     return asyncio.run(stampede(trial, [Reader(trial, paths, size) for _ in range(1000)], Reader.reconnect))
 
 
+def bystander(trial: Trial) -> Round:
+    """The bystander is on the server's host, so that only the server can hold it up."""
+    def read_until_served() -> list[float]:
+        delays = []
+        while not served.wait(0.02):
+            begun = time.monotonic()
+            other.must("get", "/small")
+            delays.append(1000 * (time.monotonic() - begun))
+        return delays
+    network = trial.stack.enter_context(contextlib.closing(wires.Wires()))
+    network.join(surroundings.FAR)
+    crowd.narrow_wire(surroundings.FAR, 400)
+    trial.start(host=wires.host(wires.HERE))
+    other, served = trial.stack.enter_context(trial.server.client(timeout=SESSION_MS)), threading.Event()
+    other.must("create", "/small", os.urandom(20000))
+    other.must("create", "/large", os.urandom(900000))
+    with network.inside(surroundings.FAR):
+        readers = [trial.stack.enter_context(trial.server.client(timeout=SESSION_MS)) for _ in range(800)]
+    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
+        delays = pool.submit(read_until_served)
+        stack.callback(served.set)
+        crowd.call_together({reader: reader.encode("get", "/large") for reader in readers})
+    return {"longest": max(delays.result())}
+
+
 def large_sets(trial: Trial) -> Round:
     trial.start_behind_link("10gbit")  # a slower link would be the limit itself
     return trial.bench("set", "--connections", 1, "--in-flight", 1, "--nodes", 1, "--size", 900000, "--values", "json",
@@ -220,7 +252,7 @@ def backup(trial: Trial) -> Round:
     load = (*trial.start_on_volume(400000), "--rate", 2000)
     found = {"p99": trial.bench(*load, "--seconds", 6 * trial.seconds)["p99"]}
     trial.keep_running(*load)
-    command = ["timeout", str(BACKUP_PATIENCE_S), *trial.command("backup", "-")]
+    command = ["timeout", str(PATIENCE_S), *trial.command("backup", "-")]
     begun = time.monotonic()
     with subprocess.Popen(command, stdout=subprocess.PIPE, bufsize=0) as process:
         assert process.stdout is not None
@@ -229,6 +261,34 @@ def backup(trial: Trial) -> Round:
     if process.returncode == 0:
         found["backup_s"] = time.monotonic() - begun
     return {**found, "failures": process.returncode != 0}
+
+
+def light_backup(trial: Trial) -> Round:
+    trial.start_on_volume(400000)
+    with trial.group().running("probe") as probe:
+        period(probe)
+        begun = time.monotonic()
+        subprocess.run(trial.command("backup", "-"), stdout=subprocess.DEVNULL, check=True)
+        return {"backup_s": time.monotonic() - begun, "p99": in_ms(period(probe))["p99"]}
+
+
+def resync(trial: Trial) -> Round:
+    volumes = {number: surroundings.Volume(trial.stack) for number in (1, 2, 3)}
+    members = trial.stack.enter_context(Ensemble(pandotest.Pandod, 3, {**figures.USUAL, "logRetainBytes": 0}, False,
+                                                 {number: volume.folder for number, volume in volumes.items()}))
+    members.prefix = lambda number: volumes[number].prefix
+    members.use_release(trial.pandod)
+    trial.server = members.mend()
+    empty = members.others(trial.server)[0]
+    empty.kill9()
+    empty.wipe()
+    trial.keep_running(*trial.fill(400000, members, volumes.values()), "--rate", 2000)
+    time.sleep(trial.seconds)
+    begun = time.monotonic()
+    with contextlib.suppress(TimeoutError):
+        pandotest.wait_until(empty.start().mode, "the resync", PATIENCE_S, pause=0.2)
+        return {"resync_s": time.monotonic() - begun, "failures": 0}
+    return {"failures": 1}
 
 
 def low_space(trial: Trial) -> Round:
@@ -257,9 +317,12 @@ DAYS = {
     "watchers": Day("300 watchers read a changed node of 600 kB", watchers),
     "herd": Day("1,000 clients reconnect, and read 200 kB each", herd),
     "large-sets": Day("One client sets 900 kB", large_sets),
+    "bystander": Day("A client reads 20 kB while 800 read 900 kB over 400 Mbit/s", bystander, 1),
     "neighbour": Day("Four writers; a neighbour syncs 160 MB every 5 s", neighbour),
     "hiccups": Day("Lock hand-offs among 8; five syncs of 30 ms every 5 s", hiccups),
     "stop": Day("SIGTERM after a run of 500 sets/s", stop, 1),
     "backup": Day("A backup after a run of 2,000 sets/s", backup, 1),
+    "light-backup": Day("A backup beside one writer", light_backup, 1),
+    "resync": Day("An empty member joins during 2,000 sets/s", resync, 1),
     "low-space": Day("`pando undo` after free space has dropped to 170 MiB", low_space, 1),
 }

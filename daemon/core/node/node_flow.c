@@ -105,16 +105,10 @@ static bool fold_is_full(const struct flow *c, const struct flow_dirty *d)
 	       d->changes >= flow_changes_max(&c->limits, d->stored_nodes) / 2;
 }
 
-static int64_t next_cut_ms(const struct flow *c)
-{
-	return c->cut_due_ms != 0 && c->cut_due_ms < c->gap_ends_ms ? c->gap_ends_ms
-								    : c->cut_due_ms;
-}
-
 bool flow_cut(
 	struct flow *c, const struct flow_dirty *d, bool now, int64_t now_ms, bool *ret_checkpoint)
 {
-	if (!d->any || (!now && now_ms < next_cut_ms(c) && !fold_is_full(c, d)))
+	if (!d->any || (!now && now_ms < c->cut_due_ms && !fold_is_full(c, d)))
 		return false;
 	struct flush_size size = size_of(d);
 	bool is_awaited = now || c->cut_due_ms == 0;
@@ -144,11 +138,6 @@ void flow_write_ends(struct flow *c, bool checkpointed, uint64_t log_bytes, int6
 	c->slice_period_us = 0;
 	if (checkpointed)
 		c->let_go_bytes = log_bytes;
-}
-
-void flow_leave_gap(struct flow *c, int64_t now_ms)
-{
-	c->gap_ends_ms = now_ms + c->last_write_ms / 4;
 }
 
 /* ---- when to throttle ---- */
@@ -260,7 +249,7 @@ const char *flow_entries_wait_for(const struct node_status *st)
 int64_t flow_wake_at_ms(const struct flow *c, int64_t now_ms)
 {
 	bool ends_spreading = c->slice_period_us != 0 && now_ms < c->cut_due_ms;
-	int64_t ms = c->writing && !ends_spreading ? INT64_MAX : next_cut_ms(c);
+	int64_t ms = c->writing && !ends_spreading ? INT64_MAX : c->cut_due_ms;
 	return c->holds && now_ms + BRAKE_STEP_MS < ms ? now_ms + BRAKE_STEP_MS : ms;
 }
 

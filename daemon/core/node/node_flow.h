@@ -48,7 +48,6 @@ struct flow {
 	int64_t writing_since_ms;
 	int64_t last_write_ms;   /* that the cut before took */
 	int64_t cut_due_ms;      /* when what has been folded must go; INT64_MAX for nothing */
-	int64_t gap_ends_ms;     /* flow_leave_gap */
 	int64_t dirty_since_ms;  /* when the fold got its first change */
 	uint64_t looked_changes; /* that it had when cut_due_ms was set */
 	int64_t slice_period_us; /* of the last cut, until it is written; 0: it is not spread out */
@@ -83,9 +82,6 @@ bool flow_cut(
 void flow_write_begins(struct flow *c, uint64_t changes, int64_t now_ms);
 /* It is written. checkpointed: durably too, and with it the first log_bytes of log. */
 void flow_write_ends(struct flow *c, bool checkpointed, uint64_t log_bytes, int64_t now_ms);
-/* After that, if a backup is reading the file: unless it is awaited or full, the next cut waits for a quarter of the
- * time that this one took. Between flushes without a gap, a backup would get only one part. */
-void flow_leave_gap(struct flow *c, int64_t now_ms);
 
 /* ---- when to throttle ---- */
 

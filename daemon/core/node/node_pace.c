@@ -79,6 +79,13 @@ int64_t pace_slice_period_us(const struct flush_size *size, int64_t collected_ms
 	return (int64_t)min_u64(spread_us / max_u64(slices, 1), SLICE_PERIOD_MAX_US);
 }
 
+/* A large file's flushes are frequent, and each is paced as if it ended with a checkpoint. One checkpoint for several
+ * of them would overrun that plan, and be hurried. */
+uint64_t pace_checkpoint_bytes(uint64_t file_bytes)
+{
+	return file_bytes > DEFERRED_FILE_MAX_BYTES ? 1u << 20 : 8u << 20;
+}
+
 static void end_window(struct sync_pacer *p, int64_t now_us)
 {
 	int64_t window_us = now_us - p->window_began_us, granted_us = window_us / p->syncs;

@@ -22,6 +22,8 @@ int64_t pace_flush_delay_ms(const struct flush_size *size);
 /* The time from one slice of that flush to the next, if its changes took collected_ms to arrive. At this pace it ends
  * before as many have arrived again. */
 int64_t pace_slice_period_us(const struct flush_size *size, int64_t collected_ms);
+/* The bytes in the WAL that call for a checkpoint. */
+uint64_t pace_checkpoint_bytes(uint64_t file_bytes);
 
 /* ---- Syncs of the log ---- */
 

@@ -45,6 +45,8 @@ struct data_hooks {
 	void (*step)(void *arg, const struct node_event *ev);
 	/* Sleeps between two of the store worker's slices, or of the log's syncs; NULL: it never does. */
 	void (*rest)(void *arg, int64_t us);
+	/* The store worker's new messages, in the middle of its turn. Waits for one until that time; may be NULL. */
+	struct run_letter *(*await_store_letters)(void *arg, int64_t until_ms);
 	/* Takes the answer to a CORE_BACKUP, from the store worker; NULL where there are none. */
 	void (*backup_reply)(void *arg, struct backup_message *m);
 };
@@ -84,16 +86,15 @@ struct data_gauges {
 	/* On a full disk: the state file will reach this entry even if the log takes no more. */
 	atomic_ullong flushable_index;
 	atomic_ullong fold_rows, fold_bytes;
-	atomic_ullong writes_held; /* times that all writes had to wait for the disk */
 	atomic_ullong entry_bytes, entry_bytes_min,
 		entry_bytes_max; /* of entries; all 0 before the first */
 
 	/* Written by the log worker. */
 	atomic_ullong log_first; /* the log has all entries from this one on; 0: not known yet */
 	atomic_ullong log_oldest_end; /* store_log_status.oldest_end_index */
-	atomic_ullong log_bytes, log_spares, log_recycled;
+	atomic_ullong log_bytes, log_spares;
 	atomic_ullong pending_log_bytes_max; /* that the disk has space for; 0: not known yet */
-	atomic_ullong fsyncs, fsync_us, fsync_us_max, slow_fsyncs, paced_fsyncs;
+	atomic_ullong fsyncs, fsync_us, fsync_us_max;
 	struct histogram fsync_durations;
 
 	/* Written by the store worker; the first two by the core as well. */
@@ -102,13 +103,15 @@ struct data_gauges {
 	atomic_ullong wal_pending; /* written to the state file's WAL, not yet to the file */
 	atomic_ullong free_pages;  /* bytes in the state file for new rows */
 	atomic_ullong state_bytes, wal_bytes;
-	atomic_ullong backups, backup_failures;
 	atomic_llong backup_wall_ms; /* when the last completed backup began; 0: none is known */
 	atomic_ullong disk_free_bytes, disk_reserve_bytes;
 	atomic_ullong wanted_bytes; /* these two: see store_ask_for_room */
 	atomic_llong wanted_until_ms;
 	atomic_bool space_is_low;    /* space_shares.is_low */
 	atomic_llong short_since_ms; /* when the reserve was touched; 0 while it is free */
+
+#define DATA_COUNTER(field, ...) atomic_ullong field;
+#include "daemon/base/counters.def"
 };
 
 struct data {
@@ -143,7 +146,7 @@ struct data {
 	struct store_db *db;
 	int64_t store_rested_us; /* when it last did */
 	int64_t slice_began_us;  /* of the bytes that it is writing */
-	bool store_has_backups;  /* whose next parts wait while that thread flushes */
+	struct store_worker *flusher; /* that worker, while it may read copies between slices */
 
 	struct data_gauges gauges;
 };

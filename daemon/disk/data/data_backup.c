@@ -11,10 +11,6 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
-/* The time for each part while the log is being written, which leaves the CPUs and the disk to writers. It is an
- * average: a backup that has waited for a flush catches up. */
-#define YIELD_MS 40
-
 struct transfer {
 	struct rt_list link;
 	struct backup_client client;
@@ -23,9 +19,7 @@ struct transfer {
 	struct backup_origin origin;
 	struct backup_position at;
 	int64_t next_part;
-	int64_t due_ms; /* when the request may be served; without one, when the client is given up */
-	int64_t scheduled_ms; /* of the last part, at one per YIELD_MS */
-	uint64_t fsyncs;      /* of the log, at the last answer */
+	int64_t due_ms; /* when the client is given up; 0 while there is a request */
 };
 
 struct data_backups {
@@ -94,7 +88,6 @@ static void answer(struct data *r, struct transfer *t)
 	t->request = NULL;
 	t->next_part++;
 	t->due_ms = t->copy != NULL ? run_now_ms() + r->conf->backup_idle_timeout_ms : INT64_MAX;
-	t->fsyncs = atomic_load(&r->gauges.fsyncs);
 	reply(r, request, ZK_OK);
 }
 
@@ -112,7 +105,6 @@ static int serve_header(struct data *r, struct transfer *t, struct rt_err *ret_e
 	if (rc != 0)
 		return rc;
 	store_copy_status(t->copy, &st);
-	t->scheduled_ms = run_now_ms();
 	t->origin = (struct backup_origin){ .server_id = (uint32_t)r->conf->server_id,
 		.zxid = st.index,
 		.time_ms = run_wall_ms(),
@@ -198,10 +190,8 @@ void backups_request(struct data_backups *b, struct backup_message *m)
 	} else if (t == NULL) {
 		reply(r, m, ZK_BAD_ARGUMENTS);
 	} else {
-		bool yields = t->copy != NULL && atomic_load(&r->gauges.fsyncs) != t->fsyncs;
 		t->request = m;
-		t->scheduled_ms += yields ? YIELD_MS : 0;
-		t->due_ms = t->scheduled_ms;
+		t->due_ms = 0;
 	}
 }
 
@@ -246,6 +236,19 @@ static void serve(struct data *r, struct transfer *t)
 		fail(r, t, ZK_SYSTEM_ERROR, err.text);
 }
 
+bool backups_continue(struct data_backups *b)
+{
+	bool served = false;
+	rt_list_each (&b->transfers, link, next) {
+		struct transfer *t = transfer_of(link);
+		if (t->request != NULL && t->next_part > 0) {
+			serve(b->data, t);
+			served = true;
+		}
+	}
+	return served;
+}
+
 int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_err)
 {
 	struct data *r = b->data;
@@ -257,8 +260,7 @@ int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_e
 	rt_list_each (&b->transfers, link, next) {
 		struct transfer *t = transfer_of(link);
 		/* A request may have arrived during a long flush: its client is not the one that stalled. */
-		int64_t now_ms = t->request != NULL ? run_now_ms() : polled_ms;
-		if (now_ms >= t->due_ms && !awaits_flush(r, t))
+		if (polled_ms >= t->due_ms && !awaits_flush(r, t))
 			serve(r, t);
 	}
 	const struct rt_err *fatal = store_db_error(r->db);

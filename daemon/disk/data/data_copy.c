@@ -188,13 +188,19 @@ static void tell_no_piece(struct run_copy *c, uint32_t peer)
 	data_post(c->data, DATA_TO_CORE, &p->letter);
 }
 
+bool copy_is_open(const struct run_copy *c) { return c->copy != NULL; }
+
+bool copy_can_serve(const struct run_copy *c, const struct raft_want *q)
+{
+	return c->copy != NULL && (q->transfer == c->transfer || copy_is_fresh(c, q));
+}
+
 int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
 	int64_t now_ms = run_now_ms();
 	struct rt_err err;
 	int rc = 0;
-	bool known = c->copy != NULL && q->transfer == c->transfer;
-	if (c->copy != NULL && !known && !copy_is_fresh(c, q)) {
+	if (c->copy != NULL && !copy_can_serve(c, q)) {
 		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
 			tell_no_piece(c, q->peer);
 			return 0;

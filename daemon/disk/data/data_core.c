@@ -32,7 +32,6 @@ struct data_core {
 	uint64_t posted_index;       /* of the last cut that went to the store thread */
 	uint64_t flushed_index;      /* of the last one that came back */
 	int64_t taps_due_ms;         /* when to ask the taps again about `held`; 0 for never */
-	bool backup_reads;           /* a part was asked for since the last flush ended */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	bool unconfirmed;            /* as the node last said */
 	struct say_limiter hold;
@@ -208,9 +207,6 @@ static void stored(struct data_core *c, const struct store_write *w)
 	struct data *r = c->data;
 	bool checkpointed = w->checkpointed_index >= (uint64_t)store_cut_mark(w->cut)->zxid;
 	flow_write_ends(&c->flow, checkpointed, w->log_bytes, run_now_ms());
-	if (c->backup_reads)
-		flow_leave_gap(&c->flow, run_now_ms());
-	c->backup_reads = false;
 	if (checkpointed) {
 		c->earlier_peak_bytes = c->peak_bytes;
 		c->peak_bytes = 0;
@@ -248,10 +244,10 @@ static void installed(struct data_core *c, struct core_installed *i)
 static void forward_backup(struct data_core *c, struct backup_message *m)
 {
 	uint64_t applied = node_applied_index(c->data->node);
-	if (m->part == 0) /* there is no state file before the first entry */
+	if (m->part == 0) { /* there is no state file before the first entry */
 		m->index = c->backup_index = c->awaited_index = applied > 0 ? applied : 1;
-	flow_end_spreading(&c->flow);
-	c->backup_reads = true;
+		flow_end_spreading(&c->flow);
+	}
 	m->letter.kind = STORE_BACKUP;
 	data_post(c->data, DATA_TO_STORE, &m->letter);
 }

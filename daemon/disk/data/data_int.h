@@ -86,6 +86,8 @@ void backups_request(struct data_backups *b, struct backup_message *m);
 /* Serves what is due; returns as a worker's turn. Call it after every flush, and at backups_wake_at_ms.
  * polled_ms: when the thread last took its messages. */
 int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_err);
+/* Serves only the backups that have begun, which is safe in the middle of a flush. False if none had a request. */
+bool backups_continue(struct data_backups *b);
 int64_t backups_wake_at_ms(const struct data_backups *b);
 /* Whether any is reading the state file. */
 bool backups_are_reading(const struct data_backups *b);
@@ -99,6 +101,9 @@ struct run_copy *copy_new(struct data *r, struct data_backups *backups);
 void copy_free(struct run_copy *c);
 /* Answers with CORE_PIECE. */
 int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err);
+bool copy_is_open(const struct run_copy *c);
+/* Whether the open copy will do for that request, so that copy_want only reads it. */
+bool copy_can_serve(const struct run_copy *c, const struct raft_want *q);
 /* PANDO_ENOSPC is no failure: the piece will come again, and should not at once. */
 int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err);
 int copy_load(struct run_copy *c, const struct store_load *order, struct rt_err *ret_err);

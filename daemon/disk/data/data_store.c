@@ -7,16 +7,18 @@
 #include "daemon/disk/data/data_int.h"
 
 #include "daemon/base/minmax.h"
+#include "daemon/core/node/node_pace.h"
 #include "schema/runtime/rt_mem.h"
 
-#define CHECKPOINT_WAL_BYTES (8u << 20) /* that wait in the WAL */
 #define SHRUNK_BYTES (512u << 10)
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
+#define NEXT_REQUEST_US 20000 /* that a flush waits for a reader which has just been served */
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
  * that goes back to the kernel: sooner, the next one would ask for it again. */
 #define BURST_ROWS 1000u
+#define BURST_BYTES (8u << 20)
 #define REST_INTERVALS 30 /* of stateIntervalMs */
 
 struct store_worker {
@@ -138,7 +140,7 @@ static bool try_again(struct store_worker *t, int rc, const char *what, struct r
 
 static void note_burst(struct store_worker *t, const struct store_cut *cut)
 {
-	if (store_cut_rows(cut) < BURST_ROWS && store_cut_bytes(cut) < CHECKPOINT_WAL_BYTES)
+	if (store_cut_rows(cut) < BURST_ROWS && store_cut_bytes(cut) < BURST_BYTES)
 		return;
 	if (t->rest_due_ms == INT64_MAX)
 		heap_work();
@@ -239,7 +241,8 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	/* only a checkpoint truncates the file */
 	bool shrunk = t->checkpointed_bytes > st.file_bytes + st.file_bytes / 16 + SHRUNK_BYTES;
 	/* little at a time, so that a checkpoint is never long */
-	if (w->checkpoint || shrunk || st.wal_pending_bytes > CHECKPOINT_WAL_BYTES ||
+	if (w->checkpoint || shrunk ||
+		st.wal_pending_bytes > pace_checkpoint_bytes(st.file_bytes) ||
 		st.checkpointed_index == 0 || atomic_load(&r->gauges.disk_full))
 		checkpoint(t, atomic_load(&r->gauges.disk_full) ||
 				      wal_is_too_large(r, st.wal_pending_bytes));
@@ -278,6 +281,58 @@ static void rest_for(struct data *r, int64_t us)
 	r->store_rested_us = run_now_us();
 }
 
+static void receive(struct store_worker *t, struct run_letter *letters)
+{
+	for (struct run_letter *next; letters != NULL; letters = next) {
+		next = letters->next;
+		backlog_add(&t->letters, letters);
+	}
+}
+
+/* Serves the requests that only read an open copy. The other letters keep their order. False if there were none. */
+static bool serve_readers(struct store_worker *t)
+{
+	struct data_backlog waiting = t->letters;
+	t->letters = (struct data_backlog){ 0 };
+	bool served = false, in_order = true;
+	while (waiting.first != NULL) {
+		struct run_letter *letter = backlog_take(&waiting);
+		if (letter->kind == STORE_WANT)
+			in_order &= copy_can_serve(t->copy, &((struct store_want *)letter)->want);
+		if (letter->kind == STORE_BACKUP) {
+			backups_request(t->backups, (struct backup_message *)letter);
+		} else if (letter->kind == STORE_WANT && in_order) {
+			t->data->store_rested_us = run_now_us();
+			(void)copy_want(t->copy, &((struct store_want *)letter)->want, &t->failure);
+			rt_free(letter);
+			served = true;
+		} else {
+			backlog_add(&t->letters, letter);
+		}
+	}
+	return backups_continue(t->backups) || served;
+}
+
+/* Under scattered writes one flush follows another, so snapshots and backups are read between its slices: during the
+ * rest, and while their readers keep asking, for as long as the slice took. A copy does not depend on SQLite's
+ * transaction, since each page is put aside before it is overwritten. */
+static void rest_with_readers(struct store_worker *t, int64_t rest_us, int64_t worked_us)
+{
+	struct data *r = t->data;
+	int64_t began_us = run_now_us(), end_us = began_us + rest_us;
+	r->flusher = NULL; /* copy_want paces itself too */
+	for (int64_t until_ms = 0;; until_ms = end_us / 1000 + 1) {
+		if (r->hooks.await_store_letters != NULL)
+			receive(t, r->hooks.await_store_letters(r->hooks.arg, until_ms));
+		if (serve_readers(t))
+			end_us = max_i64(end_us, min_i64(run_now_us() + NEXT_REQUEST_US, began_us + worked_us));
+		if (run_now_us() >= end_us || r->hooks.await_store_letters == NULL)
+			break;
+	}
+	r->flusher = t;
+	r->store_rested_us = run_now_us();
+}
+
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
 	struct data *r = arg;
@@ -287,17 +342,18 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 	/* on a full disk, refused writes are waiting for this work */
 	bool is_awaited = atomic_load(&r->gauges.disk_full) || atomic_load(&r->gauges.stopping);
 	uint32_t behind = is_awaited ? BEHIND_FULL : atomic_load(&r->gauges.behind);
-	if (r->store_has_backups && behind < BEHIND_LATE)
-		behind = BEHIND_LATE;
 	int64_t now_us = run_now_us();
 	struct flow_rest rest = flow_rest(now_us - r->store_rested_us, behind);
 	int64_t early_us = r->slice_began_us + atomic_load(&r->gauges.slice_period_us) - now_us;
 	/* This thread would not look at the free space again until the flush has ended. */
-	if (bytes > 0 && early_us > rest.rest_us && !r->store_has_backups &&
-		!data_space_shares(r).is_low)
-		rest_for(r, early_us);
-	else if (rest.due)
-		rest_for(r, rest.rest_us);
+	bool is_early = bytes > 0 && early_us > rest.rest_us && !data_space_shares(r).is_low;
+	int64_t rest_us = is_early ? early_us : rest.rest_us;
+	struct store_worker *t = r->flusher;
+	if (t != NULL && !is_awaited && (bytes > 0 || rest.due) &&
+		(copy_is_open(t->copy) || backups_are_reading(t->backups)))
+		rest_with_readers(t, rest_us, now_us - r->store_rested_us);
+	else if (is_early || rest.due)
+		rest_for(r, rest_us);
 	if (bytes > 0)
 		r->slice_began_us = run_now_us();
 	return rest.slices;
@@ -333,9 +389,13 @@ static void take_piece(struct store_worker *t, const struct store_arrival *a)
 static void read_letter(struct store_worker *t)
 {
 	struct run_letter *letter = t->letters.first;
+	bool is_written;
 	switch ((enum store_letter_kind)letter->kind) {
 	case STORE_WRITE:
-		if (!write_cut(t, (struct store_write *)letter) || t->failure.code != 0) {
+		t->data->flusher = t;
+		is_written = write_cut(t, (struct store_write *)letter);
+		t->data->flusher = NULL;
+		if (!is_written || t->failure.code != 0) {
 			t->retry_ms = run_now_ms() + RETRY_MS;
 			return;
 		}
@@ -428,13 +488,9 @@ void store_worker_free(struct store_worker *t)
 int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct rt_err *ret_err)
 {
 	ASSERT(t->failure.code == 0 && !t->stopping);
-	for (struct run_letter *next; letters != NULL; letters = next) {
-		next = letters->next;
-		backlog_add(&t->letters, letters);
-	}
+	receive(t, letters);
 	t->turn_began_ms = run_now_ms();
 	t->data->store_rested_us = run_now_us();
-	t->data->store_has_backups = backups_are_reading(t->backups);
 	watch_room(t); /* a server that starts on a full disk must know before any long job */
 	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
 		read_letter(t);

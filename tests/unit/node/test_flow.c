@@ -200,18 +200,6 @@ TEST(test_a_flush_speeds_up_when_it_holds_up_the_next)
 	ck_assert(!judge(&many, 0, 1000).nears_limits); /* so it still waits for the history */
 }
 
-TEST(test_a_backup_gets_a_gap_between_flushes_unless_a_member_waits)
-{
-	flow_write_begins(&flow, 1, 0);
-	flow_look(&flow, &one_row, 0);
-	flow_write_ends(&flow, true, 0, 4000);
-	flow_leave_gap(&flow, 4000);
-	ck_assert(!flushes(&one_row, 4000));
-	ck_assert_int_eq(flow_wake_at_ms(&flow, 4000), 5000);
-	flow_wanted(&flow);
-	ck_assert(flushes(&one_row, 4001));
-}
-
 TEST(test_low_space_ends_the_deferral_at_once)
 {
 	struct flow_dirty first = scattered(0), later = scattered(2000);

@@ -25,6 +25,7 @@ static int64_t now_ms;
 /* What the core has been told. */
 static uint64_t durable_write;
 static int full_at_first_reply; /* -1 before there is one */
+static int pieces, pieces_before_flush_ended;
 
 /* These replace os_clock.c. */
 int64_t run_now_ms(void) { return now_ms; }
@@ -37,6 +38,10 @@ static void post(void *arg, enum data_queue to, struct run_letter *letter)
 		full_at_first_reply = atomic_load(&data.gauges.disk_full);
 	if (to == DATA_TO_CORE && letter->kind == CORE_DURABLE)
 		durable_write = ((struct core_durable *)letter)->write;
+	if (to == DATA_TO_CORE && letter->kind == CORE_PIECE)
+		pieces += ((struct core_piece *)letter)->piece.bytes.len > 0;
+	if (to == DATA_TO_CORE && letter->kind == CORE_STORED)
+		pieces_before_flush_ended = pieces;
 	letter->next = NULL;
 	data_letters_free(to, letter);
 }
@@ -204,4 +209,25 @@ TEST(test_a_flush_waits_only_for_its_share_of_a_merge)
 	ck_assert_uint_eq(st.written_index, 3);
 	ck_assert(store_db_is_staged(data.db));
 	ck_assert_uint_ge(st.rows_merged, 2000);
+}
+
+static struct run_letter *request_for_a_piece(void)
+{
+	struct store_want *want = rt_calloc(1, sizeof *want);
+	*want = (struct store_want){ .letter.kind = STORE_WANT,
+		.want = { .peer = 2, .index = 1, .bytes = 4096 } };
+	return &want->letter;
+}
+
+TEST(test_an_open_snapshot_is_read_in_the_middle_of_a_flush)
+{
+	pieces = 0;
+	flush(batch_of(1, CHANGE_CREATED, 2000));
+	OK(store_worker_turn(store_worker, request_for_a_piece(), &err));
+	struct store_write *w = rt_calloc(1, sizeof *w);
+	*w = (struct store_write){ .letter = { .kind = STORE_WRITE, .next = request_for_a_piece() },
+		.cut = batch_of(2, CHANGE_DELETED, 2000),
+		.live_bytes = 1 };
+	OK(store_worker_turn(store_worker, &w->letter, &err));
+	ck_assert_int_eq(pieces_before_flush_ended, 2);
 }
