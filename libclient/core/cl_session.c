@@ -21,6 +21,9 @@ void session_tell(struct cl *cl, enum pando_state state)
 
 /* --- which server, and when */
 
+/* While the lease runs: the time for an address that refuses, and the most for one that is silent. */
+enum { HURRIED_MS = 200, HURRIED_OPENING_MAX_MS = 800 };
+
 /* 100 ms, doubled each round, up to 5 s; half of it by chance. */
 static int64_t backoff_ms(struct cl *cl, uint32_t rounds)
 {
@@ -40,6 +43,18 @@ static bool must_redraw(const struct cl *cl)
 	return may_be_balanced(cl) && cl->lease.fell_silent && cl->until_ms > cl->now_ms;
 }
 
+/* A holder must stop in the last third of its lease. So from well before that until the lease ends, attempts follow
+ * each other closely. At other times a crowd of clients leaves the members in peace. */
+static int64_t limit_pause_ms(struct cl *cl, int64_t pause_ms)
+{
+	int64_t left_ms = cl->until_ms - cl->now_ms;
+	if (left_ms <= 0 || pause_ms == 0)
+		return pause_ms;
+	int64_t period_ms = HURRIED_MS - (int64_t)rt_rand_below(&cl->rand, HURRIED_MS / 4);
+	int64_t hurry_ms = lease_length_ms(cl) / 3 + HURRIED_OPENING_MAX_MS * (int64_t)cl->config.servers;
+	return least(pause_ms, most(cl->attempt_since_ms + period_ms - cl->now_ms, left_ms - hurry_ms));
+}
+
 static void attempt_next(struct cl *cl)
 {
 	bool all_failed = cl->failures > cl->config.servers;
@@ -48,7 +63,7 @@ static void attempt_next(struct cl *cl)
 		pause = least(pause, most(cl->phase_until_ms - cl->now_ms, 0));
 	cl->failures++;
 	cl->phase = CL_PAUSE;
-	cl->pause_until_ms = cl->now_ms + pause;
+	cl->pause_until_ms = cl->now_ms + most(limit_pause_ms(cl, pause), 0);
 }
 
 void session_shuffle(struct cl *cl)
@@ -74,6 +89,8 @@ static int64_t attempt_ms(const struct cl *cl)
 		ms = least(ms, cl->config.connect_timeout_ms / (int64_t)servers);
 	int64_t min_ms = cl->told_session != 0 ? USUAL_MIN_MS : MIN_MS;
 	ms = (ms < min_ms ? min_ms : ms) * (1 + cl->failures / servers);
+	if (cl->until_ms > cl->now_ms && !may_be_balanced(cl)) /* quick refusals say nothing of slowness */
+		ms = least(ms, most((cl->until_ms - cl->now_ms) / 2, USUAL_MIN_MS + 2 * cl->handshake_ms));
 	return least(lease_limit_handshake_ms(cl, ms), MAX_MS);
 }
 
@@ -88,6 +105,11 @@ static void set_attempt_deadline(struct cl *cl)
 		ms = least(ms, most(REDRAW_MIN_MS + 3 * cl->opening_ms + write_ms, spent_ms / 4));
 	else if (may_be_balanced(cl) && cl->phase == CL_OPENING)
 		ms = least(ms, most(OPENING_MIN_MS + cl->opening_ms, spent_ms));
+	/* A host that is switched off must not use up the lease. A distant one gets its time in a later round. */
+	int64_t round = least((most(cl->failures, 1) - 1) / cl->config.servers, 2);
+	_Static_assert(HURRIED_MS << 2 == HURRIED_OPENING_MAX_MS, "the third round has the most");
+	if (cl->phase == CL_OPENING && cl->until_ms > cl->now_ms)
+		ms = least(ms, (HURRIED_MS << round) + 2 * cl->opening_ms);
 	cl->phase_until_ms = cl->attempt_since_ms + ms;
 }
 
@@ -130,8 +152,7 @@ void cl_opened(struct cl *cl, int64_t now_ms)
 		return;
 	cl->phase = CL_SHAKING;
 	cl->opening_ms = now_ms - cl->attempt_since_ms;
-	if (may_be_balanced(cl))
-		set_attempt_deadline(cl);
+	set_attempt_deadline(cl);
 	cl->spoke_ms = cl->heard_ms = now_ms;
 	/* a session that only a read-only server has seen means nothing to others */
 	bool attach = cl->session_id != 0 && cl->writable_once;
@@ -460,6 +481,7 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 	       (bits & WIRE_FEATURE_GRACE ? PANDO_GRACE : 0u) |
 	       (bits & WIRE_FEATURE_HISTORY ? PANDO_HISTORY : 0u) |
 	       (bits & WIRE_FEATURE_AMEND ? PANDO_AMEND : 0u) |
+	       (bits & WIRE_FEATURE_MIXED_PIPELINES ? PANDO_MIXED_PIPELINES : 0u) |
 	       (bits & WIRE_FEATURE_ROLE_RANGES ? PANDO_ROLE_RANGES : 0u) |
 	       (bits & WIRE_FEATURE_COMMANDS ? PANDO_COMMANDS : 0u) |
 	       (bits & WIRE_FEATURE_KEYSPACES ? PANDO_KEYSPACES : 0u);

@@ -18,13 +18,9 @@ int lp_look_up(const char *host, const char *port, bool numeric, struct lp_addre
 	uint32_t *ret_count)
 {
 	struct addrinfo hints = { .ai_socktype = SOCK_STREAM,
-		.ai_flags = numeric ? AI_NUMERICHOST : AI_ADDRCONFIG };
+		.ai_flags = numeric ? AI_NUMERICHOST : 0 };
 	struct addrinfo *list;
 	int err = getaddrinfo(host, port, &hints, &list);
-	if (err == EAI_NONAME && !numeric) { /* only loopback addresses: AI_ADDRCONFIG hides them */
-		hints.ai_flags = 0;
-		err = getaddrinfo(host, port, &hints, &list);
-	}
 	if (err != 0)
 		return err;
 	uint32_t n = 0;

@@ -1,5 +1,6 @@
 /* The addresses of the servers' names. To the state machine each address is a server, numbered through all names in
  * order. A name that has none yet counts as one. */
+#include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -83,6 +84,21 @@ static void take_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
 		slots_before(lp, lp->server) + lp->address, lp_now_ms());
 }
 
+/* Addresses outlast a name that is gone for as long as one of them answers, since name servers can be wrong. */
+static void forget_dead_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
+{
+	for (uint32_t i = 0; i < s->addresses; i++)
+		if (s->address[i].failure != LP_UNREACHABLE)
+			return;
+	bool renumbers = s->addresses > 1;
+	s->addresses = 0;
+	if (s == &lp->servers[lp->server])
+		lp->address = 0;
+	if (renumbers)
+		cl_set_servers(cl, slots_before(lp, lp->servers_count),
+			slots_before(lp, lp->server) + lp->address, lp_now_ms());
+}
+
 void lp_names_follow(struct lp *lp, struct cl *cl)
 {
 	for (uint32_t i = 0; i < lp->servers_count; i++) {
@@ -92,6 +108,8 @@ void lp_names_follow(struct lp *lp, struct cl *cl)
 		s->lookup_err = s->lookup->err;
 		if (s->lookup_err == 0)
 			take_addresses(lp, cl, s);
+		else if (s->lookup_err == EAI_NONAME || s->lookup_err == EAI_NODATA)
+			forget_dead_addresses(lp, cl, s);
 		lp_job_free(s->lookup);
 		s->lookup = NULL;
 	}

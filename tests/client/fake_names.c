@@ -1,5 +1,6 @@
 /* An LD_PRELOAD module that stands in for the name server. The file $FAKE_NAMES lists the addresses of every name that
- * ends in .test. If it holds "hang" instead, lookups never end, and if it is empty they fail. */
+ * ends in .test. If it holds "hang" instead, lookups never end, and if it is empty they fail. With "gone" the
+ * name does not exist. */
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -23,12 +24,15 @@ int fake_lookup(
 	if (file == NULL)
 		return EAI_FAIL;
 	struct addrinfo **end = ret;
+	int failure = EAI_AGAIN;
 	for (char word[64]; fscanf(file, "%63s", word) == 1;) {
 		while (strcmp(word, "hang") == 0)
 			pause();
+		if (strcmp(word, "gone") == 0)
+			failure = EAI_NONAME;
 		if (real(word, port, &numeric, end) == 0)
 			end = &(*end)->ai_next;
 	}
 	fclose(file);
-	return end != ret ? 0 : EAI_AGAIN;
+	return end != ret ? 0 : failure;
 }

@@ -7,6 +7,7 @@ import os
 import socket
 import sys
 import tempfile
+import threading
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
@@ -67,7 +68,7 @@ def bad_name_server(t: Runner, names: Names, holder: str) -> None:
     with t.server() as server, Proxy(server.address) as proxy:
         with Program(*names.prefix, holder, proxy.hosts.replace("127.0.0.1", "zk.test"), "20000") as program:
             program.line("TAKEN")
-            for answer in ("", "hang"):
+            for answer in ("", "gone", "hang"):
                 names.answer(answer)
                 seen = len(program.output.lines)
                 proxy.cut()
@@ -83,6 +84,41 @@ def new_address(t: Runner, names: Names, holder: str) -> None:
             old.close()
             names.answer("127.0.0.1")
             t.ok("(127.0.0.1)" in program.line("TAKEN"), "the new address")
+
+
+def gone_name(t: Runner, names: Names) -> None:
+    names.answer("127.0.0.1")
+    with socket.create_server(("127.0.0.1", 0)) as old, Service(
+            [*names.prefix, TOOL, "-s", "zk.test:%d" % old.getsockname()[1], "--timeout", "8s", "ls", "/"]) as tool:
+        with old.accept()[0]:
+            names.answer("gone")
+            old.close()
+        tool.output.thread.join()
+        t.ok("not known" in tool.output.text(), "the last reason: " + tool.output.text())
+
+
+def switched_off_host(stack: contextlib.ExitStack) -> str:
+    """The kernel drops the SYNs for a full backlog."""
+    address = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0)).getsockname()
+    stack.enter_context(socket.create_connection(address))
+    return "%s:%d" % address
+
+
+def bad_list(t: Runner, names: Names, holder: str) -> None:
+    """Two fifths of the session are left at least, which is several times what guarantees.md asks for."""
+    names.answer("gone")
+    with contextlib.ExitStack() as stack, t.server({"maxSessionTimeout": 40000}, port=free_port()) as server:
+        servers = ",".join([server.hosts, "gone.test", "127.0.0.1:%d" % free_port(), switched_off_host(stack)])
+        with server.client() as client:
+            roots = [client.must("create", "/%d" % number) for number in range(12)]
+        holders = [stack.enter_context(Program(*names.prefix, holder, servers + root, "30000")) for root in roots]
+        for one in holders:
+            one.line("TAKEN")
+        server.kill9()
+        threading.Event().wait(8)
+        server.start()
+        wait_until(lambda: all(len(one.output.lines) > 2 for one in holders), "the events after DOUBT")
+        t.eq({one.output.lines[2].split()[0] for one in holders}, {"SURE"}, "the events")
 
 
 def shared_timeout(t: Runner) -> None:
@@ -109,6 +145,7 @@ def two_families(t: Runner, names: Names) -> None:
         name = "zk.test:%d" % server.port
         text = expect(t, pando("-s", name, "-o", "json", "status", **names.env), 0)
         t.eq([row["server"] for row in json.loads(text)], [name], "the rows")
+        expect(t, pando("-s", name, "bench", "--count", "10", "--warmup", "0", "get", **names.env), 0)
 
 
 def certificates(t: Runner, names: Names) -> None:
@@ -133,6 +170,8 @@ def main() -> None:
         runner.run("a scheduler keeps leading when its member behind one name hangs", hanging_member, names)
         runner.run("the last addresses serve while lookups fail or hang", bad_name_server, names, holder)
         runner.run("a name's new address is found", new_address, names, holder)
+        runner.run("a name that is gone loses its dead address", gone_name, names)
+        runner.run("holders outlast an outage, with dead, refusing and unresolvable servers", bad_list, names, holder)
         runner.run("silent servers share --timeout", shared_timeout)
         runner.run("blanks around servers are ignored", blanks, names)
         runner.run("status shows a host with IPv4 and IPv6 addresses once", two_families, names)

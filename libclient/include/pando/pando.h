@@ -336,7 +336,8 @@ enum pando_feature {
 	PANDO_KEYSPACES = 128,      /* the trees under etcd's and Consul's APIs */
 	PANDO_AMEND = 256,          /* pando_multi_amend, and PANDO_WITH_CONTENDERS */
 	PANDO_COMMANDS = 512,       /* pando_set_command, and the history's queries about commands */
-	PANDO_ROLE_RANGES = 1024    /* roles can have ranges of keys, and role:any works in every mode */
+	PANDO_ROLE_RANGES = 1024,   /* roles can have ranges of keys, and role:any works in every mode */
+	PANDO_MIXED_PIPELINES = 2048 /* writes do not wait for the reads that were sent before them */
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);
