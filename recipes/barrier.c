@@ -153,6 +153,7 @@ struct step {
 	struct pando_watch *own;     /* on our node, while entering */
 	bool told_earlier; /* of a `ready`, than of our own write that created one */
 	bool with_others; /* the round that we last counted has members of other languages */
+	bool has_probed;
 	int dir_result; /* of the last attempt to create the barrier's node */
 };
 
@@ -564,6 +565,11 @@ static void dir_created(struct pando *c, const struct pando_reply *reply, void *
 		s->dir_result = reply->result;
 }
 
+static bool is_tracked(const struct pando_double_barrier *b)
+{
+	return strstr(own_name(b), TALLY_SUFFIX) != NULL;
+}
+
 static void stood(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct step *s = (struct step *)rc_op_answered(arg, reply);
@@ -640,6 +646,38 @@ static int watch_ready(struct step *s)
 					      s->op.watch, PANDO_FOREVER, ready_watched, s));
 }
 
+static void probed(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct step *s = (struct step *)rc_op_answered(arg, reply);
+	if (s == NULL)
+		return;
+	char *node = s->barrier->node;
+	int rc = PANDO_OK;
+	if (reply->result == PANDO_NO_AUTH)
+		node[strlen(node) - strlen(TALLY_SUFFIX)] = '\0';
+	else if (reply->result == PANDO_NO_NODE)
+		rc = s->dir_result
+			     ?: rc_asked(&s->op.calls,
+					rc_make_dir(c, s->barrier->path, NULL, true, dir_created, s));
+	s->has_probed = reply->result != PANDO_NO_NODE && reply->result != PANDO_UNKNOWN;
+	if (rc == PANDO_OK)
+		s->op.look(&s->op);
+	else
+		rc_op_finish(&s->op, rc);
+}
+
+/* Who may not write cannot record a finish, and must not promise one by its name. Only a write shows that right, so
+ * this one is bound to be rolled back: the right is checked before the version. */
+static int probe(struct step *s, const struct pando_node *node)
+{
+	struct pando_multi *m = pando_multi_new(s->op.client);
+	pando_multi_create(m, s->barrier->node, node);
+	pando_multi_set(m, s->barrier->node, "", 0, 1);
+	int rc = pando_multi_run_async(s->op.client, m, PANDO_FOREVER, probed, s);
+	pando_multi_free(m);
+	return rc;
+}
+
 static void enter_look(struct rc_op *op)
 {
 	struct step *s = (struct step *)op;
@@ -654,6 +692,8 @@ static void enter_look(struct rc_op *op)
 		rc = pando_get_async(op->client, b->ready, op->watch, PANDO_FOREVER, ready_seen, s);
 	else if (s->asked)
 		rc = pando_exists_async(op->client, b->node, NULL, PANDO_FOREVER, stood_before, s);
+	else if (!s->has_probed && is_tracked(b))
+		rc = probe(s, &node);
 	else if ((rc = watch_ready(s)) == PANDO_OK) /* first: who is counted is told of `ready` (B6) */
 		rc = pando_create_async(op->client, b->node, &node, PANDO_FOREVER, stood, s);
 	rc_op_sent(op, rc);
@@ -724,7 +764,12 @@ static void leave_look(struct rc_op *op)
 
 static void tallied(struct rc_op *op, int unfinished)
 {
-	((struct step *)op)->barrier->unfinished = unfinished;
+	struct step *s = (struct step *)op;
+	s->barrier->unfinished = unfinished;
+	if (s->tally.next == NULL) { /* it has lost the right to record, and the others wait for its node */
+		rc_sweep(op->client, (struct rc_sweep){ .path = s->barrier->node });
+		s->asked = false;
+	}
 	op->look = leave_look;
 	leave_look(op);
 }

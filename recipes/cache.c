@@ -442,7 +442,7 @@ size_t pando_cache_get(struct pando_cache *k, const char *path, pando_cache_node
 	if (n != NULL && n->refusal != PANDO_OK)
 		n = NULL;
 	if (n != NULL && fn != NULL)
-		fn(&n->face, arg);
+		RC_VISIT(fn(&n->face, arg));
 	pthread_mutex_unlock(&k->object.mutex);
 	return n != NULL;
 }
@@ -455,7 +455,7 @@ static size_t visit(struct pando_cache *k, const char *parent, pando_cache_node_
 	size_t count = 0;
 	struct cached **nodes = cached_sorted(&k->set, parent, &count);
 	for (size_t i = 0; i < count && fn != NULL; i++)
-		fn(&nodes[i]->face, arg);
+		RC_VISIT(fn(&nodes[i]->face, arg));
 	free(nodes);
 	pthread_mutex_unlock(&k->object.mutex);
 	return count;

@@ -37,6 +37,7 @@ static void destroy(struct rc_refs *refs)
 {
 	struct pando_grant *g = (struct pando_grant *)refs;
 	sem_destroy(&g->waiter.wake);
+	pthread_cond_destroy(&g->callback.changed);
 	pthread_mutex_destroy(&g->mutex);
 	free(g->path);
 	free(g->id);
@@ -50,10 +51,13 @@ static void tell(struct pando_grant *g, enum pando_grant_event event)
 	if (g->freed || g->options.fn == NULL)
 		return;
 	const struct pando_grant_options options = g->options;
-	if (g->is_part)
+	if (g->is_part) {
 		options.fn(g, event, options.arg);
-	else
-		RC_CALLBACK(g->client, options.fn(g, event, options.arg));
+		return;
+	}
+	grant_callback_begins(g);
+	RC_CALLBACK(g->client, options.fn(g, event, options.arg));
+	grant_callback_ended(g);
 }
 
 static void publish(struct pando_grant *g, bool held, int result)
@@ -332,6 +336,7 @@ bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pan
 		g->options.id = self;
 	}
 	pthread_mutex_init(&g->mutex, NULL);
+	rc_cond_init(&g->callback.changed);
 	g->path = strdup(path);
 	g->id = strdup(g->options.id);
 	g->acl = copy_acl(g->options.acl, &bad);
@@ -419,7 +424,9 @@ int pando_grant_ask_now(struct pando_grant *g) { return ask(g, true); }
 
 void pando_grant_drop(struct pando_grant *g)
 {
-	PANDO_GUARD(g != NULL ? g->client : NULL);
+	if (g == NULL)
+		return;
+	GRANT_GUARD_FOR_DROP(g);
 	if (guard.result == PANDO_OK && !g->freed)
 		grant_drop(g);
 }
@@ -514,7 +521,7 @@ int pando_grant_run(struct pando_grant *g, pando_work_fn *work, void *arg)
 		pando_guard_leave(&guard);
 		rc = waits ? await_take(g) : PANDO_OK;
 		more = rc == PANDO_OK && work(g, arg);
-		guard = pando_guard_enter(g->client);
+		guard = grant_guard_for_drop(g);
 		if (guard.result != PANDO_OK)
 			return guard.result;
 		g->runs--;
@@ -566,7 +573,7 @@ const char *pando_grant_node(struct pando_grant *g)
 		return NULL;
 	if (!rc_lock(g->client, &g->mutex))
 		return NULL;
-	const char *node = g->node;
+	const char *node = grant_node_for_caller(g);
 	pthread_mutex_unlock(&g->mutex);
 	return node;
 }

@@ -70,6 +70,13 @@ struct pando_grant {
 	int release_refusal; /* why a node that it has given up is still there */
 	int64_t fence;
 	const char *node;
+	struct {
+		unsigned depth;     /* under the guard instead, */
+		bool was_overtaken; /* like this: a drop has waited for it in vain */
+		bool is_quiet;      /* none is running */
+		pthread_cond_t changed;
+		const char *node; /* that another thread has dropped while it runs, or NULL */
+	} callback;
 };
 
 /* Sets the common part up; g is zeroed memory of the kind's size. False: g is freed, and the
@@ -92,6 +99,19 @@ bool grant_has_token(struct pando_grant *g, int64_t fence);
 int grant_ask(struct pando_grant *g, bool only_now);
 void grant_drop(struct pando_grant *g);
 void grant_free(struct pando_grant *g);
+
+/* grant_callback.c. These two go around each callback of the program, under the guard. Afterwards g may be gone. */
+void grant_callback_begins(struct pando_grant *g);
+void grant_callback_ended(struct pando_grant *g);
+/* Enters the guard, if possible when no callback of the grant runs. The caller has a reference. */
+struct pando_guard grant_guard_for_drop(struct pando_grant *g);
+/* Like PANDO_GUARD, with that function. The grant may have been freed meanwhile, but its memory stays. */
+#define GRANT_GUARD_FOR_DROP(g)                                                                    \
+	RC_HOLD(&(g)->refs);                                                                       \
+	const struct pando_guard guard __attribute__((cleanup(pando_guard_leave), unused)) =       \
+		grant_guard_for_drop(g)
+/* Under its mutex: its node, which a callback still sees after another thread's drop. */
+const char *grant_node_for_caller(const struct pando_grant *g);
 
 /* The callback of its sweeps. */
 void grant_sweeps_changed(struct rc_refs *owner);

@@ -24,8 +24,11 @@ void grant_mixed_check(struct pando_grant *g, const char *name)
 	char *copy = strdup(name);
 	pando_mixed_fn *fn = g->mixed.fn;
 	void *arg = g->mixed.arg;
-	if (copy != NULL)
-		RC_CALLBACK(g->client, fn(copy, arg));
+	if (copy == NULL)
+		return;
+	grant_callback_begins(g);
+	RC_CALLBACK(g->client, fn(copy, arg));
+	grant_callback_ended(g);
 	free(copy);
 }
 

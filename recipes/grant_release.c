@@ -50,7 +50,7 @@ int pando_grant_release_async(
 {
 	if (g == NULL || timeout_ms < PANDO_FOREVER)
 		return PANDO_INVALID;
-	PANDO_GUARD(g->client);
+	GRANT_GUARD_FOR_DROP(g);
 	pando_grant_drop(g);
 	struct grant_release *release = calloc(1, sizeof *release);
 	if (release == NULL)

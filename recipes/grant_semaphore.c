@@ -430,7 +430,7 @@ int pando_grant_slot(struct pando_grant *g)
 {
 	if (g == NULL || !rc_lock(g->client, &g->mutex))
 		return -1;
-	int slot = slot_of_node(g->node);
+	int slot = slot_of_node(grant_node_for_caller(g));
 	pthread_mutex_unlock(&g->mutex);
 	return slot;
 }

@@ -69,6 +69,11 @@ char *rc_join(const char *dir, const char *name)
 /* A longer path might exceed the server's bound on parents, and is created node by node. */
 #define ONE_REQUEST_PATH_BYTES 512
 
+bool rc_can_create_parents(struct pando *c, const char *path)
+{
+	return pando_features(c) & PANDO_TRANSACTIONS && strlen(path) <= ONE_REQUEST_PATH_BYTES;
+}
+
 /* The requests for one path, whose answers are summed up for the caller. */
 struct path_creation {
 	unsigned pending;
@@ -115,7 +120,7 @@ static int create_path(struct pando *c, const char *path, const struct pando_acl
 {
 	const struct pando_node plain = { .acl = acl };
 	const struct pando_node container = { .acl = acl, .flags = PANDO_CONTAINER };
-	if (pando_features(c) & PANDO_TRANSACTIONS && strlen(path) <= ONE_REQUEST_PATH_BYTES)
+	if (rc_can_create_parents(c, path))
 		return create_part(c, path, stays ? &plain : &container, true, creation);
 	int rc = PANDO_OK;
 	for (size_t len = 0; rc == PANDO_OK && path[len] != '\0';) {

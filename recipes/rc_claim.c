@@ -20,7 +20,10 @@
  * K6  a node whose number does not show its place (rc_place_is_ordered) is replaced. pandod has only two such numbers
  *     for each directory; a third means that ZooKeeper's counter is at its end, and the claim fails
  * K7  it holds only when no older foreign contender is left (rc_foreign.h). They are sought once, while it waits in
- *     line, and not at all if the first page accounts for all children */
+ *     line, and not at all if the first page accounts for all children
+ * K8  a claim that expects to be alone takes one round trip. Its create makes the directory too, and is followed at once
+ *     by a page of the names with its UUID, which reads and watches its node and counts the children. Without
+ *     PANDO_MIXED_PIPELINES that read would keep the session's writes from sharing a commit */
 #include "recipes/rc_int.h"
 
 #include <assert.h>
@@ -56,7 +59,7 @@ static void reset(struct rc_claim *k)
 		k->ahead[i].watch = NULL;
 	}
 	k->phase = RC_IDLE;
-	k->deferred = false;
+	k->deferred = k->peeks = false;
 }
 
 static void fail(struct rc_claim *k, int result)
@@ -279,6 +282,7 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 	}
 	bool more = reply->path != NULL, counted = more && reply->number >= 0;
 	size_t rest = counted ? (size_t)reply->number : 0;
+	k->contended |= reply->stat->num_children > 1;
 	if (k->foreign_state == RC_FOREIGN_UNKNOWN) {
 		if ((size_t)reply->stat->num_children == reply->names_count + rest + 1)
 			k->foreign_state = RC_FOREIGN_NONE;
@@ -337,7 +341,7 @@ static void own_event(struct pando *c, const struct pando_event *event, void *ar
 {
 	(void)c;
 	struct rc_claim *k = arg;
-	if (event->type == PANDO_EVENT_CHANGED) {
+	if (event->type == PANDO_EVENT_CHANGED && k->phase >= RC_LISTING) {
 		look_at_own(k);
 	} else if (event->type == PANDO_EVENT_DELETED) { /* K1 */
 		bool held = k->phase == RC_HELD;
@@ -374,7 +378,41 @@ static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg
 	}
 }
 
-/* name is that of our node; both questions go out at once. */
+/* Both questions go out at once. */
+static void look_around(struct rc_claim *k)
+{
+	if (look_at_own(k) && (!k->foreign.for_semaphore || seek_foreign(k)))
+		read_line(k);
+}
+
+/* K8. Anything unexpected is left to the ordinary questions. */
+static void peeked(struct pando *c, const struct pando_reply *page, void *arg)
+{
+	struct rc_claim *k = answered(arg, page);
+	if (k == NULL)
+		return;
+	k->peeks = false;
+	if (k->phase != RC_LISTING)
+		return;
+	if (page->result != PANDO_OK || page->parts_count != 1 || page->parts[0].result != PANDO_OK ||
+		strcmp(page->names[0], rc_claim_name(k)) != 0 ||
+		page->parts[0].stat->ephemeral_owner != pando_session_id(c)) {
+		look_around(k);
+		return;
+	}
+
+	k->fence = page->parts[0].stat->czxid;
+	k->revoked = rc_is_revoked(page->parts[0].data, page->parts[0].data_len);
+	if (page->stat->num_children > 1) {
+		read_line(k);
+		return;
+	}
+	k->foreign_state = RC_FOREIGN_NONE;
+	k->before_count = 0;
+	take(k);
+}
+
+/* name is that of our node. */
 static void made(struct rc_claim *k, const char *name)
 {
 	struct rc_place place = rc_place_of(name);
@@ -385,8 +423,9 @@ static void made(struct rc_claim *k, const char *name)
 	memcpy(k->node + strlen(k->dir) + 1, name, strlen(name) + 1);
 	k->phase = RC_LISTING;
 	if (rc_place_is_ordered(place)) {
-		if (look_at_own(k) && (!k->foreign.for_semaphore || seek_foreign(k)))
-			read_line(k);
+		k->contended = false;
+		if (!k->peeks)
+			look_around(k);
 	} else if (k->renumbered++ < UNORDERED_NUMBERS) { /* K6 */
 		rc_claim_drop(k);
 		join(k);
@@ -449,7 +488,16 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 	struct rc_claim *k = answered(arg, reply);
 	if (k == NULL)
 		return;
+	bool was_first = !k->answered;
 	k->answered = true;
+	if (k->peeks && reply->result != PANDO_OK) {
+		k->peeks = false;
+		rc_forget(&k->calls);
+	}
+	if (was_first && reply->result == PANDO_UNIMPLEMENTED) { /* the client has moved to an older server */
+		make(k);
+		return;
+	}
 	switch (reply->result) {
 	case PANDO_OK:
 		made(k, strrchr(reply->path, '/') + 1);
@@ -469,6 +517,15 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 	}
 }
 
+static void peek(struct rc_claim *k, const char *prefix)
+{
+	const struct pando_page page = {
+		.prefix = prefix, .limit = 1, .flags = PANDO_PAGE_DATA | PANDO_PAGE_WATCH_FIRST
+	};
+	k->peeks = true;
+	sent(k, pando_children_page_async(k->client, k->dir, &page, k->own, PANDO_FOREVER, peeked, k));
+}
+
 static void make(struct rc_claim *k)
 {
 	k->phase = RC_MAKING;
@@ -482,11 +539,19 @@ static void make(struct rc_claim *k)
 		.data_len = strlen(k->id),
 		.acl = k->acl,
 		.flags = PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
-	int rc = path == NULL
-			 ? PANDO_NO_MEMORY
-			 : pando_create_async(k->client, path, &node, PANDO_FOREVER, created, k);
+	const struct pando_node parents = { .acl = k->acl,
+		.flags = rc_family_of(k->infix) == RC_KAZOO ? 0 : PANDO_CONTAINER };
+	bool may_be_alone = !k->answered && !k->contended && !k->optional && k->passes == NULL &&
+			    rc_can_create_parents(k->client, k->dir); /* K8 */
+	int rc = PANDO_NO_MEMORY;
+	if (path != NULL && may_be_alone)
+		rc = pando_create_with_parents_async(k->client, path, &node, &parents, PANDO_FOREVER, created, k);
+	else if (path != NULL)
+		rc = pando_create_async(k->client, path, &node, PANDO_FOREVER, created, k);
 	free(path);
-	sent(k, rc);
+	if (sent(k, rc) && may_be_alone && k->room == 0 && !k->foreign.for_semaphore &&
+		pando_features(k->client) & PANDO_MIXED_PIPELINES)
+		peek(k, name);
 }
 
 /* --- outside ---------------------------------------------------------------------------------- */
@@ -553,8 +618,10 @@ void rc_claim_ask(struct rc_claim *k)
 void rc_claim_drop(struct rc_claim *k)
 {
 	enum rc_phase phase = k->phase;
-	bool deferred = k->deferred;
+	bool deferred = k->deferred, peeks = k->peeks;
 	reset(k);
+	if (peeks)
+		(void)rc_withdraw(&k->calls, k->client, k, false);
 	if (phase == RC_IDLE || deferred)
 		return;
 	/* K5. A create that follows that of its directory stays: a container that never had a child is not removed. */

@@ -35,6 +35,8 @@ void rc_identity(char *ret_text, size_t size);
 /* Milliseconds since 1970. */
 int64_t rc_wall_ms(void);
 
+/* Whether one request can create that path with all its ancestors. */
+bool rc_can_create_parents(struct pando *c, const char *path);
 /* Asks for path and all nodes above it to be made: to stay, or to go when they have become empty
  * (where the server knows such nodes). Nothing needs to be waited for: what is asked for later
  * comes later. The result of the asynchronous calls. */
@@ -132,8 +134,8 @@ int rc_wait_path(struct pando *c, rc_path_fn *start, const char *path, int timeo
  * `obstacle` is NULL, or a node whose existence makes the call fail with PANDO_NODE_EXISTS before it writes. */
 int rc_put_async(struct pando *c, const char *path, const void *data, size_t data_len,
 	const char *obstacle, int timeout_ms, pando_result_fn *done, void *arg);
-/* Makes sure that a node exists until somebody deletes it, and keeps its data. A container is made persistent.
- * PANDO_NODE_EXISTS: there is a node that may vanish by itself, and that cannot be changed. */
+/* Makes sure that a node exists, and keeps its data. A container is made persistent.
+ * PANDO_NODE_EXISTS: there is a container, or may be one, that cannot be changed. */
 int rc_keep_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);
 /* PANDO_OK also when it was gone already. */
@@ -200,6 +202,8 @@ struct rc_claim {
 	bool answered;  /* a create of this attempt has been */
 	bool abandoned; /* a create that it has given up is not answered yet, */
 	bool deferred;  /* and the next one waits for that */
+	bool peeks;     /* K8: a page follows its create */
+	bool contended; /* it was not alone in dir when it last joined */
 	bool revoked;  /* somebody has asked for it */
 	/* K7. The caller sets its path if it is to wait for those, and may ask to hear of them. */
 	struct rc_foreign foreign;

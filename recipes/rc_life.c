@@ -11,6 +11,8 @@
 
 /* --- the program's callbacks ------------------------------------------------------------------ */
 
+_Thread_local unsigned rc_visits;
+
 struct guarded_call {
 	struct pando *client;
 	pando_run_fn *fn;

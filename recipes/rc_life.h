@@ -28,6 +28,10 @@
 		pando_guard_resume(rc_client);                                                     \
 	} while (0)
 
+/* Calls the program's visitor of a cache or of settings, whose mutex this thread holds. */
+#define RC_VISIT(...) (rc_visits++, __VA_ARGS__, rc_visits--)
+extern _Thread_local unsigned rc_visits;
+
 /* Like pando_run, but fn runs under the guard. It may call the program back. */
 int rc_run(struct pando *c, pando_run_fn *fn, void *arg);
 /* The same for an fn that does not. It stays on the calling thread unless it has to wait for a callback. A caller that

@@ -121,9 +121,10 @@ static void persist(struct writing *w, const struct pando_reply *node)
 	rc_op_sent(&w->op, rc);
 }
 
+/* Whoever gives a barrier a TTL or a session means it to end so. A container is a parent by accident. */
 static bool may_vanish(struct pando *c, const struct pando_stat *stat)
 {
-	return stat->container || stat->ephemeral_owner != 0 || stat->ttl_ms > 0 ||
+	return stat->container ||
 	       (hides_containers(c) && stat->data_length == 0 && stat->cversion != 0);
 }
 

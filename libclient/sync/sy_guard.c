@@ -54,11 +54,16 @@ void pando_guard_leave(const struct pando_guard *guard)
 	pthread_setcancelstate(guard->cancel_state, NULL);
 }
 
+static _Thread_local unsigned own_suspensions;
+
+bool pando_guard_is_in_callback(void) { return own_suspensions > 0; }
+
 void pando_guard_suspend(struct pando *c)
 {
 	ASSERT(pando_guard_is_held(c) && (owns(c) || c->cl == NULL || c->ended));
 	if (c->guard.suspensions++ == 0)
 		log_callback_begins(c);
+	own_suspensions++;
 	guard_unlock(c);
 }
 
@@ -68,6 +73,7 @@ void pando_guard_resume(struct pando *c)
 	if (c->guard.suspensions == 1)
 		log_callback_ended(c);
 	c->guard.suspensions--;
+	own_suspensions--;
 }
 
 bool pando_guard_is_suspended(const struct pando *c) { return c->guard.suspensions > 0; }
@@ -80,6 +86,7 @@ void pando_guard_lock_mutex(struct pando *c, pthread_mutex_t *mutex)
 	pthread_mutex_lock(mutex);
 	guard_lock(c); /* pando_guard_resume might call the log, with the mutex */
 	c->guard.suspensions--;
+	own_suspensions--;
 }
 
 unsigned pando_guard_withdraw(struct pando *c, const void *arg, bool writes, unsigned limit)

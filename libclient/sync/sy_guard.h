@@ -39,6 +39,8 @@ void pando_guard_suspend(struct pando *c);
 void pando_guard_resume(struct pando *c);
 /* Whether any thread is between those two. */
 bool pando_guard_is_suspended(const struct pando *c);
+/* Whether this thread is, for any client. It needs no guard. */
+bool pando_guard_is_in_callback(void);
 
 /* Locks a mutex under which the program's code runs, and may be waiting for the guard. So it suspends the guard rather
  * than wait with it. */

@@ -394,7 +394,7 @@ static size_t explain_key(
 			.used = count == 0 && !spring_is_shadowed(&s->table, key)
 		};
 		if (fn != NULL)
-			fn(&one, arg);
+			RC_VISIT(fn(&one, arg));
 		count++;
 	}
 	return count;

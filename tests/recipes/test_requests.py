@@ -11,6 +11,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
 
 import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
 from programs import PATIENCE, Member  # noqa: E402
 
 NODES = 500
@@ -40,10 +41,22 @@ def cache(t, program):
             member.kill()
 
 
+def new_lock(t):
+    def cost(path):
+        before = requests(server), c.call("sync", "/").zxid
+        expect(t, pando(server, "lock", path, "--", "true"), 0)
+        return requests(server) - before[0], c.call("sync", "/").zxid - before[1]
+    with t.server({"znode.container.checkIntervalMs": 600000}) as server, server.client(timeout=600000) as c:
+        new, again = cost("/keys/new"), cost("/keys/new")
+        t.eq(new, again, "requests and entries, whether or not the directory exists")
+        t.eq(new[1], 4, "the session's two entries, and the lock's two")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
     runner = pandotest.Runner(options, server_class)
     runner.run("a cache reads nothing again", cache, options.program)
+    runner.run("a lock on a new key takes two entries", new_lock)
     runner.finish()
 
 

@@ -57,8 +57,8 @@ int pando_cache_wait(struct pando_cache *cache, int timeout_ms);
 int pando_cache_on_failure(struct pando_cache *cache, pando_failure_fn *fn, void *arg);
 
 /* Call a function for one node, for its children, or for all nodes, in path order, and return the number of nodes. They
- * may be called from any thread. The cache is locked during the call, so the function must not block or use any cache,
- * service list or settings. */
+ * may be called from any thread. The cache is locked during the call, so the function must not block or use this
+ * cache. It may use other caches, service lists and settings, if all threads nest them in the same order. */
 typedef void pando_cache_node_fn(const struct pando_cache_node *node, void *arg);
 size_t pando_cache_get(
 	struct pando_cache *cache, const char *path, pando_cache_node_fn *fn, void *arg);

@@ -144,9 +144,9 @@ int pando_grant_try(struct pando_grant *grant);
 typedef bool pando_work_fn(struct pando_grant *grant, void *arg);
 int pando_grant_run(struct pando_grant *grant, pando_work_fn *work, void *arg);
 
-/* Releases the grant, or stops waiting for it; with `again`, also from the callback for a loss. It waits neither for
- * the server nor for callbacks, so an earlier event may still be delivered; it causes none itself. If the server
- * refuses to delete the node, the library keeps trying, and pando_grant_result gives the reason meanwhile. */
+/* Releases the grant, or stops waiting for it; with `again`, also from the callback for a loss. It does not wait for
+ * the server, and causes no event. It waits up to 100 ms for this grant's running callback; see libpando(3). If the
+ * server refuses to delete the node, the library keeps trying, and pando_grant_result gives the reason meanwhile. */
 void pando_grant_drop(struct pando_grant *grant);
 
 /* Drops the grant, and returns PANDO_OK when its node is gone. After PANDO_TIMED_OUT or a refusal the grant is not held

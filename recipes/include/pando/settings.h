@@ -64,8 +64,8 @@ double pando_settings_real(struct pando_settings *s, const char *key, double oth
 bool pando_settings_truth(struct pando_settings *s, const char *key, bool otherwise);
 
 /* Reports the value in each layer as it was written, the most specific first, and returns the count. `used` marks the
- * one that wins. A NULL `key` means all keys, in order. `fn` may be NULL, and must not block or use any cache,
- * service list or settings. */
+ * one that wins. A NULL `key` means all keys, in order. `fn` may be NULL, and must not block or use these
+ * settings; see pando_cache_get for other objects. */
 struct pando_setting {
 	const char *layer;
 	const char *key;

@@ -57,7 +57,9 @@ def nested_barriers(t, server, _):
         for path in "/outer", "/outer", "/outer/inner", "/outer":
             expect(t, pando(server, "barrier", "set", path), 0)
         c.must("create", "/owned", flags=EPHEMERAL)
-        expect(t, pando(server, "barrier", "set", "/owned"), EXISTS, "could lift itself")
+        expect(t, pando(server, "barrier", "set", "/owned"), 0)
+        c.must("create_ttl", "/timed", ttl=600000)
+        expect(t, pando(server, "barrier", "set", "/timed"), 0)
 
 
 def expire(server, path, names):
@@ -178,6 +180,10 @@ def without_the_right_to_write(t):
             expect(t, pando(server, "access", *line.split(), PANDO_AUTH="digest:super:secret"), 0)
         with Worker(server, "barrier join /round 2") as one, Worker(server, "barrier join /round 2") as other:
             t.eq([status for status, _ in finish_all(one, other)], [0, 0], "the round ends")
+        for _ in range(4):  # either may come first by name
+            with Worker(server, "--auth digest:super:secret barrier join /mixed 2") as writer, \
+                    Worker(server, "barrier join /mixed 2") as other:
+                t.eq([status for status, _ in finish_all(writer, other)], [0, 0], "beside one that may write")
 
 
 def run(t, test, server):

@@ -23,6 +23,9 @@ extern unsigned seed;
 extern atomic_bool is_closed;
 /* Writes of a tenure that had certainly ended. */
 extern atomic_uint stale_writes;
+/* The log's messages about drops that have waited in vain; and whether the log may be off. */
+extern atomic_uint overtakings;
+extern atomic_bool may_be_unlogged;
 
 /* --- objects (steps.c) */
 
@@ -63,7 +66,7 @@ enum rule {
 	ANYWHERE = 0,
 	/* It blocks or waits for callbacks, so it is not called under the mutex. */
 	WAITS = 1,
-	/* It locks a cache or settings, so it is not called from the function that they are passed. */
+	/* It locks a cache or settings, so such calls nest in one order. */
 	VISITS = 2,
 	CREATES = 4,
 	FREES = 8,

@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "tests/lib/c/relay.h"
@@ -45,13 +46,18 @@ static void counted_release(void *p)
 
 static void on_state(struct pando *c, enum pando_state state, void *arg) { called_back(NULL); }
 
+atomic_uint overtakings;
+atomic_bool may_be_unlogged;
+
 static void on_log(struct pando *c, enum pando_log_level level, const char *message, void *arg)
 {
 	REQUIRE(!is_closed && message[0] != '\0');
+	overtakings += strstr(message, "dropped while its callback ran") != NULL;
 	take_mutex_briefly();
 }
 
-CALL(pando_set_log_callback, NO_OBJECT, WAITS, client, draw(4) ? on_log : NULL, NULL)
+CALL(pando_set_log_callback, NO_OBJECT, WAITS, client, may_be_unlogged &&draw(2) ? NULL : on_log,
+	NULL)
 
 /* After the start, most of these are refused. */
 ACTION(configure, NO_OBJECT, ANYWHERE)
@@ -75,6 +81,7 @@ static void start_client(void)
 	REQUIRE(pando_new(relay_address(relay), &client) == PANDO_OK);
 	pando_ref(client);
 	act_configure(NULL);
+	may_be_unlogged = draw(4) == 0;
 	act_pando_set_log_callback(NULL);
 	REQUIRE((model == THREADED ? pando_start_thread(client) : pando_start(client)) == PANDO_OK);
 	if (model == LIBEVENT)

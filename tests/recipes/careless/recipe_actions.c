@@ -6,6 +6,7 @@
 #include <pando/queue.h>
 #include <pando/service.h>
 #include <pando/settings.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -126,6 +127,40 @@ ACTION(pando_grant_revoke, GRANT, WAITS)
 	if (pando_grant_holders(client, o->path, some_ms(), &all) == PANDO_OK && all->count > 0)
 		pando_grant_revoke(client, all->holders->node, some_ms());
 	pando_holders_free(all);
+}
+
+struct belief {
+	atomic_bool is_told, holds;
+};
+
+static void on_belief(struct pando_grant *g, enum pando_grant_event event, void *arg)
+{
+	struct belief *belief = arg;
+	belief->is_told = true;
+	poll(NULL, 0, 3);
+	take_mutex_briefly();
+	REQUIRE(event != PANDO_GRANT_TAKEN || pando_grant_node(g) != NULL);
+	belief->holds = event == PANDO_GRANT_TAKEN;
+}
+
+static void drop(struct object *o) { pando_grant_drop(o->handle); }
+
+ACTION(drop_at_a_deadline, NO_OBJECT, WAITS)
+{
+	if (pando_may_wait(client) != PANDO_OK)
+		return;
+	struct belief belief = { 0 };
+	unsigned before = overtakings;
+	struct object own = { .handle = pando_lock_new(client, some_path("held/own", 8),
+				      &(struct pando_grant_options){
+					      .fn = on_belief, .arg = &belief }) };
+	pando_grant_ask(own.handle);
+	for (int ms = 0; ms < 20 && !belief.is_told; ms++)
+		poll(NULL, 0, 1);
+	perhaps_locked(drop, &own);
+	belief.holds = false;
+	pando_grant_free(own.handle);
+	REQUIRE(!belief.holds || overtakings != before || may_be_unlogged);
 }
 
 /* --- fencing */

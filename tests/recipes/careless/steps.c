@@ -22,6 +22,7 @@ static _Thread_local struct {
 	uint64_t random;
 	const struct action *action;
 	unsigned number, depth, callbacks;
+	unsigned rank; /* of the innermost object that it has locked; they nest in that order */
 	bool has_mutex, is_visiting;
 } self;
 
@@ -151,12 +152,16 @@ void perhaps_locked(void (*run)(struct object *o), struct object *o)
 
 static void perform(const struct action *a, unsigned slot)
 {
+	unsigned outer_rank = self.rank, rank = a->kind * SLOTS + slot;
+	if (a->rules & VISITS && rank <= outer_rank)
+		return;
 	struct object *o = a->kind != NO_OBJECT ? borrow(a->kind, slot, a->rules) : NULL;
 	if (a->kind != NO_OBJECT && o == NULL)
 		return;
 	const char *before = __atomic_exchange_n(&doing[self.number], a->name, __ATOMIC_RELAXED);
 	const struct action *outer = self.action;
 	self.action = a;
+	self.rank = a->rules & VISITS ? rank : outer_rank;
 	self.depth++;
 	if (a->rules & WAITS)
 		a->run(o);
@@ -164,6 +169,7 @@ static void perform(const struct action *a, unsigned slot)
 		perhaps_locked(a->run, o);
 	self.depth--;
 	self.action = outer;
+	self.rank = outer_rank;
 	__atomic_store_n(&doing[self.number], before, __ATOMIC_RELAXED);
 	if (o != NULL)
 		give_back(o, a->rules);
@@ -174,7 +180,7 @@ static void step_on(const struct object *o)
 {
 	if (!atomic_load_explicit(&is_stepping, memory_order_relaxed) || self.depth > DEPTH_MAX)
 		return;
-	unsigned forbidden = self.is_visiting ? WAITS | VISITS : self.has_mutex ? WAITS : 0;
+	unsigned forbidden = self.is_visiting || self.has_mutex ? WAITS : 0;
 	const struct action *a;
 	do
 		a = &actions[draw(actions_count)];
@@ -239,9 +245,10 @@ void called_back(struct object *o)
 
 void visited(void)
 {
+	bool was_visiting = self.is_visiting;
 	self.is_visiting = true;
 	step();
-	self.is_visiting = false;
+	self.is_visiting = was_visiting;
 }
 
 void *ticket_new(void)

@@ -81,7 +81,7 @@ static int barrier_end(struct app *a, struct pando *t, int rc, const char *path)
 	int r = rc != PANDO_NODE_EXISTS
 			? barrier_said(a, rc, path)
 			: app_fail(a, status_of(rc),
-				  "%s exists, and may be a container, an ephemeral or a TTL node, so the barrier "
+				  "%s exists, and may be a container, so the barrier "
 				  "could lift itself; use a path of its own",
 				  path);
 	pando_close(t);
