@@ -272,6 +272,8 @@ enum past_plan_flag {
 	/* There is no chroot, so /zookeeper belongs to the server and is left alone. */
 	PAST_HAS_SYSTEM_NODES = 1,
 	PAST_CAN_AMEND = 2, /* the server has pando_multi_amend */
+	PAST_KEEPS_RUN_RECORDS =
+		4, /* those of `lock --once-within` below the root, or jobs would run twice */
 };
 
 /* Whether a plan gives the node its old type without replacing it. */
@@ -316,6 +318,9 @@ const char *past_lease_refusal(const struct past_step *step, int result);
 
 /* A stable name for JSON and for people, such as "set-acl". Static. */
 const char *past_action_name(enum past_action action);
+
+/* Follows a lock's path in that of the record of its last run. */
+#define PAST_RUN_RECORD_SUFFIX ".last-run"
 
 /* ---- past_txn.c ---- */
 

@@ -23,7 +23,7 @@ struct past_interim {
 /* What is known about one path of the diff. */
 struct entry {
 	size_t parent;
-	bool ignored;    /* a system node, a lease or a lock delay */
+	bool ignored;    /* a system node, a lease, a lock delay or a job's record */
 	bool left;       /* a key that is not written, or a directory that only such keys need */
 	bool resets_acl; /* although nothing else of it may be written */
 	bool has_left_child, has_wanted_child;
@@ -199,6 +199,15 @@ static void link_keyspace_entry(struct planner *p, size_t i)
 	p->entries[e->parent].has_wanted_child |= is_wanted(d) && !e->left;
 }
 
+/* One that has been deleted does come back. */
+static bool is_kept_record(const struct planner *p, size_t i)
+{
+	const char *suffix = strrchr(p->diff[i].path, '.');
+	return p->flags & PAST_KEEPS_RUN_RECORDS && i > 0 &&
+	       has_role(p->diff[i].to, PANDO_ROLE_NONE) && suffix != NULL &&
+	       strcmp(suffix, PAST_RUN_RECORD_SUFFIX) == 0;
+}
+
 static void link_entries(struct planner *p, bool has_system_nodes)
 {
 	for (size_t i = 0; i < p->count; i++) {
@@ -218,6 +227,8 @@ static void link_entries(struct planner *p, bool has_system_nodes)
 	for (size_t i = p->count; i-- > 0;) {
 		struct entry *e = &p->entries[i];
 		link_keyspace_entry(p, i);
+		if (is_kept_record(p, i))
+			e->ignored = e->pinned = true;
 		e->pinned |= is_ephemeral(p->diff[i].to) || (e->frozen && p->diff[i].to != NULL);
 		if (e->parent == NO_PARENT)
 			continue;

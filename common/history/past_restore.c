@@ -554,7 +554,7 @@ static void plan_subtree(struct past_restore *x)
 	if (x->options.by != NULL)
 		past_undo_plan(&s->undo, path, &s->then, &s->now, &s->plan);
 	else
-		past_plan_init(&s->plan, &s->then, &s->now, plan_flags(x));
+		past_plan_init(&s->plan, &s->then, &s->now, plan_flags(x) | PAST_KEEPS_RUN_RECORDS);
 	x->change_count += s->undo.change_count;
 	bool creates_root = s->now.count == 0 && s->plan.write_count > 0;
 	if (s->then.count + s->now.count + s->undo.change_count == 0 && !x->options.is_undo)

@@ -130,6 +130,7 @@ def what_is_not_listed_is_left_alone(t, tool, client):
     t.eq(len(tool.must("history", "--since", at).splitlines()), 1, "the lines of the listing")
     t.eq(tool.json("undo", "-y", "--skip-conflicts", "--since", at, "/")["steps"], [{"action": "set", "path": "/cron"}],
          "the steps")
+    t.ok("last-run" not in tool.must("restore", "--dry-run", "--at", at, "/cron"), "a restore leaves the record too")
     tool.must("delete", "/cron/job.last-run")
     tool.must("undo", "-y", "--since", at, "/cron")
     t.eq(client.err("get", "/cron/job.last-run"), 0, "a record that a person has deleted comes back")

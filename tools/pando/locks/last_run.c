@@ -10,8 +10,6 @@
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 
-#define SUFFIX ".last-run"
-
 enum { UNFINISHED = -1, POLL_MS = 100 };
 
 /* Half of cron's shortest interval, and the most by which a host is taken to be late. */
@@ -29,9 +27,9 @@ static int64_t wall_now(void)
 /* For rt_free. */
 static char *record_path(const char *lock_path)
 {
-	size_t size = strlen(lock_path) + sizeof SUFFIX;
+	size_t size = strlen(lock_path) + sizeof PAST_RUN_RECORD_SUFFIX;
 	char *path = rt_alloc(size);
-	snprintf(path, size, "%s" SUFFIX, lock_path);
+	snprintf(path, size, "%s" PAST_RUN_RECORD_SUFFIX, lock_path);
 	return path;
 }
 
