@@ -167,7 +167,7 @@ static bool take_version(const json_t *object, int32_t *ret, struct rt_err *ret_
 	const json_t *value = json_object_get(object, "version");
 	json_int_t version = value != NULL ? json_integer_value(value) : -1;
 	*ret = (int32_t)version;
-	return value == NULL || (json_is_integer(value) && version >= -1 && version <= INT32_MAX) ||
+	return value == NULL || (json_is_integer(value) && version == *ret) ||
 	       REFUSE(ret_err, "\"version\" must be a node's version, or -1 for any");
 }
 

@@ -1,6 +1,7 @@
 /* GET of a lock: who holds it and who waits. A lock, a semaphore and a lock of keys each become one line of places. */
 #include <stdlib.h>
 
+#include "daemon/front/v1/api_history_int.h"
 #include "daemon/front/v1/api_line.h"
 #include "daemon/front/v1/api_use.h"
 
@@ -18,6 +19,7 @@ struct show_call {
 	int64_t limit; /* of waiters */
 	int64_t fence; /* to be checked; -1 for none */
 	bool fence_found;
+	int64_t held_since_zxid; /* of a key that is the lock: the oldest write that is known to be its holder's */
 	enum lock_guess guess;
 	struct rt_buf path;
 	json_t *holders, *waiters;
@@ -104,6 +106,49 @@ static json_t *contender_json(const struct show_call *show, struct wire_get_data
 	return object;
 }
 
+static void trace_holder(struct show_call *show, struct wire_history_position to);
+
+/* Each write must have made the version that the next one replaced, so nothing that the history lacks or hides can
+ * conceal another holder. */
+static void on_writes(struct call *call, struct reply *reply)
+{
+	struct show_call *show = show_of(call);
+	struct pando_history *page = reply->err == ZK_OK ? history_decode(reply) : NULL;
+	bool is_held = page != NULL;
+	for (size_t i = 0; is_held && i < page->change_count; i++) {
+		const struct pando_change *c = page->changes[i];
+		is_held = c->before != NULL && c->after != NULL &&
+			  c->after->stat->mzxid == show->held_since_zxid &&
+			  c->before->stat->ephemeral_owner == c->after->stat->ephemeral_owner;
+		if (is_held)
+			show->held_since_zxid = c->before->stat->mzxid;
+	}
+	show->fence_found = show->held_since_zxid + show->keyspace->offset <= show->fence;
+	if (is_held && !show->fence_found && page->stop == PANDO_STOP_MORE)
+		trace_holder(
+			show, (struct wire_history_position){ page->next.zxid, page->next.index });
+	else
+		answer_line(show);
+	rt_free(page);
+}
+
+/* Consul's holder may update the value, and any revision since it acquired the key is its token. */
+static void trace_holder(struct show_call *show, struct wire_history_position to)
+{
+	struct rt_buf *body = call_body(&show->call);
+	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_NODE,
+		.flags = WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL,
+		.path = rt_slice_str(show->call.path), .to = to);
+	call_read(&show->call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_writes);
+}
+
+static bool may_be_earlier_token(const struct show_call *show, const struct wire_stat *key)
+{
+	return show->keyspace != NULL && names_a_key(show->call.path) &&
+	       key->ephemeral_owner != 0 && show->fence >= key->czxid + show->keyspace->offset &&
+	       show->fence < key->mzxid + show->keyspace->offset;
+}
+
 static void on_contender(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
@@ -123,6 +168,12 @@ static void on_contender(struct call *call, struct reply *reply)
 		}
 		json_decref(contender);
 		show->bytes += show->path.len + node.data.len;
+		if (holds && may_be_earlier_token(show, &node.stat)) {
+			show->held_since_zxid = node.stat.mzxid;
+			trace_holder(
+				show, (struct wire_history_position){ node.stat.mzxid + 1, 0 });
+			return;
+		}
 	}
 	show->at++;
 	read_next(show);

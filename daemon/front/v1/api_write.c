@@ -94,14 +94,19 @@ static bool take_condition(struct write_call *write, bool of_acl, bool *ret_cond
 	struct call *call = &write->call;
 	const char *condition = http_header(call->req, "If-Match");
 	int64_t version = -1;
-	if (!call_number(call, "version", 0, INT32_MAX, &version))
+	/* A version wraps around after 2^31 writes. -1 would match any. */
+	const char *text = http_query(call->req, "version");
+	if (text != NULL && *text == '-' &&
+		api_parse_number(text + 1, -(int64_t)INT32_MIN, &version) && version > 1)
+		version = -version;
+	else if (!call_number(call, "version", 0, INT32_MAX, &version))
 		return false;
-	*ret_conditional = condition != NULL || version >= 0;
+	*ret_conditional = condition != NULL || text != NULL;
 	write->version = (int32_t)version;
 	if (condition == NULL)
 		return true;
 	write->by_header = true;
-	if (version >= 0)
+	if (text != NULL)
 		return call_refuse(call, "?version does not go with If-Match");
 	return strcmp(condition, "*") == 0 ||
 	       (of_acl ? take_acl_tag(write, condition) : take_node_tag(write, condition)) ||

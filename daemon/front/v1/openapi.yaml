@@ -614,7 +614,8 @@ paths:
       summary: See who holds a lock and who waits, or check a fencing token
       description: |
         It also shows semaphores, and the locks of etcd and Consul. Only a change of the node's children ends a wait.
-        For a key that a session of Consul's has locked, `fence` and `since` are those of its last write.
+        For a key that a session of Consul's has locked, `fence` and `since` are those of its last write. `?fence` also
+        takes earlier revisions since that session acquired the key, as far as the history shows them.
       parameters:
         - $ref: "#/components/parameters/short"
         - $ref: "#/components/parameters/fence"
@@ -814,8 +815,8 @@ components:
     version:
       name: version
       in: query
-      schema: {type: integer, minimum: 0}
-      description: Only if the node has this version; for an ACL, this aversion.
+      schema: {type: integer}
+      description: Only if the node has this version, which cannot be -1; for an ACL, this aversion.
     If-Match:
       name: If-Match
       in: header
@@ -1104,7 +1105,7 @@ components:
         ephemeral: {type: boolean}
         container: {type: boolean}
         ttl: {$ref: "#/components/schemas/Duration"}
-        version: {type: integer, minimum: -1, default: -1}
+        version: {type: integer, default: -1}
         aversion: {type: integer, minimum: 0}
         sequence: {type: integer, minimum: 0}
         parents: {type: boolean, description: "Of a create: create missing parents too, open to all."}

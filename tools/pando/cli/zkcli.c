@@ -170,6 +170,6 @@ void zkcli_old_arguments(struct call *c)
 		c->n == 2 ? strcmp(name, "delete") == 0
 			  : c->n == 3 && (strcmp(name, "set") == 0 || strcmp(name, "acl set") == 0);
 	int64_t version;
-	if (versioned && !call_has(c, 'v') && text_number(last, -1, INT32_MAX, &version))
+	if (versioned && !call_has(c, 'v') && text_number(last, INT32_MIN, INT32_MAX, &version))
 		move_to_option(c, 'v', last);
 }

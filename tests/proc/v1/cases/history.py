@@ -156,6 +156,22 @@ def test_a_restore_leaves_a_locked_key(t, _):
              [b"new", b"old"], "the values")
 
 
+def test_a_consul_holder_keeps_its_token(t, _):
+    for history in "true", "false":
+        consul = consul_cluster.Client()
+        with httpapi.serve(t, {"consulAddress": consul.address, "history.enable": history}) as server:
+            server.consul = consul
+            consul_cluster.wait_serving([server])
+            first, second, tokens = consul.session(), consul.session(), []
+            for query in ({"acquire": first}, {"release": first}, {"acquire": second}, {"release": second},
+                          {"acquire": first}, {"acquire": first}, {}):
+                assert consul.put("job", b"%d" % len(tokens), **query)
+                tokens.append(consul.entry("job")["ModifyIndex"])
+            valid = [token for token in range(tokens[0] - 1, tokens[-1] + 2)
+                     if server.api.get("/locks/consul/job=?fence=%d" % token).status == 200]
+            t.eq(valid, list(range(tokens[4 if history == "true" else -1], tokens[-1] + 1)), "history: " + history)
+
+
 def test_a_sweeping_restore_needs_force(t, server):
     api, start = server.api, now(server.api)
     api.put("/nodes/young/a?parents")

@@ -236,7 +236,7 @@ int version_read(struct app *a, const struct call *c, int *ret)
 {
 	const char *text = call_value(c, 'v');
 	int64_t v = PANDO_ANY_VERSION;
-	if (text != NULL && !text_number(text, -1, INT32_MAX, &v))
+	if (text != NULL && !text_number(text, INT32_MIN, INT32_MAX, &v))
 		return app_fail(
 			a, USAGE, "-v %s: expected a version number, as shown by `stat`", text);
 	*ret = (int)v;
