@@ -15,6 +15,7 @@
 #include "tools/pando/bench/bench_resume.h"
 #include "tools/pando/cli/app.h"
 #include "tools/pando/cli/tls_options.h"
+#include "tools/pando/lib/four.h"
 
 #define OWN_ROOT "/bench"
 #define FILES_BESIDE 64 /* the connections */
@@ -126,31 +127,27 @@ static enum value_kind value_kind(const struct call *c)
 	exit(USAGE);
 }
 
-static void add_server(struct conf *c, char *host)
+static void add_servers(struct conf *c, struct app *a)
 {
-	struct addrinfo hints = { .ai_family = AF_INET, .ai_socktype = SOCK_STREAM }, *found;
-	char *colon = strrchr(host, ':');
-	const char *port = colon != NULL ? colon + 1 : "2181";
-	if (colon != NULL)
-		*colon = 0;
-	int e = getaddrinfo(host, port, &hints, &found);
-	if (e != 0)
-		die_with(NO_SERVER, "server %s: %s", host, gai_strerror(e));
-	if (c->servers == SERVERS_MAX)
+	struct four *found;
+	int n, r = four_find(a, &found, &n);
+	if (r != OK)
+		exit(r);
+	if (n > SERVERS_MAX)
 		die("more than %d servers", SERVERS_MAX);
-	struct server *server = &c->server[c->servers++];
-	memcpy(&server->address, found->ai_addr, sizeof server->address);
-	snprintf(server->host, sizeof server->host, "%s", host);
-	freeaddrinfo(found);
-}
-
-/* HOST:PORT[,...]; a chroot behind it says nothing here. */
-static void add_servers(struct conf *c, const char *list)
-{
-	for (char server[256]; list != NULL && *list != 0;) {
-		list = text_next_server(list, server, sizeof server);
-		add_server(c, server);
+	for (int i = 0; i < n; i++) {
+		const struct four_target *to = &found[i].to;
+		if (to->lookup_err != 0)
+			die_with(NO_SERVER, "server %s: %s", to->host, gai_strerror(to->lookup_err));
+		struct server *server = &c->server[c->servers++];
+		memcpy(&server->address, &to->address, to->len);
+		server->address_len = to->len;
+		snprintf(server->host, sizeof server->host, "%.255s", to->host);
+		snprintf(server->name, sizeof server->name,
+			strchr(to->host, ':') != NULL ? "[%.255s]:%u" : "%.255s:%u", to->host,
+			ntohs(server->address.v4.sin_port));
 	}
+	four_done(found, n);
 }
 
 static void add_pids(struct options *o, const char *list)
@@ -205,7 +202,7 @@ static void read_options(struct options *o, struct app *a, const struct call *c)
 	}
 	if (call_has(c, OPT_PID))
 		add_pids(o, call_value(c, OPT_PID));
-	add_servers(&o->conf, a->servers);
+	add_servers(&o->conf, a);
 }
 
 /* ---- What the modes share ---- */

@@ -85,7 +85,13 @@ struct phase {
 };
 
 struct server {
-	struct sockaddr_in address;
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4; /* its port is also that of the next */
+		struct sockaddr_in6 v6;
+	} address;
+	socklen_t address_len;
+	char name[264]; /* HOST:PORT */
 	char host[256]; /* as given, for TLS */
 };
 

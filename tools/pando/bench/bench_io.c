@@ -147,12 +147,9 @@ static const struct server *server_of(const struct worker *w, const struct conn 
 __attribute__((noreturn)) static void conn_lost(
 	const struct worker *w, const struct conn *c, const char *what)
 {
-	const struct sockaddr_in *to = &server_of(w, c)->address;
-	char address[INET_ADDRSTRLEN];
-	inet_ntop(AF_INET, &to->sin_addr, address, sizeof address);
 	die_with(tls_rejected(c->tls) ? NOT_ALLOWED : NO_SERVER,
-		"%s:%d: %s (connection %u of thread %u, %u requests unanswered)", address,
-		ntohs(to->sin_port), tls_failure(c->tls, what), (unsigned)(c - w->conns), w->index,
+		"%s: %s (connection %u of thread %u, %u requests unanswered)", server_of(w, c)->name,
+		tls_failure(c->tls, what), (unsigned)(c - w->conns), w->index,
 		c->xid_sent - c->xid_got);
 }
 
@@ -663,17 +660,17 @@ static void conn_prepare(struct worker *w, uint32_t i)
 {
 	struct conn *c = &w->conns[i];
 	uint32_t number = number_of(w, c);
-	struct sockaddr_in to = server_of(w, c)->address;
+	struct sockaddr_in to = server_of(w, c)->address.v4;
 	int one = 1;
 	c->slot = i * (w->slot_mask + 1);
-	c->fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	c->fd = socket(to.sin_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (c->fd < 0)
 		die("socket %u: %s", i, strerror(errno));
 	setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
 	/* closed without a wait for last packets, which would keep the ports, and slow the next run down */
 	static const struct linger at_once = { .l_onoff = 1 };
 	setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
-	if (number >= PER_ADDRESS && ntohl(to.sin_addr.s_addr) >> 24 == 127) {
+	if (number >= PER_ADDRESS && to.sin_family == AF_INET && ntohl(to.sin_addr.s_addr) >> 24 == 127) {
 		struct sockaddr_in from = { .sin_family = AF_INET };
 		from.sin_addr.s_addr = htonl(INADDR_LOOPBACK + number / PER_ADDRESS);
 		setsockopt(c->fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &one, sizeof one);
@@ -684,10 +681,10 @@ static void conn_prepare(struct worker *w, uint32_t i)
 
 static void conn_start(struct worker *w, struct conn *c)
 {
-	struct sockaddr_in to = server_of(w, c)->address;
+	const struct server *to = server_of(w, c);
 	w->now = now_ns();
 	c->opened_ns = w->now;
-	if (connect(c->fd, (struct sockaddr *)&to, sizeof to) != 0 && errno != EINPROGRESS &&
+	if (connect(c->fd, &to->address.any, to->address_len) != 0 && errno != EINPROGRESS &&
 		!w->resumes)
 		conn_lost(w, c, strerror(errno));
 	struct tls_error error;

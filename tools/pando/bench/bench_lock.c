@@ -118,8 +118,7 @@ static void open_session(struct lock_run *run)
 {
 	const struct conf *conf = run->report->conf;
 	const struct server *server = &conf->server[run->opened % conf->servers];
-	char address[sizeof server->host + 8];
-	snprintf(address, sizeof address, "%s:%u", server->host, ntohs(server->address.sin_port));
+	const char *address = server->name;
 	struct pando *client;
 	char scheme[SCHEME_SIZE];
 	const char *id = NULL;

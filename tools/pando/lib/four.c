@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -337,6 +338,26 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	fs[*ret_n - 1].last = true;
 	r = r ?: ask_with_login(a, fs, *ret_n, tls, word);
 	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
+}
+
+int four_find(struct app *a, struct four **ret_servers, int *ret_n)
+{
+	int n = *ret_n = rows_of_list(a->servers, ret_servers), ipv6 = 0;
+	for (int i = 0; i < n; i++) {
+		(*ret_servers)[i].fd = -1;
+		ipv6 += is_ipv6(&(*ret_servers)[i]);
+	}
+	if (ipv6 == 0 || ipv6 == n)
+		return OK;
+	rt_free(*ret_servers);
+	static const int signals[] = { SIGINT, SIGTERM, SIGHUP }; /* the caller may not look for interrupts */
+	struct sigaction before[3];
+	for (size_t i = 0; i < 3; i++)
+		sigaction(signals[i], NULL, &before[i]);
+	int r = four_ask(a, "srvr", NULL, ret_servers, ret_n);
+	for (size_t i = 0; i < 3; i++)
+		sigaction(signals[i], &before[i], NULL);
+	return r;
 }
 
 bool four_not_serving(const struct four *f)

@@ -35,7 +35,9 @@ struct four {
  * OK, or a status after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);
-/* The same for srvr or mntr. A server that replies only that it is not serving is then asked diag,
+/* The addresses that four_ask would ask, for four_done. It asks only if they are of both families. */
+int four_find(struct app *a, struct four **ret_servers, int *ret_n);
+/* Like four_ask, for srvr or mntr. A server that replies only that it is not serving is then asked diag,
  * whose reply, if there is one, takes the place of the first. */
 int four_ask_figures(struct app *a, const char *word, const struct four *before,
 	struct four **ret_servers, int *ret_n);
