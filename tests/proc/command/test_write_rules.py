@@ -16,7 +16,7 @@ import web  # noqa: E402
 from command import Tool, expect, pando  # noqa: E402
 from zkwire import ALL, EPHEMERAL, OPEN_ACL, READ  # noqa: E402
 
-FAILED, USAGE, NO_NODE, EXISTS, CONFLICT, DENIED = 1, 2, 3, 4, 5, 7
+FAILED, USAGE, NO_NODE, EXISTS, CONFLICT, NOT_EMPTY, DENIED = 1, 2, 3, 4, 5, 6, 7
 CLOSED = [(ALL, "ip", "127.0.0.1")]
 
 
@@ -118,7 +118,21 @@ def a_lock_of_zookeeper(t, tool, client):
         expect(t, tool.answering("n", "rm", node), FAILED, "two holders")
         t.eq(tool.server.api.delete("/nodes%s?protect" % node).code, "in_use", name)
         tool.fails(CONFLICT, node, "mv", "/lock", "/elsewhere")
+        for force, left in ((), ["idle"]), (("-f",), []):
+            client.call("create", "/idle")
+            said = expect(t, pando(tool.server, "rm", *force, "/lock", "/idle"), NOT_EMPTY, "in use")
+            t.eq(("1 more path was not tried" in said, " -r" in said or " -f" in said), (not force, False), said)
+            t.eq([name for name in client.must("children", "/") if name == "idle"], left, "the idle directory")
         tool.must("rm", node)
+
+
+def versions_that_have_wrapped(t, tool, client):
+    client.must("multi", [("create", "/old", b""), ("raise", "/old", 2**31 - 1, 0, 0)])
+    version = client.must("set", "/old", b"").version
+    tool.must("set", "-v", version, "/old", "a")
+    tool.fails(CONFLICT, "version", "set", "-v", version, "/old", "b")
+    t.eq(tool.server.api.put("/nodes/old?version=%d" % (version + 1), b"c").status, 200, "over HTTP")
+    t.eq(tool.server.api.txn({"op": "delete", "path": "/old", "version": version + 2}).status, 200, "in a transaction")
 
 
 def short_forms(t, tool, client):
@@ -203,7 +217,7 @@ def main():
         pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
         for case in (no_write_opens_a_keyspace, no_command_breaks_a_lock, a_lock_of_zookeeper, short_forms,
                      the_search_of_a_transaction_is_bounded, a_retry_learns_that_it_was_applied,
-                     a_key_that_is_also_a_prefix, live_sessions):
+                     a_key_that_is_also_a_prefix, live_sessions, versions_that_have_wrapped):
             t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
     t.finish()
 

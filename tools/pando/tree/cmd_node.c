@@ -571,7 +571,7 @@ static int delete_one(struct app *a, const struct call *c, const char *path, int
 		r = ask_wait(
 			a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
 		if (r == OK && k->reply->stat->num_children > 0)
-			r = app_refused(a, PANDO_NOT_EMPTY, path);
+			r = write_refuse_parent(a, path);
 		else if (r == OK)
 			show_path(&a->out, path);
 	} else {
@@ -580,6 +580,8 @@ static int delete_one(struct app *a, const struct call *c, const char *path, int
 	}
 	if (k->result == PANDO_NO_NODE && call_has(c, 'f'))
 		r = OK;
+	else if (k->result == PANDO_NOT_EMPTY)
+		r = write_refuse_parent(a, path);
 	else if (k->result != PANDO_OK)
 		app_refused_place(a, k->result, path);
 	ask_free(k);
@@ -634,13 +636,20 @@ static int delete_(struct app *a, const struct call *c)
 		r = warn_if_large(a, c);
 	for (int i = 0; r == OK && i < c->n && !call_has(c, 'f') && !call_has(c, 'n'); i++)
 		r = write_check_holders(a, c->args[i], call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE);
+	int first = r;
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (call_has(c, 'r'))
 			r = write_warn_of_key(a, c->args[i]) ?: delete_subtree(a, c, c->args[i], limit);
 		else
 			r = delete_one(a, c, c->args[i], version);
+		first = first ?: r;
+		int left = c->n - i - 1;
+		if (r == NOT_EMPTY && call_has(c, 'f'))
+			r = OK;
+		else if (r != OK && left > 0)
+			app_warn(a, "%d more path%s not tried", left, left == 1 ? " was" : "s were");
 	}
-	return r;
+	return r == INTERRUPTED ? r : first;
 }
 
 /* ---- The table ---- */

@@ -352,6 +352,12 @@ static int64_t latest_clock(int64_t clock_ms, int64_t now_ms)
 	localtime_r(&now, &tm);
 	int64_t wall_ms = now_ms + tm.tm_gmtoff * 1000;
 	int64_t today_ms = wall_ms - wall_ms % day_ms + clock_ms;
+	/* Just after the clock was put back, a later time of today has been shown already. */
+	time_t yesterday = now - 86400;
+	int64_t instant_ms;
+	localtime_r(&yesterday, &tm);
+	if (from_local(today_ms, &instant_ms) > 1)
+		wall_ms = now_ms + tm.tm_gmtoff * 1000;
 	return today_ms <= wall_ms + CLOCK_SKEW_MS ? today_ms : today_ms - day_ms;
 }
 

@@ -102,6 +102,21 @@ int write_check_holders(struct app *a, const char *path, enum write_kind write)
 	return r;
 }
 
+int write_refuse_parent(struct app *a, const char *path)
+{
+	enum { SEMAPHORE_DEPTH = 2 };
+	struct holders h = { 0 };
+	int r = keyspaces_load(a, &a->main) ?: find_holders(a, path, SEMAPHORE_DEPTH, true, &h);
+	if (r == OK && h.lock != NULL)
+		r = app_fail(a, NOT_EMPTY, "%s: node has children, and is in use: %s is %s", path,
+			h.lock, h.lock_class);
+	else if (r == OK)
+		r = app_refused_place(a, PANDO_NOT_EMPTY, path);
+	rt_free(h.lock);
+	rt_free(h.owned);
+	return r;
+}
+
 /* ---- A key that is also a prefix ---- */
 
 int write_warn_of_key(struct app *a, const char *path)

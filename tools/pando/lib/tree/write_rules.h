@@ -14,6 +14,8 @@ int read_node_class(struct app *a, const struct walk_node *n, enum node_class *r
 enum write_kind { WRITE_SET, WRITE_DELETE, WRITE_DELETE_SUBTREE };
 /* OK if a write may go ahead: no lock or running client is in the way, or the user accepts that. */
 int write_check_holders(struct app *a, const char *path, enum write_kind write);
+/* Reports that a delete has found children, and advises -r only if they are no lock that is in use. */
+int write_refuse_parent(struct app *a, const char *path);
 
 /* For a write of a subtree: warns if its path also spells a key, which is not part of it. */
 int write_warn_of_key(struct app *a, const char *path);
