@@ -4,7 +4,6 @@ etcd's and as Consul's. They then go through tests/lib/python/drill.py. With --z
 members are real ones."""
 
 import contextlib
-import json
 import pathlib
 import sys
 import tempfile
@@ -12,50 +11,18 @@ import tempfile
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
-import apps  # noqa: E402
 import consul_cluster  # noqa: E402
 import drill  # noqa: E402
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
-import web  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from logins import digest_id  # noqa: E402
-from programs import Service  # noqa: E402
+from vault_server import ACTIVE, STANDBY, Vault  # noqa: E402
 from zkwire import NOAUTH  # noqa: E402
 
-VAULT = apps.directory("vault") / "bin" / "vault"
 LOGIN = "vault:hush"
 # Vault asks for one second, which a busy machine cannot keep.
 SETTINGS = {"minSessionTimeout": 15000, "maxSessionTimeout": 15000}
-# What /v1/sys/health answers.
-ACTIVE, STANDBY = 200, 429
-
-
-class Vault(Service):
-    token = ""
-
-    def __init__(self, folder, storage):
-        self.api, cluster = web.Port(), web.Port()
-        config = pathlib.Path(folder, "%d.json" % self.api.number)
-        config.write_text(json.dumps({
-            "storage": storage, "disable_mlock": True,
-            "listener": {"tcp": {"address": self.api.address, "cluster_address": cluster.address, "tls_disable": True}},
-            "api_addr": "http://" + self.api.address, "cluster_addr": "https://" + cluster.address}))
-        super().__init__([VAULT, "server", "-config", config], cwd=folder, env={"HOME": folder})
-
-    def health(self):
-        return self.api.status("/v1/sys/health")
-
-    def call(self, method, path, **body):
-        reply = self.api.request(method, "/v1/" + path, {"X-Vault-Token": self.token}, json.dumps(body))
-        assert reply.status < 300, (path, reply.status, reply.body)
-        return reply.body and reply.json
-
-    def unseal(self, keys, health):
-        self.wait_until(self.health, "Vault's port")
-        self.token = keys["root_token"]
-        self.call("PUT", "sys/unseal", key=keys["keys"][0])
-        self.wait_until(lambda: self.health() == health, "the health %d" % health)
 
 
 def failover(t, e, storage):

@@ -1,4 +1,4 @@
-/* key_locks SERVERS THREADS KEYS: the load of key_locks.py. For each number of milliseconds on standard input, the
+/* key_locks SERVERS THREADS KEYS: a load of services.py. For each number of milliseconds on standard input, the
  * threads lock and unlock random keys for that long, and it prints their rate. */
 #include <err.h>
 #include <pando/mutex.h>

@@ -10,7 +10,7 @@ if zookeeper_bench_dep.found()
     build_by_default: false)
 endif
 
-# The load of key_locks.py.
+# A load of services.py.
 executable('key_locks', 'key_locks.c', dependencies: [recipes_dep, rt_dep, threads_dep])
 
 # A round trip between two servers.
@@ -20,5 +20,6 @@ executable('peers_speed', 'peers_speed.c', dependencies: [transport_dep, threads
 # The load generator of etcd_api.py.
 executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directories: root_inc)
 
-# The delay of the links in surroundings.py.
+# The delays of the links and disks in surroundings.py.
 executable('delay_line', 'delay_line.c')
+executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)

@@ -1,6 +1,7 @@
-"""Models of what a server runs on: a cloud volume, and a link with a rate and a delay. Both need root."""
+"""Models of what a server runs on: a cloud volume, a link with a rate and a delay, and three zones. All need root."""
 
 import contextlib
+import itertools
 import os
 import pathlib
 import subprocess
@@ -8,6 +9,7 @@ import tempfile
 from collections.abc import Iterator
 
 import cgroups
+import figures
 import wires
 
 REQUESTS_PER_S, BYTES_PER_S = 3000, 125 << 20
@@ -39,19 +41,57 @@ class Volume:
 
 
 @contextlib.contextmanager
+def delay(delay_line: str, network: wires.Wires, ends: tuple[int, int], round_trip_us: int,
+          rate: str = "") -> Iterator[None]:
+    """Routes the packets between two hosts through a delay line."""
+    devices = {f"line{own}to{other}": (own, other) for own, other in (ends, ends[::-1])}
+    with subprocess.Popen([delay_line, *devices, str(round_trip_us // 2)], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as line:
+        assert line.stdout is not None
+        line.stdout.readline()
+        for device, (own, other) in devices.items():
+            if own != wires.HERE:
+                subprocess.run(["ip", "link", "set", device, "netns", str(network.holders[own].pid)], check=True)
+            limit = [f"tc qdisc add dev {device} root tbf rate {rate} burst 256k latency 500ms"] if rate else []
+            for words in (f"ip link set {device} txqueuelen 10000 up",
+                          f"ip address add {wires.host(own)} peer {wires.host(other)} dev {device}", *limit):
+                subprocess.run((network.prefix(own) if own != wires.HERE else []) + words.split(), check=True)
+        yield
+
+
+@contextlib.contextmanager
 def link(delay_line: str, rate: str, round_trip_us: int) -> Iterator[list[str]]:
     """Yields the words before a command that is to run at wires.host(FAR), behind such a link. `delay_line` is that
     program's path, and `rate` is as tc(8) spells it. Only after wires.enter()."""
-    with (contextlib.closing(wires.Wires()) as network,
-          subprocess.Popen([delay_line, "near", "far", str(round_trip_us // 2)], stdin=subprocess.PIPE,
-                           stdout=subprocess.PIPE) as line):
+    with contextlib.closing(wires.Wires()) as network:
         network.join(FAR)
-        assert line.stdout is not None
-        line.stdout.readline()
-        subprocess.run(["ip", "link", "set", "far", "netns", str(network.holders[FAR].pid)], check=True)
-        for prefix, device, own, other in ([], "near", wires.HERE, FAR), (network.prefix(FAR), "far", FAR, wires.HERE):
-            for words in (f"ip link set {device} txqueuelen 10000 up",
-                          f"ip address add {wires.host(own)} peer {wires.host(other)} dev {device}",
-                          f"tc qdisc add dev {device} root tbf rate {rate} burst 256k latency 500ms"):
-                subprocess.run(prefix + words.split(), check=True)
-        yield network.prefix(FAR)
+        with delay(delay_line, network, (wires.HERE, FAR), round_trip_us, rate):
+            yield network.prefix(FAR)
+
+
+class Zones:
+    """Three hosts, with the given round trips among them and to this process. From now on temporary files are in
+    memory, and a command with a host's `prefix` takes as long for a sync as `set_sync_us` says. Only after
+    wires.enter()."""
+
+    NUMBERS = (1, 2, 3)
+
+    def __init__(self, run: figures.Run, stack: contextlib.ExitStack, members_us: int, client_us: int) -> None:
+        self.network = stack.enter_context(contextlib.closing(wires.Wires()))
+        for number in self.NUMBERS:
+            self.network.join(number)
+        for ends in itertools.combinations((wires.HERE, *self.NUMBERS), 2):
+            stack.enter_context(delay(run.built("tests/bench/delay_line"), self.network, ends,
+                                      client_us if wires.HERE in ends else members_us))
+
+        tempfile.tempdir = stack.enter_context(tempfile.TemporaryDirectory())
+        subprocess.run(["mount", "-t", "tmpfs", "none", tempfile.tempdir], check=True)
+        stack.callback(subprocess.run, ["umount", "--lazy", tempfile.tempdir], check=True)
+        self.slow_syncs, self.delay_file = run.built("tests/bench/slow_syncs"), pathlib.Path(tempfile.tempdir, "delay")
+        self.set_sync_us(0)
+
+    def set_sync_us(self, sync_us: int) -> None:
+        self.delay_file.write_text(str(sync_us))
+
+    def prefix(self, number: int) -> list[str]:
+        return [*self.network.prefix(number), self.slow_syncs, str(self.delay_file)]

@@ -129,8 +129,8 @@ class PandoCluster(Cluster, Ensemble):
 class EtcdCluster(Cluster):
     real = True
 
-    def __init__(self, options=()):
-        self.members = [Etcd(options, start=False) for _ in range(3)]
+    def __init__(self, options=(), members=None):
+        self.members = members or [Etcd(options, start=False) for _ in range(3)]
         for member in self:
             member.members = self.members
         try:
