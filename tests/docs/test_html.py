@@ -3,6 +3,7 @@
 
 import html.parser
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -32,6 +33,11 @@ def check(root):
         text = (root / source.relative_to(SOURCE).with_suffix(".html")).read_text()
         assert "<p>Described in <a" not in text, f"{source} still points to the source"
     assert "int pando_mutex_lock(" in (root / "man/pando_mutex.3.html").read_text()
+    index = (root / "man/index.html").read_text()
+    for name in re.findall(r"\b(pando_\w+);", "".join(path.read_text() for path in SOURCE.glob("*/libpando*.map"))):
+        assert f"<code>{name}</code>" in index or name.startswith("pando_guard_"), f"the index lacks {name}"
+    settings = pages[root / "man/pando.conf.5.html"]
+    assert {"#key-dataDir", "#key-server.N", "#see-also"} <= settings.links, "anchors, and a table of contents"
     for path, page in pages.items():
         for link in page.links:
             name, _, anchor = link.partition("#")
