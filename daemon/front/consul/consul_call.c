@@ -289,8 +289,8 @@ void consul_send_frame(struct consul_call *call, int32_t op, struct port_frame f
 	call->on_reply = on_reply;
 	if (port_frame_bytes(&frame) > KEYS_REQUEST_BYTES) {
 		consul_refuse(call, 413,
-			"Request body too large: keys and values may have %u bytes",
-			KEYS_REQUEST_BYTES - 4096);
+			"Request body too large: keys, values and their framing take %zu bytes, of at most %u",
+			port_frame_bytes(&frame), KEYS_REQUEST_BYTES);
 	} else if (reserve(call, call->json_bytes + frame.bytes.len)) {
 		/* After a stale read the watcher's connection may be read-only, and could not catch up. */
 		if (call->watcher != NULL && !call->query.catches_up)
