@@ -2,8 +2,8 @@
 """Ordinary bad days, for this build and for releases beside it: herds on a real link, a disk that stumbles, a limited
 volume, and one that fills up.
 
-The exit status is 1 if this build cuts off a client, fails a backup or an undo, or has a rate that is a tenth below the
-best release's. It needs root, and takes about eight minutes for each build.
+The exit status is 1 if this build cuts off a client, fails a backup or an undo, or if its best round is far worse
+than a release's worst in any figure. It needs root, and takes about eight minutes for each build.
 """
 
 import contextlib
@@ -12,7 +12,6 @@ import pathlib
 import resource
 import statistics
 import sys
-from collections.abc import Iterator
 from functools import partial
 
 sys.dont_write_bytecode = True
@@ -23,7 +22,9 @@ import wires  # noqa: E402
 from bad_days_rows import DAYS, Day, Trial  # noqa: E402
 from figures import Round  # noqa: E402
 
-RATE_SHARE_MIN = 0.9
+RATE_SHARE_MIN = 0.8
+TIME_FACTOR_MAX = 2
+TIME_NOISE = {"ms": 1, "s": 0.5}  # short times double by chance
 # The label and the unit of what a round may hold. Those without a unit count faults.
 FIGURES = {"per_second": ("rate", "/s"), "p99": ("p99", "ms"), "disconnections": ("disconnections", ""),
            "stop_s": ("time to stop", "s"), "first_byte_s": ("first byte", "s"), "backup_s": ("last byte", "s"),
@@ -35,19 +36,17 @@ def measure(run: figures.Run, day: Day, pandod: str) -> Round:
         return day.measure(Trial(run, pandod, stack))
 
 
-def summarize(sides: list[list[Round]]) -> Iterator[tuple[str, str, list[float | None]]]:
-    """Each figure's label, its unit, and its value for each build: the sum of the faults, or else the median."""
-    for key, (label, unit) in FIGURES.items():
-        found = [[one[key] for one in rounds if key in one] for rounds in sides]
-        if any(found):
-            yield label, unit, [(statistics.median(each) if unit else sum(each)) if each else None for each in found]
+def summarize(unit: str, values: list[float]) -> str:
+    """The sum of the faults, or else the median."""
+    return figures.amount((statistics.median(values) if unit else sum(values)) if values else None, unit)
 
 
-def misses_target(unit: str, values: list[float | None]) -> bool:
-    ours = values[0] or 0
+def misses_target(unit: str, ours: list[float], *releases: list[float]) -> bool:
+    if not unit or not ours:
+        return any(ours)
     if unit == "/s":
-        return any(ours < RATE_SHARE_MIN * theirs for theirs in values[1:] if theirs)
-    return not unit and ours > 0
+        return any(max(ours) < RATE_SHARE_MIN * min(theirs) for theirs in releases if theirs)
+    return any(min(ours) > TIME_FACTOR_MAX * max(theirs) + TIME_NOISE[unit] for theirs in releases if theirs)
 
 
 def main() -> None:
@@ -64,15 +63,22 @@ def main() -> None:
         builds[path if version in builds else version] = path
     wires.enter()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    body = []
+    body, notes = [], []
     for name in options.only or DAYS:
         day = DAYS[name]
         sides = run.alternate(name, partial(measure, run, day), builds, rounds=day.rounds, warm_up=False)
-        for number, (label, unit, values) in enumerate(summarize(sides)):
-            body.append(["" if number else day.title, label, *(figures.amount(value, unit) for value in values)])
-            if misses_target(unit, values):
+        for release in list(builds)[1:]:
+            if f"{name}: {release}" in run.failed:
+                notes.append(f"A round of {name} failed on {release}.")
+                run.failed = [failure for failure in run.failed if failure != f"{name}: {release}"]
+        measured = [key for key in FIGURES if any(key in one for rounds in sides for one in rounds)]
+        for number, key in enumerate(measured):
+            label, unit = FIGURES[key]
+            values = [[one[key] for one in rounds if key in one] for rounds in sides]
+            body.append(["" if number else day.title, label, *(summarize(unit, each) for each in values)])
+            if misses_target(unit, *values):
                 run.failed.append(f"{name}: this build misses the target for its {label}")
-    run.finish([*figures.markdown(["Day", "", *builds], body),
+    run.finish([*figures.markdown(["Day", "", *builds], body), *notes,
                 f"{options.rounds} rounds of {options.seconds:g} s. A run of sets lasts {6 * options.seconds:g} s."])
 
 

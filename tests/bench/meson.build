@@ -22,3 +22,6 @@ executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directori
 
 # The delay of the links in surroundings.py.
 executable('delay_line', 'delay_line.c')
+
+test('bad-days-verdict', find_program('/usr/bin/python3', 'python3'), args: files('test_bad_days.py'), suite: 'tidy',
+  timeout: 120)
