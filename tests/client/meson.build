@@ -35,9 +35,11 @@ test('client-once-zookeeper', debian_python, args: [files('test_once.py'), '--zo
 
 # Servers of an ensemble that are restarted one by one.
 client_steady_exe = executable('client_steady', 'steady.c', dependencies: pando_dep, build_by_default: false)
-test('client-rolling', debian_python, args: [files('test_rolling.py')],
-  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_CLIENT_STEADY': client_steady_exe.full_path()},
-  depends: [pandod_exe, client_steady_exe], suite: ['fast', 'client'], timeout: 600)
+foreach name, args : {'client-rolling': [], 'rolling-upgrade': ['--upgrade']}
+  test(name, debian_python, args: [files('test_rolling.py'), args],
+    env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_CLIENT_STEADY': client_steady_exe.full_path()},
+    depends: [pandod_exe, client_steady_exe], suite: ['fast', 'client'], timeout: 600)
+endforeach
 
 # Holders on connections that seem well.
 client_holder_exe = executable('client_holder', 'holder.c', dependencies: recipes_dep, build_by_default: false)

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """test_rolling.py [--kazoo]: the servers of an ensemble are restarted one by one in good order, or its leaders killed,
 while a program writes. Callers of libpando see no failed request, and each write happens once. The longest time
-between two successes is printed; with --kazoo, how kazoo fares as well."""
+between two successes is printed; with --kazoo, how kazoo fares as well.
+
+With --upgrade, the members begin as the last release."""
 
 import os
 import subprocess
@@ -14,6 +16,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
+import releases  # noqa: E402
 
 
 class Kazoo(threading.Thread):
@@ -63,8 +66,33 @@ def by_force(_, e):
         leader.start()
 
 
+def each_writes_for_all(t, e):
+    for writer in e:
+        with writer.client() as client:
+            data = os.urandom(8)
+            client.must("create", "/" + data.hex(), data)
+        for reader in e:
+            with reader.client() as client:
+                client.must("sync", "/")
+                t.eq(client.must("get", "/" + data.hex())[0], data, f"from {writer.number} to {reader.number}")
+
+
+def upgrade(t, e):
+    """While they are mixed, each release leads the other, and brings a restarted member of it up to date."""
+    for server in e:
+        server.terminate()
+        server.path = t.server_class.path
+        server.start()
+        for leader in {member.path: member for member in e}.values():
+            e.make_lead(leader)
+            each_writes_for_all(t, e)
+
+
 def trial(t, restart):
-    with ensemble.Ensemble(t.server_class) as e:
+    with ensemble.Ensemble(t.server_class, start=False) as e:
+        if restart is upgrade:
+            e.use_release(releases.pandod(t))
+        e.mend()
         kazoo = Kazoo(e.hosts) if t.options.kazoo else None
         with subprocess.Popen([t.options.program, e.hosts, "/steady"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE) as steady:
@@ -86,13 +114,17 @@ def trial(t, restart):
 def more(parser):
     parser.add_argument("--program", default=os.environ.get("PANDO_CLIENT_STEADY"), help="the built client_steady")
     parser.add_argument("--kazoo", action="store_true", help="tell how kazoo fares, too")
+    parser.add_argument("--upgrade", action="store_true", help="from the last release")
 
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__, more))
-    runner.run("rolling restart: callers of libpando see no failed request, and each write happens once",
-               trial, in_order)
-    runner.run("kill -9 of the leader: the same", trial, by_force)
+    if runner.options.upgrade:
+        runner.run("rolling upgrade from " + releases.LAST, trial, upgrade)
+    else:
+        runner.run("rolling restart: callers of libpando see no failed request, and each write happens once",
+                   trial, in_order)
+        runner.run("kill -9 of the leader: the same", trial, by_force)
     runner.finish()
 
 

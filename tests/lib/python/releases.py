@@ -1,9 +1,51 @@
-"""The releases that tests/proc/released/releases.txt lists."""
+"""The releases that tests/proc/released/releases.txt lists.
 
+    releases.py [VERSION...]      builds their servers, by default the last one's, and prints the paths
+"""
+
+import fcntl
+import os
 import pathlib
+import subprocess
+import sys
 
-FOLDER = pathlib.Path(__file__).resolve().parents[2] / "proc/released"
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "pando/releases")
+FOLDER = ROOT / "tests/proc/released"
 # The commit of each version, oldest first.
 COMMITS = dict(line.split() for line in (FOLDER / "releases.txt").read_text().splitlines()
                if line.strip() and not line.startswith("#"))
 LAST, LAST_COMMIT = list(COMMITS.items())[-1]
+
+
+def unpack(commit, folder):
+    folder.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
+    subprocess.run(["tar", "-xC", folder], input=archive, check=True)
+
+
+def build(version):
+    """The path of that release's pandod, which is built once. None without the git history."""
+    home = CACHE / version
+    program = home / "build/daemon/pandod"
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with open(CACHE / f"{version}.lock", "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.access(program, os.X_OK):
+            try:
+                unpack(COMMITS[version], home)
+            except (FileNotFoundError, subprocess.CalledProcessError):
+                return None
+            subprocess.run("rm -rf build && meson setup build -Dtests=false -Ddebug=false >/dev/null && "
+                           "ninja -C build --quiet daemon/pandod", shell=True, cwd=home, stdout=sys.stderr, check=True)
+    return str(program)
+
+
+def pandod(t, version=LAST):
+    """For a test case, which is skipped without it."""
+    return build(version) or t.skip(f"release {version} is built from the git history, which this checkout lacks")
+
+
+if __name__ == "__main__":
+    for path in filter(None, map(build, sys.argv[1:] or [LAST])):
+        print(path)
