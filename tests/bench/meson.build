@@ -4,9 +4,8 @@ floor_exe = executable('floor', 'floor.c',
   include_directories: root_inc)
 
 # The client library beside ZooKeeper's own.
-zookeeper_bench_dep = cc.find_library('zookeeper_mt', has_headers: 'zookeeper/zookeeper.h', required: false)
-if zookeeper_bench_dep.found()
-  executable('client_speed', 'client_speed.c', dependencies: [pando_dep, zookeeper_bench_dep, threads_dep],
+if zookeeper_mt_dep.found()
+  executable('client_speed', 'client_speed.c', dependencies: [pando_dep, zookeeper_mt_dep, threads_dep],
     build_by_default: false)
 endif
 

@@ -19,8 +19,6 @@ test('zkcli', debian_python, args: [files('test_zkcli.py')], env: interop_env, d
 test('reconfig-file', debian_python, args: [files('test_reconfig_file.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
 
-# Debian's package has no pkg-config file.
-zookeeper_mt_dep = cc.find_library('zookeeper_mt', has_headers: 'zookeeper/zookeeper.h', required: false)
 c_client_depends = [pandod_exe]
 if zookeeper_mt_dep.found()
   # Without a sanitizer of its own: what it would say is about ZooKeeper's library.
@@ -48,7 +46,7 @@ attached_depends = [pandod_exe, pando_exe, recipes_examples[1]]
 test('reconnect', debian_python, args: [files('test_reconnect.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
 test('reconnect-long', debian_python, args: [files('test_reconnect.py'), '--reconnects', '1000', '--changes', '100000'],
-  env: interop_env, depends: pandod_exe, suite: ['long', 'interop'], timeout: 7200)
+  env: interop_env, depends: pandod_exe, suite: ['long', 'soak', 'interop'], timeout: 7200)
 
 # The same requests to pandod and to ZooKeeper; a short form, and one for a quiet evening.
 test('differential', debian_python, args: [files('test_differential.py')], env: interop_env, depends: pandod_exe,
@@ -59,6 +57,10 @@ test('differential-long', debian_python, args: [files('test_differential.py'), '
 # The web page in Chromium; and its largest directory with a million children.
 test('page', debian_python, args: [files('test_page.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'interop'], timeout: 900, priority: 1)
+foreach name, args : {'page-admin': [], 'page-admin-long': ['--long']}
+  test(name, debian_python, args: [files('test_page_admin.py'), args], env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 900, priority: 1)
+endforeach
 test('page-million', debian_python, args: [files('test_page.py'), '--only', 'many_children', '--children', '1000000'],
   env: interop_env, depends: pandod_exe, suite: ['long', 'interop'], timeout: 3600)
 test('event-source', debian_python, args: [files('test_event_source.py')], env: interop_env, depends: pandod_exe,
@@ -134,6 +136,8 @@ if with_etcd
     test(name, debian_python, args: [files('test_revoked.py'), args], env: tool_env + go_env,
       depends: [pandod_exe, pando_exe], suite: args == [] ? ['fast', 'interop', 'jars'] : ['apps'], timeout: 600)
   endforeach
+  test('etcd-tree-old', debian_python, args: [files('test_etcd_tree.py'), '--old', '--only', 'older member'],
+    env: tool_env, depends: [pandod_exe, pando_exe], suite: ['interop', 'long'], timeout: 1800)
   test('etcd-tree', debian_python, args: files('test_etcd_tree.py'), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop'], timeout: 600)
 endif

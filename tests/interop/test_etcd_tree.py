@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """etcd's keys are znodes: what other protocols, undo, backups and ACLs do with them, as etcd's clients see it.
 
-    test_etcd_tree.py --old RELEASED/pandod      also with a member of a release that has no keyspaces
+    test_etcd_tree.py --old      also with a member of release 0.2.0, which has no keyspaces
 """
 
 import contextlib
@@ -19,6 +19,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 import etcd_cluster  # noqa: E402
 import logins  # noqa: E402
 import pandotest  # noqa: E402
+import releases  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
 from command import PATIENCE, expect, pando  # noqa: E402
@@ -226,7 +227,7 @@ def old_member(t):
         own, advertise = old.own, {"etcdAdvertise": cluster.settings.pop("etcdAdvertise")}
         for member in cluster:
             member.own.update(advertise)
-        old.path, old.own = os.path.abspath(t.options.old), {}
+        old.path, old.own = releases.pandod(t, "0.2.0"), {}
         for member in cluster:
             member.start()
         cluster.wait_whole()
@@ -241,7 +242,7 @@ def old_member(t):
 
 
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument("--old", metavar="PANDOD")))
+    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda it: it.add_argument("--old", action="store_true")))
     etcd_cluster.need(etcdctl="etcd-client")
     with PandoCluster() as cluster:
         t.run("changes reach the watchers of the other protocol", other_protocols, cluster)

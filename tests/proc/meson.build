@@ -29,7 +29,7 @@ audit_args = bad_disk + (with_sasl ? ['--sasl'] : [])
 full_disk_args = with_etcd ? [] : ['--no-etcd']
 an_hour = ['--rounds', '5', '--seconds', '3600']
 
-# Name: script, its suites (docs/internals/testing.md), and its arguments.
+# Name: script, its suites (docs/internals/testing.md), its arguments, and the number of its parts.
 proc_tests = {
   'behaviour': ['zookeeper/test_behaviour.py', ['quick', 'asan']],
   'children-pages': ['zookeeper/test_children_pages.py', ['threads']],
@@ -54,30 +54,33 @@ proc_tests = {
   'backup': ['store/test_backup.py', ['quick', 'threads']],
   'backup-command': ['store/test_backup_command.py', ['threads']],
   'restore-script': ['store/test_restore_script.py', ['big', 'slow']],
-  'restore-script-all': ['store/test_restore_script.py', ['long'], ['--all']],
+  'restore-script-all': ['store/test_restore_script.py', ['long'], ['--all'], 5],
   'disks': ['store/test_disks.py', [], bad_disk],
   'disks-mounts': ['store/test_disks.py', [], ['--mounts']],
-  'full-disk': ['store/test_full_disk.py', ['big', 'slow'], full_disk_args],
-  'full-disk-all': ['store/test_full_disk.py', ['long'], full_disk_args + ['--all']],
-  'kill9': ['store/test_kill9.py', ['big']],
-  'kill9-long': ['store/test_kill9.py', ['long'], ['--rounds', '200']],
-  'kill9-state': ['store/test_kill9.py', ['big'], busy_state],
-  'kill9-state-long': ['store/test_kill9.py', ['long'], ['--rounds', '200'] + busy_state],
+  'full-disk': ['store/test_full_disk.py', ['big'], full_disk_args, sweep_parts],
+  'full-disk-all': ['store/test_full_disk.py', ['long'], full_disk_args + ['--all'], sweep_parts],
+  'full-disk-old': ['store/test_full_disk.py', ['long'], ['--old']],
+  'kill9': ['store/test_kill9.py', ['big', 'trials']],
+  'kill9-long': ['store/test_kill9.py', ['long', 'soak'], ['--rounds', '200']],
+  'kill9-state': ['store/test_kill9.py', ['big', 'trials'], busy_state],
+  'kill9-state-long': ['store/test_kill9.py', ['long', 'soak'], ['--rounds', '200'] + busy_state],
   'offline-memory': ['store/test_offline_memory.py', ['big', 'slow']],
   'power-cut': ['store/test_power_cut.py', ['big']],
-  'power-cut-all': ['store/test_power_cut.py', ['long'], ['--all']],
+  'power-cut-all': ['store/test_power_cut.py', ['long'], ['--all'], sweep_parts],
   'released-data': ['store/test_released_data.py'],
   'released-data-ensemble': ['store/test_released_data.py', [], ['--ensemble']],
   'state': ['store/test_state.py', ['big', 'slow']],
   'state-errors': ['store/test_state.py', [], ['--group', 'errors'] + bad_disk],
   'state-full': ['store/test_state.py', ['big', 'slow'], ['--group', 'full']],
-  'state-long': ['store/test_state.py', ['long'], ['--group', 'long', '--seconds', '3600']],
+  'state-long': ['store/test_state.py', ['long', 'soak'], ['--group', 'long', '--seconds', '3600']],
+  'state-sustained': ['store/test_state.py', ['long', 'alone'], ['--group', 'long', '--seconds', '60']],
   'state-rot': ['store/test_state_rot.py', ['big']],
 
   'clocks': ['ensemble/test_clocks.py', ['big']],
-  'ensemble-long': ['ensemble/test_ensemble.py', ['long', 'alone'], bad_disk + an_hour],
-  'ensemble-spaces': ['ensemble/test_ensemble.py', ['big'], bad_disk + ['--spaces']],
-  'ensemble-spaces-long': ['ensemble/test_ensemble.py', ['long', 'alone'], bad_disk + ['--spaces'] + an_hour],
+  'ensemble': ['ensemble/test_ensemble.py', ['big', 'trials'], bad_disk, 3],
+  'ensemble-long': ['ensemble/test_ensemble.py', ['long', 'soak', 'alone'], bad_disk + an_hour],
+  'ensemble-spaces': ['ensemble/test_ensemble.py', ['big', 'trials'], bad_disk + ['--spaces']],
+  'ensemble-spaces-long': ['ensemble/test_ensemble.py', ['long', 'soak', 'alone'], bad_disk + ['--spaces'] + an_hour],
   'large-removals': ['ensemble/test_large_removals.py', ['long', 'alone']],
   'large-writes': ['ensemble/test_large_writes.py', ['big', 'alone']],
   'large-writes-slow-link': ['ensemble/test_large_writes.py', ['big', 'alone'], ['--slow-link']],
@@ -138,6 +141,7 @@ proc_tests = {
   'release': ['command/test_release.py', ['quick']],
   'setup-adopted': ['command/test_setup_adopted.py', ['big']],
   'setup-adopted-secure': ['command/test_setup_adopted.py', ['long'], ['--long']],
+  'setup-power-cut': ['command/test_setup_power_cut.py', ['long'], ['--all'], sweep_parts],
   'setup-released': ['command/test_setup_released.py', ['big']],
   'setup-pull': ['command/test_setup_pull.py', ['big', 'slow']],
   'setup-secure': ['command/test_setup_pull.py', ['long'], ['--long']],
@@ -161,13 +165,6 @@ proc_tests = {
   'http-probes': ['monitoring/test_probes.py', ['quick']],
 }
 # These mostly wait, so they run side by side.
-foreach part : ['1', '2', '3']
-  proc_tests += {'ensemble-' + part: ['ensemble/test_ensemble.py', ['big'], bad_disk + ['--part', part + '/3']]}
-endforeach
-foreach part : range(8)
-  proc_tests += {'setup-power-cut-@0@'.format(part): ['command/test_setup_power_cut.py', ['long'],
-    ['--all', '--parts', '8', '--part', part.to_string()]]}
-endforeach
 foreach group : ['snapshot', 'slow disk', 'distant leader', 'narrow links', 'stranded']
   proc_tests += {
     'slow-members-' + group.underscorify(): ['ensemble/test_slow_members.py', ['big'], bad_disk + ['--only', group]]}
@@ -207,8 +204,12 @@ endif
 # Those that run alone go first, or each would wait for the others to drain. Long ones follow, so that none ends last.
 foreach name, row : proc_tests
   suites = row.get(1, [])
-  test(name, debian_python, args: files(row[0]) + row.get(2, []), env: faults_env,
-    depends: faults_depends + (name == 'manual' ? [sim_exe] : []),
-    suite: ['proc'] + suites, timeout: 'long' in suites ? 10000 : 900, is_parallel: 'alone' not in suites,
-    priority: 'alone' in suites ? 2 : ('big' in suites or name.startswith('released')).to_int())
+  parts = row.get(3, 1)
+  foreach part : range(1, parts + 1)
+    test(parts > 1 ? f'@name@-@part@' : name, debian_python, args: files(row[0]) + row.get(2, []),
+      env: faults_env + {'PANDO_PART': f'@part@/@parts@'},
+      depends: faults_depends + (name == 'manual' ? [sim_exe] : []),
+      suite: ['proc'] + suites, timeout: 'long' in suites ? 10000 : 900, is_parallel: 'alone' not in suites,
+      priority: 'alone' in suites ? 2 : ('big' in suites or name.startswith('released')).to_int())
+  endforeach
 endforeach

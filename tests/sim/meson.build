@@ -44,7 +44,10 @@ endif
 sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/c/raft_world.c', '../lib/c/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
-test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
+foreach part : range(1, sweep_parts + 1)
+  test(f'sim raft long-@part@', sim_raft_exe, args: ['--from', (part * 30000).to_string(), '--count', '30000'],
+    suite: ['long'], timeout: 36000)
+endforeach
 
 # The message delays of a write and of a sync.
 test('sim delays', executable('sim_delays', 'delays.c', dependencies: [unit_dep, test_lib_dep, node_dep, server_dep],
@@ -80,6 +83,7 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
   defects_args = ['--source', meson.project_source_root(), '--build', meson.project_build_root()]
   defects_libs = [sim_raft_exe]
+  test('sim defects fit', python, args: files('proofs.py') + defects_args + ['fit'], suite: 'tidy', timeout: 120)
   test('sim raft defects', python, args: files('defects.py') + defects_args + ['--quick'], depends: defects_libs,
     suite: ['ci'], timeout: 1800)
   test('sim quick defects', python, args: files('proofs.py') + defects_args + ['invariants', '--quick'],

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Shows that checks can fail: plants a defect for each, and requires that very check to report it.
 
-    proofs.py regressions|invariants|defects [--quick] [--only PATTERN] [--source DIR] [--build DIR]
+    proofs.py regressions|invariants|defects|fit [--quick] [--only PATTERN] [--source DIR] [--build DIR]
 
 regressions  puts back the bugs that random runs have found. The scripted test of each must fail.
 invariants   breaks each invariant of invariants.md. Seeds are tried in order, and a run that another check ends
-             first does not count. --quick breaks only those that every seed must show, and checks that the others
-             still fit the source and that the page lists no invariant without a proof.
+             first does not count. --quick breaks only those that every seed must show.
 defects      plants the other defects of whole servers in defects.py. Any check of a random run may report one.
+fit          only checks that every defect still fits the source, and that every invariant has a proof.
 
 The build must have made the programs. --only selects by the names of defects.
 """
@@ -444,12 +444,13 @@ def remaining_proofs():
 
 
 def check_lists(planter):
-    """Counts the page's bullets without a proof, the reverse, and what no longer fits the source in defects.py."""
+    """Counts the page's bullets without a proof, the reverse, and what no longer fits the source."""
     page = (planter.source / "docs/internals/invariants.md").read_text()
     bullets = [" ".join(text.split()) for text in re.findall(r"^- (.*(?:\n  .*)*)", page, re.M)]
     faults = ["no proof for: " + text[:80] for text in bullets if not text.startswith(tuple(INVARIANTS))]
     faults += ["not in the manual: " + words for words in INVARIANTS if not any(b.startswith(words) for b in bullets)]
-    for defect in defects.all_defects(servers=True):
+    own = [Defect(*proof[2:]) for some in (REGRESSIONS, SCRIPTED, *INVARIANTS.values()) for proof in some if proof[3:]]
+    for defect in *KNOWN.values(), *own:
         try:
             planter.text_with(defect)
         except PlantError as error:
@@ -480,26 +481,25 @@ def prove(planter, runs, pattern, defect, limit):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("what", choices=["regressions", "invariants", "defects"])
+    parser.add_argument("what", choices=["regressions", "invariants", "defects", "fit"])
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--count", type=int, default=SEEDS, help="of runs for one proof, at most")
     add_options(parser)
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
         planter = Planter(args, scratch)
+        if args.what == "fit":
+            return 1 if check_lists(planter) else 0
         proofs, failures = REGRESSIONS, 0
         if args.what == "invariants":
-            proofs, failures = [proof for some in INVARIANTS.values() for proof in some], check_lists(planter)
+            proofs = [proof for some in INVARIANTS.values() for proof in some]
         elif args.what == "defects":
             proofs = remaining_proofs()
         for runs, pattern, name, *fields in proofs:
-            if not re.search(args.only, name):
+            if not re.search(args.only, name) or (args.quick and not runs.scripted):
                 continue
             defect = Defect(name, *fields) if fields else KNOWN[name]
             try:
-                planter.text_with(defect)
-                if args.quick and not runs.scripted:
-                    continue
                 proven, report = prove(planter, runs, pattern, defect, args.count)
             except PlantError as error:
                 proven, report = False, error

@@ -4,7 +4,7 @@ command_text = declare_dependency(sources: files('../../tools/pando/cli/text.c')
 run_module = declare_dependency(link_with: run_lib, dependencies: run_deps)
 plan_search = declare_dependency(sources: files('plan/search.c'), dependencies: plan_dep)
 
-# A file of tests (unit.h): what it links, and its suites (docs/internals/testing.md).
+# A file of tests (unit.h): what it links, its suites (docs/internals/testing.md), and the number of its parts.
 unit_tests = {
   'base/test_access_rules': [[state_dep]],
   'base/test_cipher': [[api_dep]],
@@ -104,13 +104,13 @@ unit_tests = {
   'store/test_copy': [[schema_random_dep, store_dep], 'store'],
   'store/test_db': [[schema_random_dep, store_dep], 'store'],
   'store/test_db_power': [[schema_random_dep, store_dep], 'store'],
-  'store/test_db_rot': [[schema_random_dep, store_dep], ['store', 'long']],
+  'store/test_db_rot': [[schema_random_dep, store_dep], ['store', 'long'], sweep_parts],
   'store/test_db_space': [[schema_random_dep, store_dep], 'store'],
   'store/test_fold': [[store_dep]],
   'store/test_founding': [[data_dep]],
   'store/test_log': [[threads_dep, store_dep], 'store'],
   'store/test_log_blocks': [[threads_dep, store_dep], 'store'],
-  'store/test_log_crash': [[threads_dep, store_dep], ['store', 'slow']],
+  'store/test_log_crash': [[threads_dep, store_dep], 'store', sweep_parts],
   'store/test_log_mend': [[threads_dep, store_dep], 'store'],
   'store/test_log_read': [[threads_dep, store_dep], 'store'],
   'store/test_sim_disk': [[store_dep]],
@@ -124,19 +124,19 @@ foreach path, row : unit_tests
   exe = executable(name, path + '.c', dependencies: row[0] + [unit_dep, test_lib_dep], include_directories: root_inc,
     override_options: short_lived, build_by_default: false)
   regression_tests += exe
-  test(name, exe, protocol: 'tap', suite: row.get(1, []), timeout: 600)
+  parts = row.get(2, 1)
+  foreach part : range(1, parts + 1)
+    test(parts > 1 ? f'@name@-@part@' : name, exe, env: {'PANDO_PART': f'@part@/@parts@'}, protocol: 'tap',
+      suite: row.get(1, []), timeout: 600)
+  endforeach
   if name in ['test_plan_members', 'test_plan_restore']
     test(name + '-long', exe, env: {'CK_RUN_CASE': 'release'}, protocol: 'tap', suite: 'long', timeout: 7200)
   endif
   # Every single bit of a directory flipped, where the ordinary run takes some.
-  if name == 'test_log'
-    test(name + '-long', exe, env: {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}, protocol: 'tap', suite: 'long',
-      timeout: 7200)
-  elif name == 'test_start'
-    # In parts, since check's count of microseconds overflows in a test that lasts 36 minutes.
-    foreach part : range(8)
-      test(f'@name@-long-@part@', exe, env: {'PANDO_BITS': f'8+@part@', 'CK_RUN_CASE': 'rot'}, protocol: 'tap',
-        suite: 'long', timeout: 7200)
+  if name in ['test_log', 'test_start']
+    foreach part : range(1, sweep_parts + 1)
+      test(f'@name@-long-@part@', exe, protocol: 'tap', suite: 'long', timeout: 7200,
+        env: {'PANDO_BITS': '1', 'PANDO_PART': f'@part@/@sweep_parts@', 'CK_RUN_CASE': 'rot'})
     endforeach
   endif
 endforeach

@@ -20,6 +20,8 @@
 #define SEEDS(all) (PANDO_CHECKS ? ((all) + 4) / 5 : (all))
 /* The same, unless PANDO_SEEDS asks for another number. */
 int unit_seeds(int all);
+/* With PANDO_PART=K/N, a sweep takes only every Nth of its steps, from the Kth on. These are K - 1 and N. */
+extern size_t unit_part, unit_parts;
 
 /* A test, or without test.fn the start of a test case. */
 struct unit_entry {

@@ -8,6 +8,7 @@
 
 static struct unit_entry entries[MAX_ENTRIES];
 static size_t n_entries;
+size_t unit_part = 0, unit_parts = 1;
 
 int unit_seeds(int all)
 {
@@ -52,8 +53,20 @@ static void add_test(TCase *test_case, const struct unit_entry *entry)
 			test_case, &entry->test, entry->exit_status, entry->from, to);
 }
 
+static void read_part(void)
+{
+	char *text = getenv("PANDO_PART");
+	if (text == NULL)
+		return;
+	unit_part = strtoul(text, &text, 10) - 1;
+	assert(*text == '/');
+	unit_parts = strtoul(text + 1, NULL, 10);
+	assert(unit_part < unit_parts);
+}
+
 int main(void)
 {
+	read_part();
 	Suite *suite = suite_create(program_invocation_short_name);
 	TCase *test_case = add_case(suite, &(struct unit_entry){ .test.name = "all" });
 	for (const struct unit_entry *entry = entries; entry < entries + n_entries; entry++) {

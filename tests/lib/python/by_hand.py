@@ -32,7 +32,7 @@ def complete(root):
     if missing:
         subprocess.run(["ninja", "-C", build, *missing], check=True, stdout=sys.stderr)
     for name, value in test["env"].items():
-        if name.startswith("PANDO_"):
+        if name.startswith("PANDO_") and name != "PANDO_PART":
             os.environ.setdefault(name, value)
 
     if any(os.path.isfile(word) and before != "--pandod" for before, word in zip(sys.argv, sys.argv[1:])):

@@ -13,6 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import power_cut  # noqa: E402
+import sweep  # noqa: E402
 from command import expect  # noqa: E402
 from light_hosts import QUICK, LightHosts  # noqa: E402
 
@@ -59,7 +60,7 @@ def cuts(t, d, script, on_hosts=False, ready="pando status --strict"):
     t.ok(steps, f"{script} writes")
     if not t.options.all:
         steps = [steps[len(steps) * n // (SAMPLES + 1)] for n in range(1, SAMPLES + 1)]
-    for step in steps[t.options.part::t.options.parts]:
+    for step in sweep.part(steps):
         yield cut(step)
 
 
@@ -194,8 +195,6 @@ def add_options(parser):
     parser.add_argument("--all", action="store_true", help=f"cut at every step, and not at {SAMPLES} of them")
     parser.add_argument("--filesystem", choices=power_cut.FILESYSTEMS, default="xfs")
     parser.add_argument("--flushed", action="store_true", help="flush the journal in the other half of the cuts")
-    parser.add_argument("--parts", type=int, default=1, help="share the steps between so many runs")
-    parser.add_argument("--part", type=int, default=0, help="which of them this is, from 0")
 
 
 def main():

@@ -17,6 +17,7 @@ sys.path[:0] = [HERE, os.path.join(HERE, "../..", "lib/python"), os.path.join(HE
 
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
+import sweep  # noqa: E402
 import trials  # noqa: E402
 import trials.crashes  # noqa: E402,F401
 import trials.partitions  # noqa: E402,F401
@@ -78,7 +79,6 @@ class Runner(pandotest.Runner):
 def more(parser):
     parser.add_argument("--spaces", action="store_true",
                         help="the trials that need namespaces; else the others")
-    parser.add_argument("--part", default="1/1", metavar="K/N", help="every Nth trial, from the Kth on")
     parser.add_argument("--module", help="faulty_disk.so, for disks that are slow")
     parser.add_argument("--rounds", type=int, default=1, help="how often each trial hurts; default 1")
     parser.add_argument("--seed", type=int, help="of the storm, to throw the same dice again")
@@ -94,11 +94,10 @@ def main():
             pandotest.lacks_privilege(ensemble.uncuttable)
     runner = Runner(options, server_class)
     deadline = time.monotonic() + options.seconds
-    part, parts = map(int, options.part.split("/"))
     rules = sorted((rule for rule in trials.RULES if rule.spaces == options.spaces), key=lambda rule: rule.own)
     try:
         while True:
-            for rule in rules[part - 1::parts]:
+            for rule in sweep.part(rules):
                 runner.trial(rule)
             if time.monotonic() >= deadline or runner.failed_tests:
                 break

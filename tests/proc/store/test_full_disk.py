@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """The remedies of incidents.md for a full disk and a full memory budget, on small filesystems.
 
---all runs every combination, instead of a few that have each choice at least once.
---old PANDOD adds the cases that need release 0.3.0.
+--all runs every combination of the remedies instead, and --old the cases that need release 0.3.0.
 """
 
 import base64
@@ -23,6 +22,8 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
+import releases  # noqa: E402
+import sweep  # noqa: E402
 from command import expect, pando  # noqa: E402
 from datadir import LONG, MIB, PATIENCE, SYSTEMERROR, check  # noqa: E402
 from disks import room, small_disk, take_room  # noqa: E402
@@ -36,6 +37,7 @@ SETTINGS = {"logSegmentBytes": 2 * MIB, "logRetainBytes": 0, "jute.maxbuffer": 4
 SIZES = {"small": 900, "large": 200000}
 REQUEST_BYTES = 90000
 LEASE = 7
+OLD = "0.3.0"  # the last release whose state file cannot shrink
 WRITES, PROGRAM, LAST_BYTE = "writes", "another program", "a program that takes the last byte"
 KEY_REMOVALS = ("prefix", "lease")
 
@@ -441,7 +443,7 @@ def an_old_file_is_converted(t):
 
 
 def wedged_by_the_old_release(t, count):
-    with members_on_disks(count, 40, [t.options.old] * count) as servers:
+    with members_on_disks(count, 40, [releases.pandod(t, OLD)] * count) as servers:
         filler = Filler(servers[0]).fill()
         with contextlib.suppress(Closed):
             filler.remove_half()
@@ -454,7 +456,9 @@ def wedged_by_the_old_release(t, count):
         recovers(t, servers, filler)
 
 
-def snapshots_between_releases(t, sender, receiver):
+def snapshots_between_releases(t, old_sends):
+    old = releases.pandod(t, OLD)
+    sender, receiver = (old, Pandod.path) if old_sends else (Pandod.path, old)
     with members_on_disks(3, 64, [sender, sender, receiver]) as servers:
         filler = Filler(servers[0])
         for _ in range(12):
@@ -470,33 +474,44 @@ def snapshots_between_releases(t, sender, receiver):
         check(t, servers[2].data, 0, "the receiver", ["all is well"])
 
 
-def main():
-    def more(parser):
-        parser.add_argument("--all", action="store_true", help="every combination")
-        parser.add_argument("--old", type=os.path.abspath, metavar="PANDOD", help="that of release 0.3.0")
-        parser.add_argument("--no-etcd", action="store_true", help="for a build without etcd's API")
-    options, server_class = pandotest.arguments(__doc__, more)
-    t = pandotest.Runner(options, server_class)
+def remedies(options):
     for case in itertools.starmap(Case, itertools.product(*CHOICES)) if options.all else SOME:
         if not (options.no_etcd and case.removal in KEY_REMOVALS):
-            t.run("full %s, %d members, %s names, %s nodes, %s, %s" % case, remedy, case)
+            yield "full %s, %d members, %s names, %s nodes, %s, %s" % case, remedy, case
+
+
+def ordinary_cases(options):
+    yield from remedies(options)
     for test in (one_entry_touches_every_page, the_log_leaves_the_reserve_alone,
                  a_leader_refills_from_a_disk_that_is_mostly_tree, it_says_how_much_it_needs,
                  an_old_file_is_converted, a_linked_file_stays_where_it_is,
                  an_idle_server_with_free_space_shrinks_too, a_snapshot_follows_a_link,
                  a_member_with_a_smaller_disk_is_replaced):
-        t.run(test.__name__.replace("_", " "), test)
+        yield test.__name__.replace("_", " "), test
     if not options.no_etcd:
         for cause in WRITES, PROGRAM, LAST_BYTE:
-            t.run("the retained log gives way first, to " + cause, the_retained_log_gives_way_first, cause)
+            yield "the retained log gives way first, to " + cause, the_retained_log_gives_way_first, cause
     for old in (False, True):
-        t.run("a snapshot that does not fit follows the tree, %s file" % ("old" if old else "new"),
-              a_snapshot_that_does_not_fit_follows_the_tree, old)
-    if options.old:
-        for count in (1, 3):
-            t.run("old release: wedged, %d members" % count, wedged_by_the_old_release, count)
-        t.run("old release: sends a snapshot", snapshots_between_releases, options.old, Pandod.path)
-        t.run("old release: receives a snapshot", snapshots_between_releases, Pandod.path, options.old)
+        yield ("a snapshot that does not fit follows the tree, %s file" % ("old" if old else "new"),
+               a_snapshot_that_does_not_fit_follows_the_tree, old)
+
+
+def old_cases():
+    for count in (1, 3):
+        yield "old release: wedged, %d members" % count, wedged_by_the_old_release, count
+    yield "old release: sends a snapshot", snapshots_between_releases, True
+    yield "old release: receives a snapshot", snapshots_between_releases, False
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--all", action="store_true", help="every combination")
+        parser.add_argument("--old", action="store_true", help="beside release " + OLD)
+        parser.add_argument("--no-etcd", action="store_true", help="for a build without etcd's API")
+    options, server_class = pandotest.arguments(__doc__, more)
+    t = pandotest.Runner(options, server_class)
+    for case in sweep.part(old_cases() if options.old else (remedies if options.all else ordinary_cases)(options)):
+        t.run(*case)
     t.finish()
 
 

@@ -18,6 +18,7 @@ import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 import power_cut  # noqa: E402
+import sweep  # noqa: E402
 from command import TOOL, pando  # noqa: E402
 
 SMALL = {"logSegmentBytes": 2 << 20, "diskReserveBytes": 0}
@@ -225,7 +226,7 @@ def main():
         make_sources(server)
         for kind in power_cut.FILESYSTEMS if t.options.all else ["xfs"]:
             with power_cut.Disk(kind) as disk:
-                for case in cases:
+                for case in sweep.part(cases):
                     t.run(f"{kind}: {case.__name__.replace('_', ' ')}", case, disk, server)
     t.finish()
 

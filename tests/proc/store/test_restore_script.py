@@ -17,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import releases  # noqa: E402
+import sweep  # noqa: E402
 from command import expect  # noqa: E402
 from light_hosts import QUICK, LightHosts  # noqa: E402
 
@@ -334,15 +335,18 @@ def main():
         run(t, "three hosts", [[a_new_key], [refusals], [no_route_to_the_client_port], [subtree],
                                [interruptions, [18]]], 3)
     else:
-        # Empty members of this one would bootstrap a tree if they were started too early.
-        run(t, "by hand", [[restore_and_go_back], [a_backup_on_a_member], [interruptions, range(1, 100)],
-                           [a_lost_host], [the_majority_is_lost], [a_restore_without_a_majority], [at_a_terminal]],
-            3, 0, "dataLogDir=logs\ndb.autocreate=true\n")
-        run(t, "mistakes", [[unknown_members], [an_outdated_directory], [changes_that_a_lost_host_has_missed],
-                            [other_scripts_in_between]], 3)
-        run(t, "obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_an_older_release]], 3)
-        run(t, "a standby", [[restore_and_go_back], [a_lost_site]], 3, 1)
-        run(t, "one host", [[restore_and_go_back]], 1)
+        for layout in sweep.part([
+            # Empty members of this one would bootstrap a tree if they were started too early.
+            ("by hand", [[restore_and_go_back], [a_backup_on_a_member], [interruptions, range(1, 100)],
+                         [a_lost_host], [the_majority_is_lost], [a_restore_without_a_majority], [at_a_terminal]],
+             3, 0, "dataLogDir=logs\ndb.autocreate=true\n"),
+            ("mistakes", [[unknown_members], [an_outdated_directory], [changes_that_a_lost_host_has_missed],
+                          [other_scripts_in_between]], 3),
+            ("obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_an_older_release]], 3),
+            ("a standby", [[restore_and_go_back], [a_lost_site]], 3, 1),
+            ("one host", [[restore_and_go_back]], 1),
+        ]):
+            run(t, *layout)
     t.finish()
 
 

@@ -20,7 +20,7 @@ static void flip_all(const char *name, bool wal)
 	size_t len = 0, found = 0;
 	(void)sim_disk_bytes(&d, name, &len);
 	ck_assert_uint_gt(len, 8192);
-	for (size_t i = 0; i < len; i += STEP) {
+	for (size_t i = unit_part; i < len; i += STEP * unit_parts) {
 		unsigned bit = (unsigned)(i * 7 + i / 8) % 8;
 		sim_disk_flip(&d, name, i, bit);
 		int rc = read_back(PATH, &o, &index);
@@ -35,7 +35,7 @@ static void flip_all(const char *name, bool wal)
 		sim_disk_flip(&d, name, i, bit);
 	}
 	if (!wal)
-		ck_assert_uint_gt(found, len / 8 / STEP);
+		ck_assert_uint_gt(found, len / 8 / STEP / unit_parts);
 	sim_vfs_done(&v);
 	sim_disk_done(&d);
 }
@@ -287,7 +287,7 @@ static void rot_in_use(const char *name, bool checkpointed)
 	const uint8_t *bytes = sim_disk_bytes(&now, name, &len);
 	for (; r.at + r.len <= len; r.at += r.len, places++) {
 		memcpy(r.good, bytes + r.at, r.len);
-		for (size_t i = places % 24; i < r.len; i += 409 * STEP) {
+		for (size_t i = places % 24 + 409 * unit_part; i < r.len; i += unit_parts * 409 * STEP) {
 			memcpy(r.bad, r.good, r.len);
 			r.bad[i] ^= (uint8_t)(1u << (i + places) % 8);
 			use_with_rot(&u, &r);
@@ -306,7 +306,7 @@ static void rot_in_use(const char *name, bool checkpointed)
 	}
 	ck_assert_uint_gt(places, 20);
 	ck_assert_uint_gt(lost, 5);
-	ck_assert_uint_gt(u.found, 5 * places / STEP);
+	ck_assert_uint_gt(u.found, 5 * places / STEP / unit_parts);
 	sim_disk_done(&before);
 	sim_disk_done(&now);
 	use_end(&u);

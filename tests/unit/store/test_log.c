@@ -282,7 +282,8 @@ static void flip_all(struct sim_disk *d, const char *name, size_t least, uint64_
 	size_t len, stride = every != NULL ? strtoul(every, NULL, 10) : PANDO_CHECKS ? 61 : 13;
 	ck_assert_ptr_nonnull(sim_disk_bytes(d, name, &len));
 	*ret_refused = 0;
-	for (size_t bit = 0; bit < len * 8; bit += stride) {
+	stride *= unit_parts;
+	for (size_t bit = unit_part; bit < len * 8; bit += stride) {
 		struct sim_disk *c = rt_alloc(sizeof *c);
 		sim_disk_copy(c, d);
 		sim_disk_flip(c, name, bit / 8, bit % 8);

@@ -88,7 +88,7 @@ static void before_op(void *arg)
 {
 	struct crash_points *cp = arg;
 	struct sim_disk *d = cp->disk;
-	if (cp->points++ % (PANDO_CHECKS ? 3 : 1) != 0)
+	if (cp->points++ % ((PANDO_CHECKS ? 3 : 1) * unit_parts) != unit_part)
 		return;
 	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_NONE }, cp->deep);
 	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_ALL }, cp->deep);
@@ -132,7 +132,7 @@ static void every_crash_point(history_fn *fn, bool deep, struct store_log_status
 	store_log_close(log);
 	d.before_op = NULL;
 	store_log_close(must_open(&d));
-	ck_assert_uint_gt(cp.crashes, PANDO_CHECKS ? 100 : 500);
+	ck_assert_uint_gt(cp.crashes, (PANDO_CHECKS ? 100 : 500) / unit_parts);
 	sim_disk_done(&d);
 }
 
@@ -320,15 +320,14 @@ TEST(test_every_operation_fails, .to = 3)
 {
 	static history_fn *const fns[] = { small_history, recycling_history, overtaken_history };
 	history_fn *fn = fns[_i];
-	uint64_t n = 0;
-	for (bool fired = true; fired;) {
-		n++;
+	uint64_t n = 1 + unit_part;
+	for (bool fired = true; fired; n += unit_parts) {
 		fail_nth(fn, n, -EIO, false, &fired);
 		fail_nth(fn, n, -EIO, true, &fired);
 		fail_nth(fn, n, -ENOSPC, false, &fired);
 		fail_nth(fn, n, -ENOSPC, true, &fired);
 	}
-	ck_assert_uint_gt(n, 50);
+	ck_assert_uint_gt(n, 50 + unit_parts);
 }
 
 /* Likewise while reading back a folder with a torn history_tail. */
@@ -502,6 +501,6 @@ TEST(test_long_histories, .to = SEEDS(2)) { long_history((uint64_t)_i); }
 
 TEST(test_random_histories, .to = 4)
 {
-	for (uint64_t seed = 0; seed < 300; seed += STEP)
+	for (uint64_t seed = unit_part; seed < 300; seed += STEP * unit_parts)
 		random_history((uint64_t)_i * 1000 + seed);
 }

@@ -806,14 +806,11 @@ static void learn_reads(struct sim_disk *disk, struct reads *ret)
 
 TEST_CASE("rot");
 
-/* Every bit of every file that a start reads, one at a time, or one of so many (PANDO_BITS=1: all, which takes some
- * minutes of CPU; 8+0 to 8+7: in eight parts, which can run beside each other). */
+/* Every bit of every file that a start reads, one at a time, or one of so many (PANDO_BITS=1: all). */
 TEST(test_flipped_bits)
 {
 	const char *every = getenv("PANDO_BITS");
-	char *end = NULL;
-	uint64_t stride = every != NULL ? strtoull(every, &end, 10) : 499;
-	uint64_t from = end != NULL && *end == '+' ? strtoull(end + 1, NULL, 10) : 0;
+	uint64_t stride = (every != NULL ? strtoull(every, NULL, 10) : 499) * unit_parts;
 	struct sim_disk d;
 	learn(&d);
 	sim_disk_crash(&d, &(struct sim_crash){ .keep = SIM_KEEP_NONE });
@@ -827,7 +824,7 @@ TEST(test_flipped_bits)
 		(void)sim_disk_bytes(&d, name, &len);
 		const uint8_t *read = reads.of[d.now.v[i].inode];
 		uint64_t before = refused, unread = 0;
-		for (uint64_t bit = from; bit < (uint64_t)len * 8; bit += stride) {
+		for (uint64_t bit = unit_part; bit < (uint64_t)len * 8; bit += stride) {
 			if (read[bit / 8] == 0) {
 				unread++;
 				continue;
