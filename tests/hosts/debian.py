@@ -11,11 +11,11 @@ import subprocess
 import time
 
 import pages
-import pandotest
+import releases
+import shipped
 from machines import PATH, call
 
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"), "pando/hosts")
-SOURCES = ["meson*", "common", "daemon", "libclient", "man", "recipes", "schema", "tools"]
 # With libpam-systemd, logind sees each login, and cleans up after it.
 INSTALLED = "systemd-sysv dbus libpam-systemd sudo openssh-server iproute2 procps"
 INSTALLABLE = "cron curl openssl krb5-kdc krb5-admin-server krb5-user " + re.search(
@@ -24,9 +24,7 @@ KEEP_PACKAGES_S = 24 * 3600
 
 
 def cached(name, fill):
-    """The directory KIND or KIND-DIGEST, which fill(directory) makes unless it exists.
-
-    All of a kind are made at the same path, one at a time, so that ccache recognises the files."""
+    """The directory KIND or KIND-DIGEST, which fill(directory) makes unless it exists."""
     target, partial = CACHE / name, CACHE / (name.split("-")[0] + ".partial")
     if not target.exists():
         CACHE.mkdir(parents=True, exist_ok=True)
@@ -104,35 +102,27 @@ def forget_lists(root):
     (root / "etc/apt/sources.list").write_text("deb [trusted=yes] file:/srv/mirror ./\n")
 
 
-def build_packages(source, out):
-    """Without optimisation, which would take most of the time. debhelper hides the home directory from ccache."""
-    call(pathlib.Path(source, "tools/package"),
-         env={**os.environ, "BUILD": str(out), "DEB_BUILD_OPTIONS": "noautodbgsym noopt", "DEB_CFLAGS_STRIP": "-g",
-              "DEBFULLNAME": "pando test", "DEBEMAIL": "test@example.org", "CCACHE_DIR": str(CACHE / "ccache"),
-              "CCACHE_MAXSIZE": "500M"})
-
-
 def current_packages():
-    """The directory with this tree's packages. A change to the tests or the guides does not rebuild them."""
-    names = subprocess.check_output(["git", "-C", pandotest.ROOT, "ls-files", "-co", "--exclude-standard", *SOURCES],
-                                    text=True).splitlines()
-    files = [pathlib.Path(pandotest.ROOT, name) for name in sorted(names)]
+    """A directory with copies of the packages that this tree ships, but for their debug symbols."""
+    files = sorted(file for file in shipped.build("debian").glob("*.deb") if "-dbgsym_" not in file.name)
 
     def fill(out):
         for old in CACHE.glob("packages-*"):
             if old.stat().st_mtime < time.time() - KEEP_PACKAGES_S:
                 shutil.rmtree(old)
-        build_packages(pandotest.ROOT, out)
+        for file in files:
+            shutil.copy(file, out)
 
-    return cached("packages-" + digest(b"".join(file.read_bytes() for file in files if file.is_file())), fill)
+    return cached("packages-" + digest(b"".join(file.read_bytes() for file in files)), fill)
 
 
 def released_packages(commit):
-    """The directory with the packages of that commit."""
+    """The directory with the packages of that commit. They are not optimised, which would take most of the time."""
     def fill(out):
-        archive = subprocess.check_output(["git", "-C", pandotest.ROOT, "archive", "--prefix=source/", commit])
-        call("tar", "-xC", out, input=archive)
-        build_packages(out / "source", out)
+        releases.unpack(commit, out / "source")
+        call(out / "source/tools/package",
+             env={**os.environ, "BUILD": str(out), "DEB_BUILD_OPTIONS": "noautodbgsym noopt", "DEB_CFLAGS_STRIP": "-g",
+                  "DEBFULLNAME": "pando test", "DEBEMAIL": "test@example.org"})
         shutil.rmtree(out / "source")
 
     return cached(commit, fill)

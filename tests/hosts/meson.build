@@ -6,7 +6,7 @@ hosts_env = {'PANDO_BUILD': meson.project_build_root(), 'PANDO_PANDOD': pandod_e
 
 if get_option('prefix') == '/usr/local'
   test('hosts-unit', python, args: files('test_unit.py'), env: hosts_env, depends: [pandod_exe, pando_exe],
-    suite: ['install', 'ci'], timeout: 600)
+    suite: ['install', 'ci', 'proc'], timeout: 600)
 endif
 foreach name : ['backups', 'security', 'first_year', 'members', 'library', 'by_hand', 'guides', 'setup_advice', 'image',
     'adopted']

@@ -14,13 +14,13 @@ if get_option('prefix') != '/usr'
 endif
 # These compile everything again.
 test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: ['install', 'ci'], timeout: 300)
-test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'ci', 'slow'],
-  timeout: 900, priority: 1)
+test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'long', 'packages'],
+  timeout: 3600, priority: 1)
 test('consumers', find_program('test_consumers.sh'), args: [source_root, pandod_exe], suite: ['install', 'ci', 'slow'],
   timeout: 600)
 foreach arch : ['amd64', 'arm64']
   test('archive-' + arch, python, args: [files('test_archive.py'), arch, '--pandod', pandod_exe],
-    suite: ['install', 'long'], timeout: 3600)
+    suite: ['install', 'long', 'packages'], timeout: 3600)
 endforeach
 test('portable', python, args: [files('test_portable.py'), meson.project_build_root()], depends: installed,
   suite: ['install', 'ci', 'slow'], timeout: 600)

@@ -18,6 +18,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 
 import pandotest  # noqa: E402
+import shipped  # noqa: E402
 import wires  # noqa: E402
 from command import PATIENCE, expect  # noqa: E402
 from terminal import Terminal  # noqa: E402
@@ -144,17 +145,17 @@ def secure_ensemble(t, root):
 
 def add_options(parser):
     parser.add_argument("arch", choices=CPUS)
-    parser.add_argument("--archive", help="test this file instead of building one")
+    parser.add_argument("--archive", help="test this file instead of that in build-package/")
 
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
     with tempfile.TemporaryDirectory(prefix="pando-test-") as work:
-        archive = t.options.archive or subprocess.check_output(
-            [pandotest.ROOT + "/tools/package", "--archive", t.options.arch], env={**os.environ, "BUILD": work},
-            text=True).splitlines()[-1]
-        if not t.options.archive:
-            subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=work, check=True)
+        archive = t.options.archive
+        if not archive:
+            archive, = shipped.build(t.options.arch).glob(f"pando-*-linux-{t.options.arch}.tar.gz")
+            assert subprocess.check_output(["sha256sum", archive.name], cwd=archive.parent) in (
+                archive.parent / "SHA256SUMS").read_bytes()
         try:
             wires.enter()
         except wires.NotPermitted as why:

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test_packages.sh SOURCE_DIR
 #
-# Builds the Debian packages without the check library, and runs lintian on them. Then dpkg installs, upgrades
+# Runs lintian on the Debian packages in build-package/. Then dpkg installs, upgrades
 # and purges them in a throwaway root: an overlay of this system that does not contain the checkout.
 # shellcheck source=tests/install/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -115,15 +115,12 @@ need dh dpkg-buildpackage lintian ip mount unshare setpriv
 make_work_dir
 unset CC LD_LIBRARY_PATH MALLOC_PERTURB_
 
-# A check.pc that cannot be satisfied stands in for a system without the library.
-mkdir "$work/pkgconfig"
-printf 'Name: check\nDescription: none\nVersion: 0\n' >"$work/pkgconfig/check.pc"
-# Optimisation and debug information would take most of the time, and nothing here looks at them.
-PKG_CONFIG_PATH=$work/pkgconfig DEB_CFLAGS_STRIP=-g DEB_BUILD_OPTIONS="noautodbgsym noopt" \
-	DPKG_DEB_COMPRESSOR_LEVEL=1 DEBFULLNAME="pando test" DEBEMAIL=test@example.org BUILD=$work "$1/tools/package"
+python3 -B "$1/tests/lib/python/shipped.py" debian
+shipped=$1/build-package
+for package in "${packages[@]}"; do cp "$shipped/${package}_"*.deb "$work"; done
 expect "each package and the manual have a checksum" "$((${#packages[@]} + 1))" \
-	"$(env -C "$work" sha256sum --check SHA256SUMS | grep -c OK$)"
-lintian --fail-on error "$work"/*.changes || fail "lintian reports errors"
+	"$(env -C "$shipped" sha256sum --check SHA256SUMS | grep -v -e -dbgsym_ -e -linux- | grep -c OK$)"
+lintian --fail-on error "$shipped"/*.changes || fail "lintian reports errors"
 # The command's package can be installed without the others, so its links must stay within it.
 dpkg-deb --extract "$work"/pando_*.deb "$work/command"
 check_guides "$work/command/usr/share/doc/pando"
