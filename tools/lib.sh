@@ -14,7 +14,7 @@ INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser cmake musl-too
 	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
-	e2fsprogs xfsprogs locales xz-utils cmark-gfm
+	e2fsprogs xfsprogs git locales xz-utils cmark-gfm
 	python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
 # For the suite interop: other projects' servers and clients.
 INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2-databind-java
@@ -23,7 +23,7 @@ INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2
 	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev
 	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni haproxy
 	python3-etcd3gw)
-HOSTS_PACKAGES=(systemd-container debootstrap git iproute2 podman crun iptables
+HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 	containerd runc containernetworking-plugins conntrack)
 APPS_PACKAGES=(postgresql strace)
 # The services that those packages start. The tests only need their programs.
@@ -139,6 +139,11 @@ set_up() {
 	elif ! has_options "$dir" "$@"; then
 		meson configure "$dir" "$@"
 	fi
+}
+
+# set_up_plain FOLDER [MESON OPTIONS]: for tools/quickstart and tools/test, which share what they compile.
+set_up_plain() {
+	if [[ -f $1/build.ninja ]]; then set_up "$@"; else set_up "$@" -Ddebug=false; fi
 }
 
 # build_in FOLDER [MESON OPTIONS]: sets it up, and builds.

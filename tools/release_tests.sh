@@ -1,28 +1,14 @@
 # shellcheck shell=bash disable=SC2154 # a part of tools/test
 # tools/test --release: all that .ci/run leaves out. Each stage has a log, to which every run adds its results.
-RELEASE_STAGES=(slow hosts apps lint address thread long bad-days)
+RELEASE_STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
 release_log=release-$(sed -n "s/^  version: '\([0-9.]*\).*/\1/p" meson.build | tr . _)
+FUZZ_SECONDS=600
 
-# keep_results LOG: adds the results of the last run to the log. An interrupted run has not done that itself.
-keep_results() {
-	local last=${1%.json}-run.json
-	[[ ! -e $last ]] || { { cat "$last" && echo; } >>"$1" && rm "$last"; }
-}
-
-# resume_tests DIRECTORY JOBS OPTION...: runs those of the selected tests that have not passed in this stage.
+# resume_tests DIRECTORY LOG JOBS OPTION...: builds and runs those of the selected tests that have not passed.
 resume_tests() {
-	local log=$1/meson-logs/$release_log-$stage.json names
-	keep_results "$log"
-	names=$(tools/test_results.py pending "$log" "${@:3}")
-	if [[ -n $names ]]; then
-		mapfile -t names <<<"$names"
-		# Each counts as failed until it has a result, in case that meson ends early.
-		printf '{"name": "%s", "result": "NOT RUN"}\n' "${names[@]}" >>"$log"
-		timed "$1" "$release_log-$stage" plain_addresses meson test -C "$1" --no-rebuild --print-errorlogs \
-			--logbase "$release_log-$stage-run" --num-processes "$2" -t 10 "${names[@]}" || true
-		keep_results "$log"
-	fi
-	logs+=("$log")
+	build_for_tests "$1" "${@:4}" || die "the build failed"
+	run_tests "$1" "$release_log-$2" "--num-processes=$3" --timeout-multiplier=10 "${@:4}"
+	logs+=("$1/meson-logs/$release_log-$2.json")
 }
 
 # resume_step COMMAND...
@@ -36,24 +22,31 @@ skip_stage() {
 	printf '{"name": "%s", "result": "SKIP", "stdout": "SKIPPED: %s"}\n' "$stage" "$1" >"${logs[-1]}"
 }
 
-# Beside the last two releases, which are built once.
 measure_bad_days() {
-	local version commit home servers=()
-	while read -r version commit; do
-		home=$CACHE/releases/$version
-		servers+=("$home/build/daemon/pandod")
-		[[ -x ${servers[-1]} ]] || {
-			mkdir -p "$home" && git archive "$commit" | tar -xC "$home" &&
-				(cd "$home" && set_up build -Dtests=false && ninja -C build daemon/pandod) </dev/null
-		} || return
-	done < <(tail -n 2 tests/proc/released/releases.txt)
-	tests/bench/bad_days.py --build "$gcc_build" --publish "${servers[@]}"
+	local versions servers
+	mapfile -t versions < <(tail -n 2 tests/proc/released/releases.txt | cut -d' ' -f1)
+	mapfile -t servers < <(build_releases "${versions[@]}")
+	((${#servers[@]} == 2)) || die "releases ${versions[*]} could not be built; that needs the git history"
+	ninja -C "$gcc_build" && tests/bench/bad_days.py --build "$gcc_build" --publish "${servers[@]}"
 }
 
-sanitized_stage() {
+# No earlier pass counts, since the files may have been built again.
+packages_stage() {
+	timed "$gcc_build" build-packages python3 -B tests/lib/python/shipped.py debian amd64 arm64
+	rm -f "$gcc_build/meson-logs/$release_log-packages.json"
+	resume_tests "$gcc_build" packages "$(nproc)" --suite=packages
+}
+
+# sanitized_tests LOG OPTION...
+sanitized_tests() {
 	need_packages "${CLANG_PACKAGES[@]}"
-	{ set_up_sanitized "$stage" && build_for_tests "build-$stage" "$@"; } || die "the build failed"
-	resume_tests "build-$stage" "$(($(nproc) + 1))" "$@"
+	set_up_sanitized "$stage"
+	resume_tests "build-$stage" "$1" "$(($(nproc) + 1))" "${@:2}"
+}
+
+fuzz_all() {
+	local targets=(tests/fuzz/fuzz_*.c)
+	tools/fuzz all $((FUZZ_SECONDS * $(nproc) / ${#targets[@]}))
 }
 
 run_stage() {
@@ -66,18 +59,27 @@ run_stage() {
 		skip_stage "it needs micromamba"
 	else
 		case $stage in
-		slow | long) resume_tests "$gcc_build" $jobs "--suite=$stage" ;;
+		packages) packages_stage ;;
+		slow) resume_tests "$gcc_build" slow $jobs --suite=slow ;;
+		long)
+			build_releases 0.2.0 0.3.0 # or the tests would compile them beside the others
+			resume_tests "$gcc_build" long $jobs --suite=long --no-suite={soak,packages}
+			;;
 		hosts)
 			prepare_hosts
-			resume_tests "$gcc_build" $jobs --suite=hosts
+			resume_tests "$gcc_build" hosts $jobs --suite=hosts
 			;;
 		apps)
 			prepare_apps
-			resume_tests "$gcc_build" "$(nproc)" --suite={jars,apps}
+			resume_tests "$gcc_build" apps "$(nproc)" --suite={jars,apps}
 			;;
 		lint) BUILD=$gcc_build resume_step tools/lint ;;
-		address) sanitized_stage "${ADDRESS_TESTS[@]}" --no-suite=asan "${waiting_tests[@]}" ;;
-		thread) sanitized_stage "${THREAD_TESTS[@]}" ;;
+		address)
+			sanitized_tests address "${ADDRESS_TESTS[@]}" --no-suite=asan "${waiting_tests[@]}"
+			sanitized_tests trials --suite=trials
+			;;
+		thread) sanitized_tests thread "${THREAD_TESTS[@]}" ;;
+		fuzz) resume_step fuzz_all ;;
 		bad-days) resume_step measure_bad_days ;;
 		esac
 	fi
@@ -90,7 +92,7 @@ release_tests() {
 	done
 	need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${INTEROP_PACKAGES[@]}" \
 		"${INSTALL_TEST_PACKAGES[@]}"
-	{ build_with_gcc && ninja -C "$gcc_build"; } || die "the build failed"
+	set_up_strict
 	for stage in "${RELEASE_STAGES[@]}"; do
 		if [[ " ${stages[*]:-$stage} " == *" $stage "* ]]; then
 			run_stage

@@ -5,14 +5,16 @@ exec </dev/null
 # A client or tool that is not installed is a failure, not a skip, where it could be installed.
 ! has_apt || export PANDO_REQUIRE_INTEROP=1
 
-gcc_build=${BUILD:-build-gcc}
+gcc_build=${BUILD:-build}
+commit=$(git describe --always --dirty --abbrev=12 --exclude='*' 2>/dev/null) || commit=unknown
 
-# Tests that start real servers spend most of their time waiting. They run in the foreground, while builds and
-# CPU-bound tests use the idle time at low priority. These suites tell the two kinds apart.
+# Tests that start real servers mostly wait, and have real timeouts. Builds use their idle time at low priority, but
+# the CPU-bound tests run after them. These suites tell the two kinds apart.
 server_suites=(fast proc docs client recipes interop)
 waiting_suites=("${server_suites[@]}" threads tsan)
+export PANDO_WAITING_SUITES="${waiting_suites[*]} hosts apps"
 waiting_tests=("${waiting_suites[@]/#/--suite=}")
-waiting_jobs=(--num-processes $((2 * $(nproc) + 1)))
+waiting_jobs=("--num-processes=$((2 * $(nproc) + 1))")
 cpu_bound_tests=("${waiting_suites[@]/#/--no-suite=}")
 
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
@@ -40,19 +42,17 @@ expect_logs() {
 	done
 }
 
-# run_tests DIRECTORY LOG [MESON TEST OPTION...]
+# run_tests DIRECTORY LOG [TEST | --OPTION=VALUE]...: runs those that have not passed in this log.
 run_tests() {
-	timed "$1" "$2" plain_addresses meson test -C "$1" --no-rebuild --logbase "$2" --print-errorlogs "${@:3}" ||
-		# If meson itself failed, its log may hold only successes.
-		grep -qsE '"result": "(FAIL|ERROR|TIMEOUT)"' "$1/meson-logs/$2.json" ||
-		printf '{"name": "meson test (%s)", "result": "FAIL"}\n' "$2" >>"$1/meson-logs/$2.json"
+	timed "$1" "$2" plain_addresses tools/test_results.py run "$commit" "$1/meson-logs/$2.json" "${@:3}" ||
+		die "the tests of $1 could not be run"
 }
 
 # run_step DIRECTORY LOG COMMAND...: logs a command's status as if it were a test.
 run_step() {
 	local result=OK
 	timed "$@" || result=FAIL
-	printf '{"name": "%s", "result": "%s"}\n' "$2" "$result" >"$1/meson-logs/$2.json"
+	printf '{"name": "%s", "result": "%s", "commit": "%s"}\n' "$2" "$result" "$commit" >"$1/meson-logs/$2.json"
 }
 passed() { grep -qs '"OK"' "$1/meson-logs/$2.json"; }
 
@@ -64,6 +64,12 @@ build_for_tests() {
 	ninja -C "$1" daemon/pandod tools/pando "${targets[@]}"
 }
 
+# For CI and the release, which share a directory of their own.
+set_up_strict() { CC=$(compiler gcc) set_up "$gcc_build" -Dtests=true -Dwerror=true -Dc_args=-g1; }
+
+# build_releases [VERSION...]: prints the paths of their servers, by default the last one's.
+build_releases() { python3 -B tests/lib/python/releases.py "$@"; }
+
 # in_background FUNCTION: runs it at low priority. finish_background waits for it and prints its output.
 background=
 background_output=
@@ -73,15 +79,14 @@ in_background() {
 	set -m # a process group of its own, so that all of it can be stopped
 	(
 		set +m
-		renice -n 15 -p "$BASHPID" >/dev/null || true
-		export CK_TIMEOUT_MULTIPLIER=3
+		renice -n 19 -p "$BASHPID" >/dev/null || true
 		"$1"
 	) >"$background_output" 2>&1 &
 	background=$!
 	set +m
 }
 finish_background() {
-	announce "waiting for the CPU-bound work"
+	announce "waiting for the background work"
 	wait "$background" || true
 	background=
 	cat "$background_output"
@@ -92,5 +97,5 @@ trap '[[ -z $background ]] || kill -- "-$background" 2>/dev/null || true' EXIT
 print_totals() {
 	announce "done; the steps, some of which ran side by side, took:"
 	cat "${logs[@]/%.json/.time}" 2>/dev/null || true
-	tools/test_results.py totals "${logs[@]}"
+	tools/test_results.py totals "$commit" "${logs[@]}"
 }

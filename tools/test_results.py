@@ -1,20 +1,29 @@
 #!/usr/bin/env python3
-"""Reads the logs of `meson test`, for tools/steps.sh.
+"""Runs `meson test` and reads its logs, for tools/steps.sh.
 
-    test_results.py totals LOG...              what did not pass, what was skipped, and the totals
-    test_results.py pending LOG OPTION...      the tests that the options select, and that the log lacks a pass of
+    test_results.py run COMMIT LOG WORD...     runs the selected tests that the log lacks a pass of
+    test_results.py totals COMMIT LOG...       what did not pass, was skipped or is from another commit, and the totals
 
-A log may hold several runs, and a test's last result counts. An option is --suite=NAME or --no-suite=NAME.
+A log may hold several runs, and a test's last result counts. A word is a test's name, or meson's --OPTION=VALUE.
+Unless PANDO_EXHAUSTIVE is 1, tests/inputs.ini leaves out tests whose inputs are as in the last release.
+The suites in PANDO_WAITING_SUITES have real timeouts, so the other tests, which fill the cores, run after them.
 """
 
+import configparser
+import fnmatch
+import itertools
 import json
+import os
 import pathlib
+import random
 import re
 import subprocess
 import sys
 from collections import Counter
+from collections.abc import Iterable, Iterator
 
 PASSED = ("OK", "EXPECTEDFAIL")
+LEFT_OUT = "LEFT OUT"
 SKIP_LINE = re.compile(r"^ok \d+ - (.*) # SKIP (.*)|^SKIPPED: (.*)", re.M)
 Result = dict[str, str]
 
@@ -54,33 +63,99 @@ def report(title: str, result: Result) -> str:
     return "skipped" if result["result"] == "SKIP" else "passed"
 
 
-def totals(logs: list[pathlib.Path]) -> bool:
+def totals(commit: str, logs: list[pathlib.Path]) -> bool:
     counts: Counter[str] = Counter()
+    notes: dict[str, list[str]] = {}
     for log in logs:
         try:
-            counts.update(report(f"{name} ({log.parents[1]})", result) for name, result in read(log).items())
+            for name, result in read(log).items():
+                if result["result"] == LEFT_OUT:
+                    notes.setdefault(f"left out, with {result['reason']}", []).append(name)
+                    continue
+                counts[report(f"{name} ({log.parents[1]})", result)] += 1
+                if result["result"] in PASSED and (other := result.get("commit", "unknown")) != commit:
+                    notes.setdefault(f"passed at another commit, {other} ({log.parents[1]})", []).append(name)
         except (OSError, ValueError) as error:
             print(f"{log}: {error}")
             counts["failed"] += 1
+    for note, names in sorted(notes.items()):
+        print(f"{note}: {', '.join(names)}")
     skips = f", {counts['skipped']} skipped" if counts["skipped"] else ""
     print(f"{counts['passed']} passed, {counts['failed']} failed{skips}")
     return counts["passed"] > 0 and counts["failed"] == 0
 
 
-def pending(log: pathlib.Path, options: list[str]) -> list[str]:
-    done = {name for name, result in read(log).items() if result["result"] in PASSED} if log.exists() else set()
-    listing = subprocess.check_output(["meson", "test", "-C", log.parents[1], "--no-rebuild", "--list", *options],
-                                      text=True)
-    return [name for name in map(bare_name, listing.splitlines()) if name not in done]
+def is_unchanged(release: str, paths: list[str]) -> bool:
+    """False if git cannot tell."""
+    try:
+        return not any(subprocess.check_output(["git", *words, "--", *paths], stderr=subprocess.DEVNULL)
+                       for words in (["diff", "--name-only", release], ["ls-files", "--others", "--exclude-standard"]))
+    except (OSError, subprocess.CalledProcessError):
+        return False
+
+
+def needless(commit: str, names: list[str]) -> Iterator[tuple[str, str]]:
+    """The tests that may be left out, each with the reason."""
+    table = configparser.ConfigParser()
+    table.read("tests/inputs.ini")
+    version, release = pathlib.Path("tests/proc/released/releases.txt").read_text(encoding="utf-8").split()[-2:]
+    for subject in table.sections():
+        inputs, tests, sweeps = (re.split(r",\s*", table[subject].get(key, ""))
+                                 for key in ("inputs", "tests", "sweeps"))
+        found = [name for pattern in tests for name in fnmatch.filter(names, pattern)]
+        for sweep in sweeps:
+            parts = sorted(fnmatch.filter(names, sweep + "-[0-9]"))
+            random.Random(commit + sweep).shuffle(parts)
+            found += parts[1:]
+        if found and is_unchanged(release, inputs):
+            yield from ((name, f"{subject} as in {version}") for name in sorted(found))
+
+
+def append(log: pathlib.Path, results: Iterable[Result]) -> None:
+    with log.open("a", encoding="utf-8") as out:
+        out.write("".join("\n" + json.dumps(result) for result in results))
+
+
+def keep_results(log: pathlib.Path, last: pathlib.Path) -> None:
+    """Moves meson's results to the log, each with the commit at which its run began."""
+    if last.exists():
+        begun = read(log)
+        append(log, (begun[name] | result for name, result in read(last).items() if name in begun))
+        last.unlink()
+
+
+def run(commit: str, log: pathlib.Path, words: list[str]) -> None:
+    meson = ["meson", "test", "-C", str(log.parents[1]), "--no-rebuild"]
+    last = log.with_stem(log.stem + "-run")
+    listing = subprocess.check_output([*meson, "--list", *words], text=True)
+    names = list(map(bare_name, listing.splitlines()))
+    log.touch()
+    keep_results(log, last)  # of an interrupted run
+    earlier = {name: result["result"] for name, result in read(log).items()}
+    # What has failed runs again, whichever part this commit chooses.
+    left_out = {name: reason for name, reason in needless(commit, names)
+                if earlier.get(name, LEFT_OUT) == LEFT_OUT and os.environ.get("PANDO_EXHAUSTIVE") != "1"}
+    append(log, ({"name": name, "result": LEFT_OUT, "reason": reason} for name, reason in left_out.items()))
+    names = [name for name in names if name not in left_out and earlier.get(name) not in PASSED]
+    # Each counts as failed until it has a result, in case meson ends early.
+    append(log, ({"name": name, "result": "NOT RUN", "commit": commit} for name in names))
+    waiting_suites = {"pando:" + suite for suite in os.environ["PANDO_WAITING_SUITES"].split()}
+    waiting = {test["name"] for test in json.loads((log.parents[1] / "meson-info/intro-tests.json").read_bytes())
+               if waiting_suites.intersection(test["suite"])}
+    options = [word for word in words if word.startswith("--")]
+    for _, group in itertools.groupby(sorted(names, key=waiting.__contains__, reverse=True), waiting.__contains__):
+        subprocess.run([*meson, "--print-errorlogs", "--logbase", last.stem, *options, *group], check=False)
+        keep_results(log, last)
 
 
 def main() -> None:
-    if sys.argv[1:2] == ["totals"]:
-        sys.exit(not totals([pathlib.Path(name) for name in sys.argv[2:]]))
-    if sys.argv[1:2] != ["pending"] or len(sys.argv) < 3:
-        sys.exit(__doc__)
-    for name in pending(pathlib.Path(sys.argv[2]), sys.argv[3:]):
-        print(name)
+    match sys.argv[1:]:
+        case ["totals", commit, *logs]:
+            sys.exit(not totals(commit, [pathlib.Path(name) for name in logs]))
+        case ["run", commit, log, *words]:
+            run(commit, pathlib.Path(log), words)
+        case _:
+            sys.exit(__doc__)
 
 
 if __name__ == "__main__":

@@ -21,6 +21,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The linters and the tests compare with the last release, and build it.
+          fetch-depth: 0
       - run: git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -33,14 +35,15 @@ jobs:
     needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    container: buildpack-deps:bookworm-scm
+    container:
+      image: buildpack-deps:bookworm-scm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - run: git config --system safe.directory "$GITHUB_WORKSPACE"
-      - run: tools/package
-      - run: tools/package --archive
+      - run: tools/test --release packages
       - uses: actions/upload-artifact@v4
         with:
           name: pando-${{ github.ref_name }}

@@ -73,7 +73,7 @@ proc_tests = {
   'state-errors': ['store/test_state.py', [], ['--group', 'errors'] + bad_disk],
   'state-full': ['store/test_state.py', ['big', 'slow'], ['--group', 'full']],
   'state-long': ['store/test_state.py', ['long', 'soak'], ['--group', 'long', '--seconds', '3600']],
-  'state-sustained': ['store/test_state.py', ['long', 'alone'], ['--group', 'long', '--seconds', '60']],
+  'state-sustained': ['store/test_state.py', ['long', 'alone'], ['--group', 'long']],
   'state-rot': ['store/test_state_rot.py', ['big']],
 
   'clocks': ['ensemble/test_clocks.py', ['big']],

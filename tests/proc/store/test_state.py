@@ -316,8 +316,9 @@ def bounded(t, settings, megabytes, size, count):
 
 def at_full_speed(t, seconds, size, count):
     """du of the folder, and the server's memory, while many clients write as fast as they are answered."""
+    length = ["--seconds", str(seconds)] if seconds else ["--count", str(2 * log_bound({}) // size)]
     with t.server({"maxSessionTimeout": 600000, "history.maxBytes": "4m"}) as s:  # its file counts with the state's
-        load = subprocess.Popen([TOOL, "-s", s.hosts, "bench", "set", "--seconds", str(seconds), "--size", str(size),
+        load = subprocess.Popen([TOOL, "-s", s.hosts, "bench", "set", *length, "--size", str(size),
                                  "--nodes", str(count), "--session-timeout", str(LONG), "--pid", str(s.process.pid),
                                  "--keep"],
                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -1185,7 +1186,7 @@ ERRORS = [("error: " + fault[0], disk_error) + fault for fault in FAULTS] + [
 def more(parser):
     parser.add_argument("--group", choices=["main", "full", "errors", "long"], default="main")
     parser.add_argument("--module", help="errors: the module that makes them")
-    parser.add_argument("--seconds", type=float, default=3600, help="long: how long to write")
+    parser.add_argument("--seconds", type=float, help="long: how long to write; by default, twice what the log keeps")
 
 
 def main():
