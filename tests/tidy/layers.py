@@ -290,3 +290,7 @@ UNCOMMENTED = {
     "daemon/core/state/view.h": {"state_node_stat"},
     "daemon/disk/store/log/store_log_int.h": {"store_log_id_zero"},
 }
+
+# Options of test scripts that add no case, so that no tier needs to give them.
+MANUAL_OPTIONS = {"--archive", "--buildtype", "--flushed", "--kazoo", "--no-etcd", "--no-sasl", "--record", "--rewrite",
+                  "--screenshots", "--seconds", "--seed"}

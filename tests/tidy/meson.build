@@ -14,6 +14,11 @@ endforeach
 foreach name : ['wire', 'disk', 'peer', 'keys']
   tidy_args += ['--archive', meson.project_build_root() / 'schema/libpando_' + name + '.a']
 endforeach
+# Other builds lack some tests.
+is_plain = get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
+if is_plain and with_etcd and with_sasl and zookeeper_mt_dep.found() and get_option('prefix') == '/usr/local'
+  tidy_args += '--tiers'
+endif
 test('tidy', python, args: [files('tidy.py')] + tidy_args, depends: tidy_libs + [pandod_exe],
   suite: 'tidy', timeout: 120)
 

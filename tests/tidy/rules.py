@@ -1,5 +1,7 @@
 """The rules of the tidy test that look at one file, or at a program's answer. Each yields findings
 (path, line, rule, what is wrong and what to do); none of them reads a file that it was not given."""
+import ast
+import fnmatch
 import re
 
 import layers
@@ -146,6 +148,31 @@ def one_rig(path, text):
         if path != "tests/lib/python/%s.py" % module:
             for m in re.finditer(pattern, text, re.M):
                 yield path, line_of(text, m.end()), "one rig", remedy
+
+
+def in_a_tier(path, text, commands):
+    """commands: the words of each test that a tier runs, with a program's sources in its place."""
+    if not re.fullmatch(r"tests/.*/test_\w+\.(c|py|sh)", path):
+        return
+    words = {word for command in commands if path in command for word in command}
+    if not words:
+        yield path, 1, "tier", "no tier runs it; add it to a meson.build"
+    elif path.endswith(".py"):
+        for call in ast.walk(ast.parse(text)):
+            if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "add_argument":
+                option = getattr(call.args[0], "value", "")
+                has_default = any(keyword.arg == "default" for keyword in call.keywords)
+                if option.startswith("--") and not has_default and option not in words | layers.MANUAL_OPTIONS:
+                    yield path, call.lineno, "tier", "no tier gives %s; add a test, or see MANUAL_OPTIONS" % option
+
+
+def inputs(path, text, files, tests):
+    """After a rename, an input that matches nothing would always count as unchanged."""
+    for m in re.finditer(r"^(inputs|tests|sweeps) = (.*(?:\n .*)*)", text, re.M):
+        names, suffix = {"inputs": (files, "*"), "tests": (tests, ""), "sweeps": (tests, "-1")}[m[1]]
+        for pattern in re.split(r",\s*", m[2]):
+            if not fnmatch.filter(names, pattern + suffix):
+                yield path, line_of(text, m.start()), "inputs", "%s matches nothing; correct it" % pattern
 
 
 def sizes(path, text):

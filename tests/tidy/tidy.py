@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""tidy.py --source DIR --build DIR [--pandod FILE] [--archive FILE]... [--cc COMMAND]
+"""tidy.py --source DIR --build DIR [--pandod FILE] [--archive FILE]... [--cc COMMAND] [--tiers]
 
 What a reviewer should not have to look for: layers and purity, the manual pages, banned calls, sizes, headers.
 A finding is one line, FILE:LINE: RULE: what is wrong and what to do about it. The data stands in layers.py,
@@ -7,6 +7,7 @@ the rules in rules.py. Before anything else each rule is shown bad samples (self
 one is a failure of its own."""
 import argparse
 import concurrent.futures
+import json
 import os
 import re
 import subprocess
@@ -162,6 +163,20 @@ def check_generated(build):
             yield from rules.includes("schema/" + name, text.replace('#include "schema/kind.h"', ""))
 
 
+def check_tiers(root, build, texts):
+    tests, targets = (json.loads(read(build, "meson-info/intro-%s.json" % name)) for name in ("tests", "targets"))
+    programs = {target["filename"][0]: [path for some in target["target_sources"] for path in some.get("sources", [])]
+                for target in targets}
+    commands = [[os.path.relpath(word, root) if os.path.isabs(word) else word
+                 for word in programs.get(test["cmd"][0], test["cmd"])]
+                for test in tests if "pando:soak" not in test["suite"]]
+    for path, text in texts.items():
+        yield from rules.in_a_tier(path, text, commands)
+    files = os.listdir(root) + [os.path.relpath(os.path.join(folder, name), root) for top in FOLDERS
+                                for folder, _, names in os.walk(os.path.join(root, top)) for name in names]
+    yield from rules.inputs("tests/inputs.ini", read(root, "tests/inputs.ini"), files, [test["name"] for test in tests])
+
+
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--source", required=True)
@@ -169,6 +184,7 @@ def arguments():
     parser.add_argument("--pandod")
     parser.add_argument("--cc", default="cc")
     parser.add_argument("--archive", action="append", default=[])
+    parser.add_argument("--tiers", action="store_true", help="the build has every test")
     return parser.parse_args()
 
 
@@ -188,6 +204,8 @@ def main():
     findings += check_generated(args.build)
     archives = {re.sub(r"^libpando_|\.a$", "", os.path.basename(a)): a for a in args.archive}
     findings += check_symbols(args.source, archives)
+    if args.tiers:
+        findings += check_tiers(args.source, args.build, texts)
     if args.pandod:
         findings += check_manual(args.source, args.pandod)
     for path, line, rule, what in findings:
