@@ -68,6 +68,7 @@ build_for_tests() {
 set_up_strict() { CC=$(compiler gcc) set_up "$gcc_build" -Dtests=true -Dwerror=true -Dc_args=-g1; }
 
 # build_releases [VERSION...]: prints the paths of their servers, by default the last one's.
+# shellcheck disable=SC2120
 build_releases() { python3 -B tests/lib/python/releases.py "$@"; }
 
 # in_background FUNCTION: runs it at low priority. finish_background waits for it and prints its output.
