@@ -41,6 +41,7 @@ def boot(t, disk):
     with t.server(SMALL, folder=disk.path, port=pandotest.free_port(), start=False) as server:
         server.spawn()
         if not server.ready():
+            t.eq(server.wait(), 1, "the status of a server that does not start")
             return REFUSED if "was interrupted here: run it again" in server.stderr() else server.stderr()
         with server.client() as client:
             return WHOLE if "kept" in client.must("children", "/") else EMPTY
