@@ -13,6 +13,7 @@ struct crash_points {
 	struct sim_disk *disk;
 	uint64_t points;
 	uint64_t crashes;
+	uint64_t candidates; /* crashes, with those of the other parts */
 	struct rt_rand rand;
 	bool deep; /* crash again, at every operation of the recovery */
 };
@@ -82,34 +83,40 @@ static void crash_and_look(struct crash_points *cp, const struct sim_disk *from,
 	rt_free(d);
 }
 
+static void crash_if_in_part(struct crash_points *cp, const struct sim_crash *how, bool deep)
+{
+	if (cp->candidates++ % unit_parts == unit_part)
+		crash_and_look(cp, cp->disk, how, deep);
+}
+
 /* At each operation of the history: lose all, keep all, garble all, cut at bytes, every subset of
  * sectors, and some at random. */
 static void before_op(void *arg)
 {
 	struct crash_points *cp = arg;
 	struct sim_disk *d = cp->disk;
-	if (cp->points++ % ((PANDO_CHECKS ? 3 : 1) * unit_parts) != unit_part)
+	if (cp->points++ % (PANDO_CHECKS ? 3 : 1) != 0)
 		return;
-	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_NONE }, cp->deep);
-	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_ALL }, cp->deep);
+	crash_if_in_part(cp, &(struct sim_crash){ .keep = SIM_KEEP_NONE }, cp->deep);
+	crash_if_in_part(cp, &(struct sim_crash){ .keep = SIM_KEEP_ALL }, cp->deep);
 	uint64_t bytes = sim_disk_pending_bytes(d);
-	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_GARBLED }, cp->deep);
+	crash_if_in_part(cp, &(struct sim_crash){ .keep = SIM_KEEP_GARBLED }, cp->deep);
 	if (bytes <= 2 * STORE_FILE_BLOCK_BYTES) {
 		/* every byte of the headers at the start of a block, and some of the rest */
 		for (uint64_t n = 1; n < bytes; n += n % STORE_FILE_BLOCK_BYTES < 128 ? STEP : 61 * STEP)
-			crash_and_look(cp, d,
+			crash_if_in_part(cp,
 				&(struct sim_crash){ .keep = SIM_KEEP_BYTES, .bytes = n }, false);
 	}
 	size_t pieces = sim_disk_pieces(d);
 	if (pieces > 1 && pieces <= 8) {
 		/* of the first four: in most blocks the others are padding */
 		for (uint64_t mask = 0; mask < 1u << (pieces < 4 ? pieces : 4); mask++)
-			crash_and_look(cp, d,
+			crash_if_in_part(cp,
 				&(struct sim_crash){ .keep = SIM_KEEP_SECTORS, .mask = mask | ~UINT64_C(15) },
 				cp->deep);
 	}
 	for (int i = 0; bytes != 0 && i < 8; i++)
-		crash_and_look(cp, d,
+		crash_if_in_part(cp,
 			&(struct sim_crash){ .keep = SIM_KEEP_RANDOM, .rand = &cp->rand },
 			cp->deep);
 }
