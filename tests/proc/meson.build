@@ -69,6 +69,8 @@ proc_tests = {
   'power-cut-all': ['store/test_power_cut.py', ['long'], ['--all'], sweep_parts],
   'released-data': ['store/test_released_data.py'],
   'released-data-ensemble': ['store/test_released_data.py', [], ['--ensemble']],
+  'released-data-all': ['store/test_released_data.py', ['big', 'slow'], ['--all', '--only', 'backups']],
+  'released-data-ensemble-all': ['store/test_released_data.py', ['big', 'slow'], ['--all', '--ensemble']],
   'state': ['store/test_state.py', ['big', 'slow']],
   'state-errors': ['store/test_state.py', [], ['--group', 'errors'] + bad_disk],
   'state-full': ['store/test_state.py', ['big', 'slow'], ['--group', 'full']],

@@ -510,6 +510,7 @@ def restore(t, path):
 def main():
     def more(parser):
         parser.add_argument("--ensemble", action="store_true", help="test the ensembles' archives")
+        parser.add_argument("--all", action="store_true", help="also the ensembles and backups of older releases")
         parser.add_argument("--record", metavar="NAME", help="write new archives")
     options, server_class = pandotest.arguments(__doc__, more)
     if options.ensemble or options.record:
@@ -530,8 +531,10 @@ def main():
     for version in releases.COMMITS:
         name = "%s-%s.tar.xz" % (version, kind)
         path = os.path.join(ARCHIVES, name)
-        t.run(name, test, path)
-        if version != "0.1.0":
+        is_whole = options.all or version == releases.LAST
+        if is_whole or not options.ensemble:
+            t.run(name, test, path)
+        if is_whole and version != "0.1.0":
             t.run("the backups in " + name, restore, path)
     t.finish()
 
