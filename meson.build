@@ -38,8 +38,8 @@ else
   add_project_arguments('-DPANDO_CHECKS=0', language: 'c')
 endif
 
-# Optimising instrumented code takes twice as long as compiling it. That only pays for what runs for long.
-short_lived = get_option('b_sanitize') == 'none' ? [] : ['optimization=0']
+# Instrumented code takes four times as long to compile if it is optimised. That pays only for the inner loops.
+hot_code = get_option('b_sanitize') != 'none' and get_option('optimization') == '0' ? ['optimization=1'] : []
 
 if get_option('fuzz')
   if cc.get_id() != 'clang'

@@ -157,7 +157,7 @@ set_up_sanitized() {
 	local sanitizers=$1 checks=false
 	[[ $1 == address ]] && sanitizers=address,undefined checks=${2:-true}
 	CC=$(compiler clang) CC_LD=lld set_up "build-$1" -Dwerror=true "-Db_sanitize=$sanitizers" -Db_lundef=false \
-		"-Dchecks=$checks" -Doptimization=1 -Dc_args=-gline-tables-only
+		"-Dchecks=$checks" -Doptimization=0 -Dc_args=-gline-tables-only
 }
 build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
 

@@ -223,6 +223,6 @@ pando_exe = executable('pando', pando_sources,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, libraries_dep, client_tls_dep,
     secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
-  override_options: short_lived, install: true, install_rpath: bin_rpath)
+  install: true, install_rpath: bin_rpath)
 install_data('pando/cli/pando.bash', rename: 'pando',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions')

@@ -9,7 +9,8 @@ test_lib = static_library('test_lib',
   'c/log_history.c', 'c/make.c',
   'c/keyspace_rig.c',
   'c/one_node.c', 'c/raft_world.c', 'c/safety.c', 'c/sim_disk.c', 'c/sim_vfs.c', 'c/state_model.c', 'c/zk_client.c',
-  dependencies: test_lib_headers, include_directories: root_inc, build_by_default: false)
+  dependencies: test_lib_headers, include_directories: root_inc, build_by_default: false,
+  override_options: hot_code)
 test_lib_dep = declare_dependency(link_with: [test_lib, replica_lib])
 
 # Check, and the main function of tests/unit/unit.h.

@@ -122,7 +122,7 @@ regression_tests = [] # in some of these, ../sim/proofs.py puts old bugs back
 foreach path, row : unit_tests
   name = fs.name(path)
   exe = executable(name, path + '.c', dependencies: row[0] + [unit_dep, test_lib_dep], include_directories: root_inc,
-    override_options: short_lived, build_by_default: false)
+    build_by_default: false)
   regression_tests += exe
   parts = row.get(2, 1)
   foreach part : range(1, parts + 1)

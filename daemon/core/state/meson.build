@@ -15,6 +15,7 @@ state_sources = files(
   'keys/keyspace_tree.c', 'keys/keyspace_txn.c', 'keys/keyspace_znode.c',
 )
 state_lib = static_library('pando_state', state_sources,
-  include_directories: root_inc, dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep])
+  include_directories: root_inc, dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep],
+  override_options: hot_code)
 state_dep = declare_dependency(link_with: state_lib,
   dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep])
