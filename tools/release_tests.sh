@@ -4,9 +4,8 @@ RELEASE_STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
 release_log=release-$(sed -n "s/^  version: '\([0-9.]*\).*/\1/p" meson.build | tr . _)
 FUZZ_SECONDS=600
 
-# resume_tests DIRECTORY LOG JOBS OPTION...: builds and runs those of the selected tests that have not passed.
+# resume_tests DIRECTORY LOG JOBS OPTION...: runs those of the selected tests that have not passed.
 resume_tests() {
-	build_for_tests "$1" "${@:4}" || die "the build failed"
 	run_tests "$1" "$release_log-$2" "--num-processes=$3" --timeout-multiplier=10 "${@:4}"
 	logs+=("$1/meson-logs/$release_log-$2.json")
 }
@@ -27,7 +26,7 @@ measure_bad_days() {
 	mapfile -t versions < <(tail -n 2 tests/proc/released/releases.txt | cut -d' ' -f1)
 	mapfile -t servers < <(build_releases "${versions[@]}")
 	((${#servers[@]} == 2)) || die "releases ${versions[*]} could not be built; that needs the git history"
-	ninja -C "$gcc_build" && tests/bench/bad_days.py --build "$gcc_build" --publish "${servers[@]}"
+	tests/bench/bad_days.py --build "$gcc_build" --publish "${servers[@]}"
 }
 
 # No earlier pass counts, since the files may have been built again.
@@ -40,7 +39,7 @@ packages_stage() {
 # sanitized_tests LOG OPTION...
 sanitized_tests() {
 	need_packages "${CLANG_PACKAGES[@]}"
-	set_up_sanitized "$stage"
+	{ set_up_sanitized "$stage" && build_for_tests "build-$stage" "${@:2}"; } || die "the build failed"
 	resume_tests "build-$stage" "$1" "$(($(nproc) + 1))" "${@:2}"
 }
 
@@ -92,7 +91,7 @@ release_tests() {
 	done
 	need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${INTEROP_PACKAGES[@]}" \
 		"${INSTALL_TEST_PACKAGES[@]}"
-	set_up_strict
+	{ set_up_strict && build_in "$gcc_build"; } || die "the build failed"
 	for stage in "${RELEASE_STAGES[@]}"; do
 		if [[ " ${stages[*]:-$stage} " == *" $stage "* ]]; then
 			run_stage
