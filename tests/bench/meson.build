@@ -4,9 +4,8 @@ floor_exe = executable('floor', 'floor.c',
   include_directories: root_inc)
 
 # The client library beside ZooKeeper's own.
-zookeeper_bench_dep = cc.find_library('zookeeper_mt', has_headers: 'zookeeper/zookeeper.h', required: false)
-if zookeeper_bench_dep.found()
-  executable('client_speed', 'client_speed.c', dependencies: [pando_dep, zookeeper_bench_dep, threads_dep],
+if zookeeper_mt_dep.found()
+  executable('client_speed', 'client_speed.c', dependencies: [pando_dep, zookeeper_mt_dep, threads_dep],
     build_by_default: false)
 endif
 
@@ -23,3 +22,6 @@ executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directori
 # The delays of the links and disks in surroundings.py.
 executable('delay_line', 'delay_line.c')
 executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)
+
+test('bad-days-verdict', find_program('/usr/bin/python3', 'python3'), args: files('test_bad_days.py'), suite: 'tidy',
+  timeout: 120)

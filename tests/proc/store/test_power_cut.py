@@ -18,6 +18,7 @@ import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 import power_cut  # noqa: E402
+import sweep  # noqa: E402
 from command import TOOL, pando  # noqa: E402
 
 SMALL = {"logSegmentBytes": 2 << 20, "diskReserveBytes": 0}
@@ -40,6 +41,7 @@ def boot(t, disk):
     with t.server(SMALL, folder=disk.path, port=pandotest.free_port(), start=False) as server:
         server.spawn()
         if not server.ready():
+            t.eq(server.wait(), 1, "the status of a server that does not start")
             return REFUSED if "was interrupted here: run it again" in server.stderr() else server.stderr()
         with server.client() as client:
             return WHOLE if "kept" in client.must("children", "/") else EMPTY
@@ -225,7 +227,7 @@ def main():
         make_sources(server)
         for kind in power_cut.FILESYSTEMS if t.options.all else ["xfs"]:
             with power_cut.Disk(kind) as disk:
-                for case in cases:
+                for case in sweep.part(cases):
                     t.run(f"{kind}: {case.__name__.replace('_', ' ')}", case, disk, server)
     t.finish()
 
