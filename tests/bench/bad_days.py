@@ -28,7 +28,7 @@ TIME_NOISE = {"ms": 1, "s": 0.5}  # short times double by chance
 # The label and the unit of what a round may hold. Those without a unit count faults.
 FIGURES = {"per_second": ("rate", "/s"), "p99": ("p99", "ms"), "disconnections": ("disconnections", ""),
            "stop_s": ("time to stop", "s"), "first_byte_s": ("first byte", "s"), "backup_s": ("last byte", "s"),
-           "failures": ("failures", "")}
+           "longest": ("longest read", "ms"), "resync_s": ("until it serves", "s"), "failures": ("failures", "")}
 
 
 def measure(run: figures.Run, day: Day, pandod: str) -> Round:

@@ -68,7 +68,7 @@ TEST(test_a_read_does_not_wait_for_the_write_that_has_passed_it)
 	zk_get(a, "/n", false);
 	run_without_sync();
 	zk_set(a, "/n", "2");
-	ck_assert_uint_eq(writes_in_flight(), 2);
+	ck_assert(inproc_io(p, 0)); /* which proposes it, too late for the first sync */
 	sync_once();
 	ck_told(a, "1 OK\n2 OK \"1\"\n");
 	sync_once();
