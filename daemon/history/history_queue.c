@@ -545,7 +545,10 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 		record.change.index = index++;
 		record.change.op = op;
 		if (ch->kind == CHANGE_DELETED && ch->node.past == NULL) {
-			drop_change(q, ch->node.path, before, may_end_protection(&ch->node));
+			if (q->is_of_command || subtree_gaps_find(&q->excluded,
+							path_parent(ch->node.path), 0) == NULL)
+				drop_change(
+					q, ch->node.path, before, may_end_protection(&ch->node));
 			continue;
 		}
 		describe(e, identities, ch, &record);

@@ -193,8 +193,8 @@ void srv_set_caller_bytes(struct srv *s, struct srv_conn *c, size_t bytes);
 bool srv_may_take_output(struct srv *s, struct srv_conn *c);
 /* A caller's getData or multiRead with this xid gets large data as loans, and empty data in their place. */
 #define SRV_XID_BORROW INT32_MAX
-/* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has as its offset
- * where its frame begins in srv_output, which the driver must then take whole. */
+/* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has as its
+ * offset where its frame begins in srv_output, which the driver must then take whole. */
 void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans);
 /* As srv_next_dirty, which never returns an internal connection. */
 struct srv_conn *srv_next_dirty_internal(struct srv *s);

@@ -304,7 +304,7 @@ size_t srv_partial_frame_bytes(const struct srv_conn *c)
 }
 
 /* Its requests wait until its client has read more. */
-static bool awaits_reader(const struct srv *s, const struct srv_conn *c)
+bool conn_awaits_reader(const struct srv *s, const struct srv_conn *c)
 {
 	return conn_output_bytes(c) > s->config.unread_bytes || c->memory.awaits_drain;
 }
@@ -316,7 +316,7 @@ struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id)
 
 void srv_heard(struct srv *s, struct srv_conn *c)
 {
-	if (!awaits_reader(s, c) && !c->is_hung_up)
+	if (!conn_awaits_reader(s, c) && !c->is_hung_up)
 		c->heard_ms = s->now_ms;
 }
 
@@ -325,7 +325,7 @@ void srv_heard(struct srv *s, struct srv_conn *c)
 void srv_note_socket(struct srv *s, struct srv_conn *c, struct srv_socket socket)
 {
 	c->is_hung_up = socket.is_closed;
-	if (!socket.has_input || socket.is_closed || awaits_reader(s, c))
+	if (!socket.has_input || socket.is_closed || conn_awaits_reader(s, c))
 		return;
 	int64_t heard_ms = s->now_ms - (c->memory.has_waited ? socket.silence_ms : 0);
 	if (heard_ms > c->heard_ms)
@@ -425,7 +425,7 @@ struct srv_conn *srv_next_dirty(struct srv *s)
 
 void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 {
-	bool paused = awaits_reader(s, c);
+	bool paused = conn_awaits_reader(s, c);
 	/* Some clients do not ping while replies arrive, so taking them is their only sign of life. */
 	if (paused && bytes > 0 && (frame_waits(c) || !srv_reading(c)))
 		c->heard_ms = s->now_ms;
@@ -436,8 +436,10 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 	if (c->out.len == 0)
 		c->memory.awaits_drain = false;
 	conn_weigh(s, c);
-	if (paused && !awaits_reader(s, c) && c->phase != CONN_FINISHED)
+	if (paused && !conn_awaits_reader(s, c) && c->phase != CONN_FINISHED)
 		conn_mark_ready(s, c);
+	if (conn_has_deferred(c) && rt_list_empty(&c->deferred.link))
+		defer_schedule(s, c);
 	if (c->keys != NULL)
 		srv_keys_output_sent(s, c);
 }
@@ -591,7 +593,7 @@ static bool must_drain(struct srv *s, struct srv_conn *c)
 		conn_note_wait(c, &s->stats.unread_waits);
 	c->memory.awaits_drain = conn_output_bytes(c) > POOL_SMALL_BYTES && input_waiting(c) > 0 &&
 				 pool_level(s->config.pool) >= POOL_SHORT;
-	return awaits_reader(s, c);
+	return conn_awaits_reader(s, c);
 }
 
 /* Serves what can be served of one connection. */
@@ -683,7 +685,7 @@ void srv_work(struct srv *s, const struct state *view)
 	s->turn_bytes = s->turn_reads = 0; /* each kind has its own budget, so that none starves */
 	while (!rt_list_empty(from) && (view == NULL || !turn_is_full(s)))
 		conn_run_first(s, from, view);
-	if (slice) {
+	if (slice && !rt_list_empty(&s->want_slice)) {
 		/* one slice a turn, however many wait, and after those who want little */
 		s->turn_reads = 0;
 		s->turn_bytes = 0;

@@ -14,9 +14,11 @@
  *
  * D1  the queue has the `reads` of each write in flight, in order, and then `unattached` more
  * D2  while it has any, the connection serves nothing but writes, and defers or holds back the rest
- * D3  a connection whose first request follows no write in flight is in deferred.due, or for a sync in deferred.syncing */
+ * D3  a connection whose first request follows no write in flight is in deferred.due, or for a sync in
+ *     deferred.syncing, or has output to send first */
 #include "daemon/core/server/srv_int.h"
 
+#include "daemon/base/minmax.h"
 #include "schema/runtime/rt_mem.h"
 
 /* What a listing is expected to grow by through other connections' writes. */
@@ -111,6 +113,15 @@ static void enqueue(struct srv *s, struct srv_conn *c, const struct wire_request
 		defer_schedule(s, c);
 }
 
+/* The tree lacks the connection's writes in flight, and each read may find the largest of them. */
+static uint64_t own_growth_bytes(
+	const struct srv_conn *c, int32_t op, const struct capture_cost *cost)
+{
+	uint64_t largest = min_u64(c->writes.largest_bytes, c->writes.bytes);
+	return op == WIRE_OP_GET_ACL ? largest
+				     : cost->values * min_u64(largest, BLOCK_PINNABLE_BYTES);
+}
+
 enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_slice body, const struct state *view)
 {
@@ -128,7 +139,8 @@ enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_r
 		s->turn_reads++;
 		s->turn_bytes += cost.copied_bytes;
 		load.nodes = cost.nodes;
-		load.bytes += cost.copied_bytes + cost.shared_bytes;
+		load.bytes +=
+			cost.copied_bytes + cost.shared_bytes + own_growth_bytes(c, h->op, &cost);
 		load.growth_bytes = cost.listings * (LISTING_GROWTH_BYTES + c->writes.bytes);
 		if (!is_priced || !has_room(s, c, load)) {
 			c->deferred.is_too_costly = !is_priced ||
@@ -209,34 +221,42 @@ static void answer_first(struct srv *s, struct srv_conn *c, struct read_source s
 	c->deferred.answering = NULL;
 	c->audited = 0;
 
-	if (c->out.len > expected_len)
-		c->memory.event_bytes += c->out.len - expected_len;
+	/* What others' writes have added was never admitted, and cannot wait: like events. */
+	size_t excess = c->out.len > expected_len ? c->out.len - expected_len : 0;
+	c->memory.event_bytes += excess;
+	s->told_bytes += excess;
 	conn_note_latency(s, c, read->since_ms);
 	latency_note(&s->latency, read->header.op, read->input_us);
 	rt_free(read);
 }
 
-void defer_result(struct srv *s, struct srv_conn *c, const struct result *r)
+bool defer_result(struct srv *s, struct srv_conn *c, const struct result *r)
 {
 	ASSERT(c->writes.count > 0 && s->zxid == r->zxid);
 	if (c->phase == CONN_FINISHED || *foremost_of(c) == 0)
-		return;
+		return true;
 	if (r->captures == NULL) {
 		conn_notice(s, c,
 			"connection closed: directories grew too much while their listings waited behind its writes",
 			0, NOTICE_WARN_BARE);
 		conn_finish(s, c);
-		return;
+		return true;
 	}
 
 	ASSERT(*foremost_of(c) <= r->number); /* D1 */
 	uint64_t left = r->number;
 	for (const struct capture *capture = r->captures; capture != NULL && conn_has_deferred(c);
-		capture = capture->next)
-		if (left-- ==
-			*foremost_of(c)) /* the first ones may have been answered from the tree */
-			answer_first(s, c, (struct read_source){ .capture = capture });
+		capture = capture->next) {
+		if (left-- != *foremost_of(c))
+			continue; /* it was answered from the tree, or in an earlier call */
+		if (s->told_bytes > LIMIT_TURN_REPLY_BYTES) {
+			s->told_bytes = 0;
+			return false;
+		}
+		answer_first(s, c, (struct read_source){ .capture = capture });
+	}
 	rt_list_remove(&c->deferred.link);
+	return true;
 }
 
 void defer_work(struct srv *s, const struct state *view)
@@ -246,6 +266,10 @@ void defer_work(struct srv *s, const struct state *view)
 			rt_list_entry(s->deferred.due.next, struct srv_conn, deferred.link);
 		if (state_is_stub(view)) {
 			conn_cut(s, c);
+			continue;
+		}
+		if (conn_awaits_reader(s, c) && conn_output_bytes(c) > 0) {
+			rt_list_remove(&c->deferred.link); /* until srv_output_sent */
 			continue;
 		}
 		answer_first(s, c, (struct read_source){ .view = view });

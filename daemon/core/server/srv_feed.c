@@ -147,7 +147,8 @@ static void request_result(struct srv *s, struct srv_conn *c, const struct resul
 		conn_mark_ready(s, c);
 }
 
-static void feed_result_seen(struct srv *s, const struct result *r)
+/* False if it is not finished. */
+static bool feed_result_seen(struct srv *s, const struct result *r)
 {
 	struct srv_conn *c = conn_by_token(s, r->conn);
 	if (r->access.right != 0 || r->access.changed)
@@ -155,9 +156,10 @@ static void feed_result_seen(struct srv *s, const struct result *r)
 	if (r->kind == RESULT_SESSION)
 		handshake_result(s, c, r);
 	else if (c != NULL && r->kind == RESULT_READS)
-		defer_result(s, c, r);
+		return defer_result(s, c, r);
 	else if (c != NULL)
 		request_result(s, c, r);
+	return true;
 }
 
 /* The changes up to that zxid, as far as clients have room. */
@@ -217,7 +219,8 @@ bool srv_feed(struct srv *s, const struct feed_batch *batch)
 		if (!feed_changes(s, batch, r->zxid))
 			return false;
 		s->zxid = r->zxid;
-		feed_result_seen(s, r);
+		if (!feed_result_seen(s, r))
+			return false;
 	}
 	if (!feed_changes(s, batch, INT64_MAX))
 		return false;

@@ -191,6 +191,7 @@ struct srv_conn {
 		uint32_t cap;
 		uint32_t first;
 		uint32_t count;
+		uint32_t largest_bytes; /* of one, since none was in flight */
 		uint64_t bytes;
 		uint64_t number; /* of the last write proposed */
 	} writes;
@@ -553,8 +554,11 @@ enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_r
 	struct rt_slice body, const struct state *view);
 /* Gives the reads that no write follows yet to the last proposal, which is at that offset. Returns their number. */
 uint32_t defer_attach(struct srv *s, struct srv_conn *c, size_t proposal_at);
-/* Answer reads from a RESULT_READS, and a turn's worth from the tree. */
-void defer_result(struct srv *s, struct srv_conn *c, const struct result *r);
+/* srv_conn.c: whether further replies wait until the client has taken some. */
+bool conn_awaits_reader(const struct srv *s, const struct srv_conn *c);
+/* Answer reads from a RESULT_READS, and a turn's worth from the tree. The first returns false if output has to be
+ * sent before it is called again. */
+bool defer_result(struct srv *s, struct srv_conn *c, const struct result *r);
 void defer_work(struct srv *s, const struct state *view);
 /* After a write of the connection has been answered, and after a barrier. */
 void defer_schedule(struct srv *s, struct srv_conn *c);

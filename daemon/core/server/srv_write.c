@@ -49,6 +49,8 @@ static void inflight_push(
 {
 	uint32_t bytes = in_flight_bytes(weight);
 	bool windowed = fair_write_begins(s, c, op, bytes);
+	if (c->writes.count == 0 || bytes > c->writes.largest_bytes)
+		c->writes.largest_bytes = bytes;
 	if (c->writes.count == c->writes.cap) {
 		uint32_t cap = c->writes.cap ? c->writes.cap * 2 : 4;
 		struct inflight *ring = rt_alloc(cap * sizeof *ring);

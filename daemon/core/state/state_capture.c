@@ -90,6 +90,7 @@ static bool spend(struct walk *w, uint64_t bytes)
 static struct node_image *add_node(struct walk *w, const struct znode *n, bool with_data)
 {
 	struct node_image *image = NULL;
+	w->cost.values += with_data;
 	if (n != NULL && with_data)
 		w->cost.shared_bytes += znode_block(n)->len;
 	if (!spend(w, sizeof *image) || w->batch == NULL)

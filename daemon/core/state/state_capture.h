@@ -30,7 +30,7 @@ struct capture {
 	const struct capture *next; /* of the next request */
 	int64_t range_count;        /* of a page: state_children.count */
 	uint32_t count;
-	/* Those that the request names, in order, with NULL for a missing one. A page's children follow their parent. */
+	/* Those that the request names, in order; NULL for a missing one. A page's children follow their parent. */
 	const struct node_image *nodes[];
 };
 
@@ -38,6 +38,7 @@ struct capture_cost {
 	uint64_t copied_bytes;
 	uint64_t shared_bytes; /* of the data and ACLs that the reply may have */
 	uint32_t nodes, listings;
+	uint32_t values; /* the nodes whose data it asks for, whether they exist or not */
 };
 
 /* Whether there are captures for that operation. */

@@ -277,8 +277,8 @@ static void on_created(struct rpc *call, struct arena *arena, struct port_reply 
 	if (status.code == GRPC_UNAVAILABLE || (is_own_error && call->from_python)) {
 		rpc_finish(call, status);
 	} else if (status.code != GRPC_OK) {
-		stream_of(call)->barrier_bytes =
-			0; /* the refusal may have come before the barrier */
+		/* The refusal may have come before the barrier. */
+		stream_of(call)->barrier_bytes = 0;
 		watch_free(call, watch_find(call, call->number));
 		refuse(call, arena, call->etcd->revision, reason_of(arena, status));
 	} else {

@@ -106,8 +106,8 @@ TEST(test_a_session_that_has_moved_gets_no_reply)
 	finish();
 }
 
-/* Too many reads, too large replies, and a long listing. */
-TEST(test_huge_reads_hold_up_the_writes_behind_them, .to = 3)
+/* Too many reads, too large replies, a long listing, and replies that its own write makes too large. */
+TEST(test_huge_reads_hold_up_the_writes_behind_them, .to = 4)
 {
 	begin_with_node();
 	zk_set(b, "/n", big(_i == 1 ? 1000000 : 1));
@@ -115,8 +115,8 @@ TEST(test_huge_reads_hold_up_the_writes_behind_them, .to = 3)
 		zk_create(b, "/n/", "", 2);
 	inproc_settle(p);
 
-	const uint32_t counts[] = { LIMIT_DEFERRED_NODES + 1, 5, 1 };
-	zk_set(a, "/", "");
+	const uint32_t counts[] = { LIMIT_DEFERRED_NODES + 1, 5, 1, 500 };
+	zk_set(a, _i == 3 ? "/n" : "/", big(_i == 3 ? 15000 : 1));
 	for (uint32_t i = 0; i < counts[_i]; i++)
 		(_i == 2 ? zk_children : zk_get)(a, "/n", false);
 	int32_t last = zk_set(a, "/", ""), xid = 0;

@@ -304,6 +304,27 @@ TEST(test_leader_tells_its_own_pending_bytes_from_forwarded_ones)
 
 /* ---- the window alone ---- */
 
+/* How many writes of 100 kB the window admits at once. */
+static unsigned burst_at(struct window *w, int64_t at_ms)
+{
+	unsigned count = 0;
+	for (; window_admits(w, 100000); count++)
+		window_enter(w, 100000, at_ms);
+	for (unsigned i = 0; i < count; i++)
+		window_leave(w, 100000, at_ms);
+	return count;
+}
+
+TEST(test_only_a_burst_after_an_idle_second_gets_a_credit)
+{
+	struct window w;
+	window_init(&w);
+	window_enforce(&w, true);
+	ck_assert_uint_eq(burst_at(&w, 5000), 20);
+	ck_assert_uint_eq(burst_at(&w, 5500), 1);
+	ck_assert_uint_eq(burst_at(&w, 6500), 20);
+}
+
 TEST(test_a_new_period_drains_the_window_and_forgets_old_latencies)
 {
 	struct window w;
@@ -311,6 +332,8 @@ TEST(test_a_new_period_drains_the_window_and_forgets_old_latencies)
 	window_enforce(&w, true);
 	window_note_log_time(&w, 100000);
 	window_note_latency(&w, 600, 1);
+	window_enter(&w, 2u << 20, 5000); /* the credit of a burst */
+	window_leave(&w, 2u << 20, 5000);
 	window_enter(&w, 600, 5000);
 	ck_assert(window_admits(&w, 600));
 	for (int64_t time_ms = 104000; time_ms <= 108000; time_ms += 4000) {
