@@ -244,6 +244,8 @@ static void link_follow(struct lp *lp, struct cl *cl)
 	struct cl_link link = cl_link(cl);
 	if (link.id == lp->link_id)
 		return;
+	if (link.why != NULL && lp->connecting)
+		lp->servers[lp->server].address[lp->address].is_dead = true;
 	if (link.why != NULL && lp->resolving)
 		say_failed(lp, "the lookup of the host name timed out");
 	else if (link.declined && lp->sock >= 0)
@@ -287,6 +289,7 @@ static void connect_follow(struct lp *lp, struct cl *cl)
 	if (getsockopt(lp->sock, SOL_SOCKET, SO_ERROR, &err, &len) != 0)
 		err = errno;
 	lp->connecting = false;
+	lp->servers[lp->server].address[lp->address].is_dead = err != 0 && err != ECONNREFUSED;
 	if (err != 0) {
 		say_failed(lp, strerror(err));
 		cl_lost(cl, lp_now_ms());

@@ -28,6 +28,7 @@ struct lp_address {
 	struct sockaddr_storage to;
 	socklen_t len;
 	enum lp_failure failure;
+	bool is_dead; /* not even a refusal has answered the last attempt */
 };
 
 /* An item of the connection string. */

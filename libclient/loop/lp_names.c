@@ -88,7 +88,7 @@ static void take_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
 static void forget_dead_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
 {
 	for (uint32_t i = 0; i < s->addresses; i++)
-		if (s->address[i].failure != LP_UNREACHABLE)
+		if (!s->address[i].is_dead)
 			return;
 	bool renumbers = s->addresses > 1;
 	s->addresses = 0;

@@ -1,6 +1,6 @@
 /* An LD_PRELOAD module that stands in for the name server. The file $FAKE_NAMES lists the addresses of every name that
  * ends in .test. If it holds "hang" instead, lookups never end, and if it is empty they fail. With "gone" the
- * name does not exist. */
+ * name does not exist, and with "once" it is gone after the first lookup. */
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -20,6 +20,9 @@ int fake_lookup(
 	const char *path = getenv("FAKE_NAMES");
 	if (path == NULL || strstr(host, ".test") == NULL || hints->ai_flags & AI_NUMERICHOST)
 		return real(host, port, &numeric, ret);
+	static _Atomic int is_gone;
+	if (is_gone)
+		return EAI_NONAME;
 	FILE *file = fopen(path, "re");
 	if (file == NULL)
 		return EAI_FAIL;
@@ -30,6 +33,7 @@ int fake_lookup(
 			pause();
 		if (strcmp(word, "gone") == 0)
 			failure = EAI_NONAME;
+		is_gone |= strcmp(word, "once") == 0;
 		if (real(word, port, &numeric, end) == 0)
 			end = &(*end)->ai_next;
 	}

@@ -87,14 +87,10 @@ def new_address(t: Runner, names: Names, holder: str) -> None:
 
 
 def gone_name(t: Runner, names: Names) -> None:
-    names.answer("127.0.0.1")
-    with socket.create_server(("127.0.0.1", 0)) as old, Service(
-            [*names.prefix, TOOL, "-s", "zk.test:%d" % old.getsockname()[1], "--timeout", "8s", "ls", "/"]) as tool:
-        with old.accept()[0]:
-            names.answer("gone")
-            old.close()
-        tool.output.thread.join()
-        t.ok("not known" in tool.output.text(), "the last reason: " + tool.output.text())
+    names.answer("127.0.0.1", "once")
+    with contextlib.ExitStack() as stack:
+        server = switched_off_host(stack).replace("127.0.0.1", "zk.test")
+        expect(t, pando("-s", server, "--timeout", "8s", "ls", "/", **names.env), 8, "not known")
 
 
 def switched_off_host(stack: contextlib.ExitStack) -> str:

@@ -135,7 +135,8 @@ TEST(test_pauses_double_from_the_third_session_that_ends_unused, .to = 4)
 	}
 }
 
-/* With _i, the last server fell silent, and a connection takes 20 ms to open. Otherwise none opens any more. */
+/* With _i, the last server fell silent, and a connection takes 20 ms to open. Otherwise none opens any more, and
+ * the lease is over. */
 TEST(test_attempts_behind_a_balancer_grow_with_the_time_spent, .to = 2)
 {
 	wanted.servers = 2;
@@ -150,12 +151,16 @@ TEST(test_attempts_behind_a_balancer_grow_with_the_time_spent, .to = 2)
 	if (_i)
 		wait_for_link();
 	else
-		cl_lost(p->cl, p->now_ms);
+		cl_lost(p->cl, p->now_ms += 60000);
 	const int64_t lost_ms = p->now_ms, least_ms = _i ? 200 + 3 * 20 : 1000 + 20;
 	for (int i = 0; i < (_i ? 12 : 4); i++) {
 		ck_assert(pause_ms() == 0 || !_i);
 		int64_t share_ms = (p->now_ms - lost_ms) / (_i ? 4 : 1);
-		ck_assert_int_eq(wait_for_link(), share_ms > least_ms ? share_ms : least_ms);
+		int64_t opening_ms = _i ? 20 : 0;
+		if (_i)
+			cl_opened(p->cl, p->now_ms += opening_ms);
+		ck_assert_int_eq(
+			opening_ms + wait_for_link(), share_ms > least_ms ? share_ms : least_ms);
 	}
 }
 
@@ -172,6 +177,7 @@ TEST(test_a_slow_member_behind_a_balancer_gets_its_time, .to = 2)
 	peer_accept(p, 7, 0);
 	wait_for_link();
 	pause_ms();
+	cl_opened(p->cl, p->now_ms);
 	ck_assert_int_eq(wait_for_link(), _i ? 200 : 1400);
 	pause_ms();
 	peer_run(p);
