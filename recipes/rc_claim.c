@@ -21,7 +21,7 @@
  *     for each directory; a third means that ZooKeeper's counter is at its end, and the claim fails
  * K7  it holds only when no older foreign contender is left (rc_foreign.h). They are sought once, while it waits in
  *     line, and not at all if the first page accounts for all children
- * K8  a claim that expects to be alone takes one round trip. Its create makes the directory too, and is followed at once
+ * K8  a claim that expects to be alone takes one round trip. Its create makes the directory too, and is followed
  *     by a page of the names with its UUID, which reads and watches its node and counts the children. Without
  *     PANDO_MIXED_PIPELINES that read would keep the session's writes from sharing a commit */
 #include "recipes/rc_int.h"

@@ -272,8 +272,8 @@ enum past_plan_flag {
 	/* There is no chroot, so /zookeeper belongs to the server and is left alone. */
 	PAST_HAS_SYSTEM_NODES = 1,
 	PAST_CAN_AMEND = 2, /* the server has pando_multi_amend */
-	PAST_KEEPS_RUN_RECORDS =
-		4, /* those of `lock --once-within` below the root, or jobs would run twice */
+	/* Those of `lock --once-within` below the root, or jobs would run twice. */
+	PAST_KEEPS_RUN_RECORDS = 4,
 };
 
 /* Whether a plan gives the node its old type without replacing it. */

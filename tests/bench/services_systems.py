@@ -95,4 +95,5 @@ def vault(member):
             server.wait_until(server.health, "Vault's port")
             server.unseal(server.call("PUT", "sys/init", secret_shares=1, secret_threshold=1), vault_server.ACTIVE)
             server.call("POST", "sys/mounts/kv", type="kv")
+            server.call("PUT", "kv/first", value="x")  # its writers would race to create their parent
             yield server.api.address, "vault=" + server.token

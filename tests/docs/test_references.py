@@ -121,7 +121,7 @@ def configurations(t):
 
 def daemon_strings():
     """The daemon's string literals, one a line, with adjacent ones joined."""
-    source = "".join(pages.read(path) for path in sorted(ROOT.glob("daemon/**/*.[ch]")))
+    source = "".join(pages.read(path) for kind in ("[ch]", "def") for path in sorted(ROOT.glob("daemon/**/*." + kind)))
     tokens = re.findall(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|((?:{STRING}\s*)+)", source, re.S)
     return "\n".join("".join(part[1:-1] for part in re.findall(STRING, token)) for token in tokens if token)
 

@@ -6,6 +6,7 @@
 
 #include "common/text/duration.h"
 #include "daemon/front/v1/api_int.h"
+#include "schema/disk_gen.h"
 #include "tests/fuzz/small_tree.h"
 
 static bool decodes(int32_t op, const struct rt_buf *body)

@@ -5,6 +5,7 @@
 
 #include "schema/wire_gen_random.h"
 #include "tests/fuzz/small_tree.h"
+#include "schema/disk_gen.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {

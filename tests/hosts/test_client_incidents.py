@@ -181,6 +181,15 @@ def clients_are_refused(t, s):
     s.must("pando delete -r /large")
 
 
+def a_client_leaks_watches(t, s):
+    s.change("maxWatchBytesPerConnection=1M")
+    with s.client(s.members[1]) as client:
+        client.must("set_watches2", 0, persistent=[f"/{n:0900}" for n in range(600)])
+        s.finds(f"the client at {OWN_ADDRESS}", "it may be leaking watches")
+    s.gone()
+    s.change("maxWatchBytesPerConnection=32M")
+
+
 def sessions_and_client_memory_run_out(t, s):
     host = s.members[1]
     s.change("maxSessions=100", "maxReplyBytes=4M", "maxClientBytes=16M", "maxWatchBytesPerConnection=32M")
@@ -247,4 +256,5 @@ def a_keyspace_is_unusable(t, s):
 
 if __name__ == "__main__":
     on_call.main(__doc__, [a_role_has_too_many_watches, a_node_was_deleted, a_client_is_stuck, a_client_pauses,
-                           clients_are_refused, sessions_and_client_memory_run_out, a_keyspace_is_unusable])
+                           clients_are_refused, a_client_leaks_watches, sessions_and_client_memory_run_out,
+                           a_keyspace_is_unusable])

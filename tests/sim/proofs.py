@@ -151,7 +151,8 @@ INVARIANTS = {
     ],
     "A read shows its connection's": [
         (ANY, "an earlier reply had that zxid", f"a read sees its own later write, which is a {kind}",
-         "daemon/core/node/node.c", "\t\tn->last_term = rc == 0 ?", LATE_CAPTURE % kind + "\t\tn->last_term = rc == 0 ?")
+         "daemon/core/node/node.c", "\t\tn->last_term = rc == 0 ?",
+         LATE_CAPTURE % kind + "\t\tn->last_term = rc == 0 ?")
         for kind in ("REQUEST", "NUMBERED_REQUEST")
     ] + [(ANY, "told of", "a deferred sync does not wait", "daemon/core/server/srv_defer.c",
           "->barrier > s->barrier_passed", " == NULL")],

@@ -12,6 +12,7 @@ WIRE, DISK, PEER = "schema/wire_gen.h", "schema/disk_gen.h", "schema/peer_gen.h"
 KEYS, KEYSPACE = "schema/keys_gen.h", "daemon/core/state/keys/keyspace.h"
 ARCHIVE = "schema/archive_gen.h"
 LOAN = "daemon/core/state/keys/key_loan.h"
+CAPTURE = "daemon/core/state/state_capture.h"
 STORE = ["daemon/disk/store/store_file.h", "daemon/disk/store/store_ids.h"]
 # A feature's thread is one file in its directory, and the only one there that may know of threads and clocks.
 THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/"]
@@ -40,7 +41,7 @@ LAYERS = {
                             PURE_HEADERS_AND_STDLIB),
     "daemon/core/server/": (FLOOR + ["daemon/base/", "daemon/core/recent/", "daemon/core/state/view.h",
                                      "daemon/core/state/op_table.def", WIRE, DISK,
-                                KEYS, KEYSPACE],
+                                KEYS, KEYSPACE, LOAN, CAPTURE],
                        PURE_HEADERS),
     "daemon/core/etcd/": (FLOOR + [WIRE, KEYS], PURE_HEADERS),
     "daemon/core/consul/": (FLOOR + [WIRE, KEYS], PURE_HEADERS),
@@ -204,7 +205,7 @@ PURE_ARCHIVES = {
     "client_core": ["rt", "text", "past_decode", "wire", "keys", "errors"],
 }
 # Of that archive's symbols only those that these headers declare.
-FACES = {("server", "state"): ["daemon/core/state/view.h", "daemon/core/state/op_table.h", KEYSPACE, LOAN]}
+FACES = {("server", "state"): ["daemon/core/state/view.h", "daemon/core/state/op_table.h", KEYSPACE, LOAN, CAPTURE]}
 FACES["recent", "state"] = FACES["server", "state"]
 
 PURE_SYMBOLS = set(

@@ -483,7 +483,7 @@ def the_token_key_stays_out_of_the_way(t):
             key = text.split()[-1]
             for line in "get --at now " + path, "log -p -r /zookeeper", "dump /zookeeper":
                 t.ok(key not in command.pando(server, *line.split(), PANDO_AUTH="digest:ann:a")[1], line)
-            command.expect(t, command.pando(server, "user", "list", PANDO_AUTH="digest:ann:a"), 7, "only the super user")
+            command.expect(t, command.pando(server, "user", "list", PANDO_AUTH="digest:ann:a"), 7, "the super user")
 
 
 def client_urls(port, headers=None):

@@ -187,7 +187,7 @@ def times(t, server):
     expect(t, pando(server, "ls", "--at", "2024-10-27 02:30", TZ=berlin), 2, "twice")
     expect(t, pando(server, "ls", "--at", "2024-03-31 02:30", TZ=berlin), 2, "skipped")
     utc = datetime.datetime.now(datetime.timezone.utc)
-    behind, day = utc.hour * 60 + utc.minute - 130, utc.timetuple().tm_yday - 1  # there it is 02:10, for the second time
+    behind, day = utc.hour * 60 + utc.minute - 130, utc.timetuple().tm_yday - 1  # there it is the second 02:10
     autumn = "AAA%s%d:%d" % ("-" * (behind < 0), *divmod(abs(behind), 60)) + "BBB,%d,%d/3" % ((day + 180) % 365, day)
     expect(t, pando(server, "ls", "--at", "02:50", TZ=autumn), 2, "twice")
     expect(t, pando(server, "ls", "--at", "9999-01-01"), 2, "in the future")

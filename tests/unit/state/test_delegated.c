@@ -20,7 +20,8 @@ static int32_t apply(struct rt_buf *payload)
 {
 	struct feed_batch batch;
 	feed_init(&batch);
-	struct state_entry entry = { state_zxid(state) + 1, make_slice(payload), { 0, 1 } };
+	struct state_entry entry = { state_zxid(state) + 1, make_slice(payload),
+		{ .shard = 0, .conn = 1 } };
 	ck_assert_int_eq(state_apply(state, &entry, &batch), 0);
 	state_seal(state, &batch);
 	const struct result *r = &batch.results[0].v[0];

@@ -305,7 +305,7 @@ void check_clients(struct doctor *d)
 				note_refused_client(d, i, &line);
 			else if (line.watch_percent > 0)
 				doctor_note(d, VERDICT_WARNING, i,
-					"it may be leaking watches: fix that client, or raise the setting on every member",
+					"it may be leaking watches: fix that client, or raise that setting",
 					"the client at %s has used %lld%% of maxWatchBytesPerConnection",
 					line.client, (long long)line.watch_percent);
 	}
