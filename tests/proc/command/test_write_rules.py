@@ -129,8 +129,8 @@ def a_lock_of_zookeeper(t, tool, client):
 def versions_that_have_wrapped(t, tool, client):
     client.must("multi", [("create", "/old", b""), ("raise", "/old", 2**31 - 1, 0, 0)])
     version = client.must("set", "/old", b"").version
-    tool.must("set", "-v", version, "/old", "a")
-    tool.fails(CONFLICT, "version", "set", "-v", version, "/old", "b")
+    tool.must("set", "-v", str(version), "/old", "a")
+    tool.fails(CONFLICT, "version", "set", "-v", str(version), "/old", "b")
     t.eq(tool.server.api.put("/nodes/old?version=%d" % (version + 1), b"c").status, 200, "over HTTP")
     t.eq(tool.server.api.txn({"op": "delete", "path": "/old", "version": version + 2}).status, 200, "in a transaction")
 

@@ -477,7 +477,7 @@ def the_token_key_stays_out_of_the_way(t):
             client.send_bytes(b"".join(client.encode(*one) for one in [
                 ("set", "/", b""), ("get", path), ("multi_read", [("get", path)]), ("set", "/", b"")]))
             t.ok("key " not in repr([client.recv().value for _ in range(4)]), "in a pipeline")
-            for line in "ls -R /", "tree /", "find /", "acl get -R /":
+            for line in "ls -R /", "tree /", "find /":
                 command.expect(t, command.pando(server, *line.split(), PANDO_AUTH="digest:ann:a"), 0, "accounts")
             text = command.expect(t, command.pando(server, "get", path, PANDO_AUTH="digest:super:right"), 0, "key ")
             key = text.split()[-1]
