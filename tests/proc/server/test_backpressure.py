@@ -111,15 +111,17 @@ def herds(t):
             c.must("create", parent)
             c.must("multi", [("create", f"{parent}/{i:0{name_bytes}}", data) for i in range(count)])
         t.run("idle followers of the history take none of the pool", idle_followers, server)
-        for request in (("get", "/large"), ("set", "/large", VALUE), ("children", "/few"), ("children", "/many"),
-                        ("multi_read", [("get", "/large")])):
+        for request in ("set", "/large", VALUE), ("children", "/few"), ("children", "/many"):
             t.run(f"a herd: {request[0]} {request[1]}", herd, server, zookeeper(*request))
-        for request in (("http", "GET /v1/nodes/large"), ("http", "PUT /v1/nodes/large", VALUE),
-                        ("http", "GET /v1/nodes/deep?tree"), ("consul", "PUT /v1/kv/k", VALUE),
+        for request in (("http", "PUT /v1/nodes/large", VALUE), ("consul", "PUT /v1/kv/k", VALUE),
                         ("gateway", "POST /v3/kv/put", put)):
             t.run("a herd: " + request[1], herd, server, over_http(*request))
         t.run("a herd: gRPC's Put", herd, server, grpc_put)
-        t.run("a herd: GET /v1/kv/k", herd, server, over_http("consul", "GET /v1/kv/k"), 250)
+        # These replies are lent or streamed, so it takes more of them to fill the pool with their sockets.
+        for request in ("get", "/large"), ("multi_read", [("get", "/large")]):
+            t.run(f"a herd: {request[0]} {request[1]}", herd, server, zookeeper(*request), 300)
+        for request in ("http", "GET /v1/nodes/large"), ("http", "GET /v1/nodes/deep?tree"), ("consul", "GET /v1/kv/k"):
+            t.run("a herd: " + request[1], herd, server, over_http(*request), 250)
         t.run("stalled clients make way for those of another port", stalled, server)
 
 

@@ -16,6 +16,7 @@ from pandotest import metric, wait_until  # noqa: E402
 
 KIB, MIB = 1 << 10, 1 << 20
 LONG = 600000
+COPIED_BYTES = 15000  # a larger value is lent, and its readers fill no pool
 SND_WND_AT = 228  # in struct tcp_info
 SETTINGS = {"maxSessionTimeout": LONG, "maxClientCnxns": 0, "maxReplyBytes": "3m", "maxClientBytes": "16m"}
 
@@ -26,10 +27,10 @@ def queued(port):
     return list({row[2]: int(row[4].split(":")[0], 16) for row in rows if row[1] == f"0100007F:{port:04X}"}.values())
 
 
-def stall(stack, server, count, requests=8):
+def stall(stack, server, count, requests=8, op="get"):
     for _ in range(count):
         client = stack.enter_context(server.client(timeout=LONG))
-        client.send_bytes(b"".join(client.encode("get", "/large") for _ in range(requests)))
+        client.send_bytes(b"".join(client.encode(op, "/large") for _ in range(requests)))
     return client
 
 
@@ -68,10 +69,10 @@ def sockets_count(t):
 
 def closed_sockets(t):
     with t.server(SETTINGS) as s, s.client(timeout=LONG) as c, contextlib.ExitStack() as stack:
-        c.must("create", "/large", bytes(900000))
-        stall(stack, s, 16)
+        c.must("multi", [("create", "/large"), *(("create", f"/large/{n:09000}") for n in range(100))])
+        stall(stack, s, 16, op="children")
         shed = wait_until(lambda: metric(s, "zk_pando_clients_shed"), "some to be closed")
-        c.must("get", "/large")  # after all of them
+        c.must("children", "/large")  # after all of them
         wait_until(lambda: sum(map(bool, queued(s.port))) <= 16 - shed, "their output to go")
         t.ok(sum(queued(s.port)) < 3 * MIB, "the kernel holds little")
 
@@ -79,10 +80,10 @@ def closed_sockets(t):
 def innocent_watcher(t):
     """Its watches take more than one thread's part of the limit, but only a fifth of the whole."""
     with t.server({**SETTINGS, "ioThreads": 8}) as s, s.client(timeout=LONG) as c, contextlib.ExitStack() as stack:
-        c.must("create", "/large", bytes(100000))
+        c.must("create", "/large", bytes(COPIED_BYTES))
         for i in range(33):
             c.call("exists", f"/{i:0100000}", True)
-        stall(stack, s, 80, requests=80)
+        stall(stack, s, 80, requests=500)
         wait_until(lambda: metric(s, "zk_pando_clients_shed"), "readers to be disconnected")
         t.eq((c.err("exists", "/large"), metric(s, "zk_watch_count")), (zkwire.OK, 33), "the watcher stays")
 
