@@ -249,6 +249,8 @@ def containerfile(t, _):
     needed = re.findall(r"^subdir\('(\w+)", pathlib.Path(pandotest.ROOT, "meson.build").read_text(), re.M)
     t.eq(set(needed) - copied, set(), "folders that the build lacks")
     t.ok(re.fullmatch(r"[1-9]\d*:[1-9]\d*", image.instructions("USER")[-1]), "a numeric user other than root")
+    t.ok("tools/deploy/container/entrypoint.sh /docker-entrypoint.sh" in image.instructions("COPY") and
+         "netcat-openbsd" in " ".join(image.instructions("RUN")), "what charts for ZooKeeper's image call")
 
 
 def main():
