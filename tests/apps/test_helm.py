@@ -18,6 +18,9 @@ import releases  # noqa: E402
 from command import expect  # noqa: E402
 
 CHART = "tools/deploy/container/chart"
+MANAGE = "tools/deploy/container/manage"
+# Nothing then waits for a pod.
+IDLE = "replicas=0,updateStrategy=OnDelete"
 RESTART = "settings.maxClientCnxns=500"
 DOWN = {"readyReplicas": 2, "availableReplicas": 2}
 NONE_READY = {"readyReplicas": 0, "availableReplicas": 0}
@@ -56,7 +59,7 @@ class Cluster(kube.ApiServer):
     def __init__(self, t, stack):
         store = f"127.0.0.1:{pandotest.free_port()}"
         stack.enter_context(t.server({"etcdAddress": store}))
-        super().__init__(stack, "--etcd-servers", "http://" + store)
+        super().__init__(stack, "--etcd-servers", "http://" + store, "--authorization-mode", "RBAC")
         (self.folder / "tools").symlink_to(pathlib.Path(pandotest.ROOT, "tools"))
         self.start()
         for name in "shop", "plain":
@@ -181,6 +184,38 @@ def bootstrap_permit(t, k):
          "an install for an import withdraws one that was left behind")
 
 
+def manage_in_a_pod(t, k):
+    """Its service account has the parts of the role `edit`, and the release has another version of the chart."""
+    k.must(f"""helm package {CHART} --version 0.7.0; helm install inside pando-0.7.0.tgz --set {IDLE}
+        kubectl create serviceaccount editor
+        for part in edit view; do
+            kubectl create rolebinding $part --clusterrole system:aggregate-to-$part --serviceaccount shop:editor
+        done
+        account=run/secrets/kubernetes.io/serviceaccount; mkdir -p $account
+        kubectl create token editor >$account/token; printf shop >$account/namespace; cp {k.ca.cert} $account/ca.crt""")
+    host, port = k.port.address.split(":")
+    in_pod = f"env -u KUBECONFIG KUBERNETES_SERVICE_HOST={host} KUBERNETES_SERVICE_PORT={port} " \
+        """unshare --mount sh -ec 'mount -n --bind run /var/run; exec "$@"' sh """
+    k.server.wait_until(lambda: k.shell(in_pod + "kubectl get secrets,pods")[0] == 0, "the roles")
+    expect(t, k.shell(f"{in_pod}{MANAGE} --release inside set {RESTART}"), 0, "changes pando's version from 0.7.0")
+    expect(t, k.shell(f"{in_pod}{MANAGE} --release inside backup file"), 1, "cannot copy a backup from a pod")
+
+
+def manage_after_kubectl(t, k):
+    k.must(f"""helm install edited {CHART} --set {IDLE}
+        kubectl set resources statefulset/edited-pando --limits=memory=3Gi --requests=memory=2Gi""")
+    change = f"{MANAGE} --release edited set resources.limits.memory="
+    *_, refusal, advice = expect(t, k.shell(change + "4Gi,podAnnotations.a=1"), 1, "without Helm").splitlines()
+    t.ok("resources.limits.memory" in refusal and "resources.requests.memory" in refusal, refusal)
+    expect(t, k.shell(f"{advice}; {change}5Gi; kubectl get statefulset/edited-pando -o yaml"), 0, "memory: 5Gi")
+
+
+def manage_after_argo(t, k):
+    k.must(f"""helm install taken {CHART} --set {IDLE}
+        helm get manifest taken | kubectl apply --field-manager=argocd-controller -f -""")
+    expect(t, k.shell(f"{MANAGE} --release taken import job.yaml"), 1, "manage: argocd-controller manages")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     apps.prefer("kubernetes-helm")
@@ -188,7 +223,8 @@ def main():
     kube.isolate()
     with contextlib.ExitStack() as stack:
         cluster = Cluster(t, stack)
-        for test in refusals, plain_manifests, released_paths, values, platforms, previous_chart, bootstrap_permit:
+        for test in (refusals, plain_manifests, released_paths, values, platforms, previous_chart, bootstrap_permit,
+                     manage_in_a_pod, manage_after_kubectl, manage_after_argo):
             t.run(test.__name__.replace("_", " "), test, cluster)
     t.finish()
 

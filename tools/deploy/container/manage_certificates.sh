@@ -52,7 +52,7 @@ await_revocations() {
 	pods=$(started_members)
 	grep -q "X509 CRL" "$work/server-ca.crt" || return 0
 	if [ -z "$pods" ]; then
-		say "manage: warning: no member of $name runs in the namespace $namespace of $context, so the" \
+		say "manage: warning: no member of $name runs in $whereabouts, so the" \
 			"revocations have reached none. If you meant another ensemble, check -n and --release" >&2
 		return
 	fi

@@ -20,7 +20,7 @@ command_import() {
 	require_statefulset
 	reconciler=$(find_reconciler)
 	# A tool that installs with Helm, such as Flux, undoes the scaling only if it is told to correct drift.
-	[ -z "$reconciler" ] || is_own_release ||
+	[ -z "$reconciler" ] || { [[ $reconciler != *argocd* ]] && is_own_release; } ||
 		die "$reconciler manages $name. Set replicas=0 with that tool, run the job, and set replicas back"
 	job=$(kubectl create --dry-run=client -o name -f "$1")
 	[[ $job =~ ^job\.batch/[a-z0-9.-]+$ ]] || die "$1: expected one job, as in $here/kubernetes-import.yaml"

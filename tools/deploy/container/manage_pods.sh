@@ -27,9 +27,10 @@ field_managers() {
 }
 
 # Prints who has applied the StatefulSet, unless that is a tool that is known to act only when somebody runs it.
+# Argo CD and Flux own only the fields that they have changed, if they have taken over from Helm.
 find_reconciler() {
-	field_managers | sed -nE '/^(helm[0-9]*|helm\.exe|(kubectl|terraform|pulumi)[^|]*)\|/d; s/\|\|\{\}$//p' |
-		paste -sd,
+	field_managers | sed -nE '/^(helm[0-9]*|helm\.exe|(kubectl|terraform|pulumi)[^|]*)\|/d; s/\|\|\{\}$//p
+		s/^(argocd[^|]*|helm-controller)\|.*/\1/p' | sort -u | paste -sd,
 }
 
 # Scaling can make kubectl the owner of the field, which Helm 4 would then refuse to change.

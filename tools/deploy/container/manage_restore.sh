@@ -129,7 +129,7 @@ gather_facts() {
 	! $begun || require_latest_run
 	pods=$(list_pods "$LABEL=$name") || exit 1
 	! $from_survivors || goal=survivors
-	printf '%s\n' "goal $goal" pods "place $name in the namespace $namespace of $context" "source $identity" \
+	printf '%s\n' "goal $goal" pods "place $name in $whereabouts" "source $identity" \
 		"after-zxid $((${after_zxid:-0}))"
 	while read -r pod line; do
 		printf 'host %s\nwanted %s\n' "$pod" "$line"

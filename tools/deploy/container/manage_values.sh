@@ -39,14 +39,23 @@ upgrade() {
 	helm upgrade "$release" "$here/chart" --reuse-values --set "$1" "${texts[@]}" "${@:2}"
 }
 
+# refuse_conflicts VALUES. Values that say the same would only share a field, so its next change would conflict again.
+refuse_conflicts() {
+	local fields
+	fields=$(grep -oE ' \.(spec|metadata|data)\.[^ ]*' "$work/error" | sort -u | tr -d '\n') || true
+	# shellcheck disable=SC2317 # upgrade calls it
+	helm() { printf ' %q' helm ${context:+--kube-context "$context"} -n "$namespace" "$@"; }
+	die "somebody has changed these fields without Helm:$fields. The command below overwrites them, so add a" \
+		"--set for each that you want to keep. Then run this again."$'\n'" $(upgrade "$1" --force-conflicts)"
+}
+
 # Leaves Helm's output in $work/notes. A Helm that dies with its terminal would block all later upgrades.
 set_values() {
 	local status=0
 	await_helm
 	(outlive_hang_up && upgrade "$1") </dev/null >"$work/notes" 2>"$work/error" || status=$?
 	cat "$work/error" >&2
-	((status == 0)) || ! grep -q 'conflicts\? with "' "$work/error" ||
-		die "somebody has changed these fields without Helm. First make the values say the same, with: $0 set"
+	((status == 0)) || ! grep -q 'conflicts\? with "' "$work/error" || refuse_conflicts "$1"
 	return $status
 }
 
@@ -66,7 +75,7 @@ announce_upgrade() {
 	local old new answer
 	! is_own_release && [[ ,$1 != *,image.tag=* ]] || return 0
 	await_helm
-	new=$(upgrade "$1" --dry-run=client | sed -n 's/^ *image: "\(.*\)"$/\1/p' | tail -n 1)
+	new=$(upgrade "$1" --dry-run=server | sed -n 's/^ *image: "\(.*\)"$/\1/p' | tail -n 1)
 	old=$(field "statefulset/$name" '.spec.template.spec.containers[0].image')
 	[ "${old##*:}" != "${new##*:}" ] || return 0
 	say "This also changes pando's version from ${old##*:} to ${new##*:}; see docs/operate/upgrading.md."
