@@ -68,5 +68,10 @@ int durable_rename(const char *from, const char *to)
 
 int durable_unlink(const char *path)
 {
-	return unlink(path) == 0 || errno == ENOENT ? durable_sync_name(path) : -errno;
+	struct stat st;
+	int error = unlink(path) == 0 ? 0 : errno;
+	/* A read-only file system refuses before it looks for the name. */
+	if (error == EROFS && lstat(path, &st) != 0)
+		error = errno;
+	return error == 0 || error == ENOENT ? durable_sync_name(path) : -error;
 }

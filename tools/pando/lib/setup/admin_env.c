@@ -65,11 +65,25 @@ static void export_tls(const struct setup_dir *dir, const char *absolute, struct
 		return;
 	}
 	export_path(out, "PANDO_CA", absolute, "ca.crt");
-	if (!setup_dir_has(dir, NULL, "admin.crt"))
-		return;
-	export_path(out, "PANDO_CERT", absolute, "admin.crt");
-	export_path(out, "PANDO_KEY", absolute, "admin.key");
+	if (setup_dir_has(dir, NULL, "admin.crt")) {
+		export_path(out, "PANDO_CERT", absolute, "admin.crt");
+		export_path(out, "PANDO_KEY", absolute, "admin.key");
+	}
 	rt_buf_slice(out, setup_script("relocate.sh"));
+}
+
+/* Whether admin.env is `text` but for the paths, which begin at `head`. The last one's ending tells which there are. */
+static bool has_only_moved(const struct setup_dir *dir, struct rt_slice text, size_t head)
+{
+	struct setup_path path = setup_path_of(dir, NULL, "admin.env");
+	size_t tail = strlen(".key'\n") + setup_script("relocate.sh").len;
+	struct tls_file old = { 0 };
+	struct tls_error error;
+	bool same = text.len > head + tail && tls_file_read(path.text, path.text, &old, &error) &&
+		    old.len > head + tail && memcmp(old.bytes, text.p, head) == 0 &&
+		    memcmp(old.bytes + old.len - tail, text.p + text.len - tail, tail) == 0;
+	tls_file_done(&old);
+	return same;
 }
 
 int admin_env_write(struct setup_dir *dir)
@@ -84,11 +98,15 @@ int admin_env_write(struct setup_dir *dir)
 		"# Source this to act as the super user. pando setup rewrites it.\nexport PANDO_SERVERS='");
 	admin_env_servers(dir, &text);
 	rt_buf_str(&text, "'\n");
+	size_t head = text.len;
 	if (admin_env_uses_tls(dir))
 		export_tls(dir, absolute, &text);
 	else
 		rt_buf_str(&text, "unset PANDO_TLS PANDO_CA PANDO_CERT PANDO_KEY\n");
-	int r = setup_dir_put(dir, NULL, "admin.env", rt_buf_view(&text), 0600);
+	/* The install scripts set this. They must leave a copy of the directory as it is. */
+	bool stays = getenv("pando_setup_has_run") != NULL &&
+		     has_only_moved(dir, rt_buf_view(&text), head);
+	int r = stays ? OK : setup_dir_put(dir, NULL, "admin.env", rt_buf_view(&text), 0600);
 	rt_buf_done(&text);
 	return r;
 }
