@@ -200,7 +200,7 @@ setup_scripts = []
 setup_script_parts = files('pando/setup/scripts/act.sh', 'pando/setup/scripts/merge_files.sh',
   'pando/setup/scripts/change_files.sh', 'pando/setup/scripts/install_software.sh',
   'pando/setup/scripts/library.sh', 'pando/setup/scripts/look.sh', 'pando/setup/scripts/outdated.sh',
-  'pando/setup/scripts/restart.sh', 'pando/setup/scripts/restore_member.sh')
+  'pando/setup/scripts/restart.sh', 'pando/setup/scripts/restore_member.sh', 'pando/setup/scripts/dry_run.sh')
 foreach name : ['act.sh', 'bootstrap.sh', 'fetch.sh', 'install_all.sh', 'install_host.sh', 'relocate.sh', 'restore.sh']
   setup_scripts += custom_target(name, input: 'pando/setup/scripts' / name, output: name,
     depend_files: setup_script_parts,

@@ -87,10 +87,11 @@ def installing_on_the_host(t, s):
     expect(t, host.run("files/install --here", USER), 1, "needs root")
     s.members[1].must("systemctl stop pandod")
     until("it serves", lambda: s.run(f"pando -s {VOTERS[0]} sync /")[0] == 0)
-    expect(t, host.run("sudo files/install --here", USER), 75, "--force")
+    expect(t, host.run("sudo files/install --here --restart", USER), 75, "quorum", "--force")
     s.members[1].must("systemctl start pandod")
     in_sync(s.admin)
-    expect(t, host.run("sudo files/install --here", USER), 0, "has started")
+    expect(t, host.run("sudo files/install --here", USER), 75, "--restart")
+    expect(t, host.run("sudo files/install --here --restart", USER), 0, "has started")
     expect(t, host.run("sudo files/install --here; rm -r files", USER), 0, "up to date")
     s.check("an installation on the host")
 

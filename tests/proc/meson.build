@@ -136,6 +136,7 @@ proc_tests = {
   'edit-find': ['command/test_edit_find.py', ['quick']],
   'install-here': ['command/test_install_here.py', ['big', 'slow']],
   'install-here-all': ['command/test_install_here.py', ['long'], ['--all']],
+  'install-mishaps': ['command/test_install_mishaps.py', ['big', 'slow']],
   'install-members': ['command/test_install_members.py', ['big', 'slow']],
   'install-members-adopted': ['command/test_install_members.py', ['long'], ['--adopted']],
   'like-flock': ['command/test_like_flock.py', ['big']],

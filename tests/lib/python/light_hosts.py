@@ -4,6 +4,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import select
 import shlex
 import signal
@@ -21,6 +22,7 @@ SSH = """#!/bin/sh
 while :; do case $1 in -o) shift 2 ;; -n) exec </dev/null; shift ;; -*) shift ;; *) break ;; esac; done
 root=${0%/bin/ssh}/$1
 [ -d "$root" ] && [ ! -e "$root/down" ] || { echo "ssh: $1: No route to host" >&2; exit 255; }
+[ ! -e "$root/greeting" ] || cat "$root/greeting"
 exec sh "$root/enter" "$2" 9<&-
 """
 # Of the environment, only what the sanitizer and power_cut need gets to the host.
@@ -66,6 +68,27 @@ case $* in
 *start*) runs || start ;;
 esac
 """
+# Runs a script after its dry run, and notes in `misjudged` what that has changed or has not foreseen.
+JUDGE = """#!/bin/sh
+case $* in *--dry-run*) exec "$@" ;; esac
+machines=${0%/bin/judge}
+pids() { cat "$machines"/*/run/pid 2>/dev/null; }
+state() { pids; find "${1%%/*}" "$machines"/*/etc -type f -exec cksum {} + | sort; }
+wrong() { printf '%s\\n' "$call: $1" "$said" >>"$machines/misjudged"; }
+call=$* before=$(state "$1") old=$(pids)
+said=$("$@" --dry-run 2>&1)
+foreseen=$?
+[ "$before" = "$(state "$1")" ] || wrong "the dry run has changed something"
+"$@"
+status=$?
+case $status,$said in 1,*"would ask"*) exit 1 ;; esac
+[ $status = $foreseen ] || wrong "status $status, but $foreseen in the dry run"
+starts=$(pids | grep -cvxF "$old")
+case $1 in *install)
+    [ "$starts" = "$(echo "$said" | grep -cE 'would (re)?start pandod')" ] || wrong "$starts servers have started"
+esac
+exit $status
+"""
 # For tests that start members many times.
 QUICK = ("minSessionTimeout=400\nmaxSessionTimeout=1000\nlogSegmentBytes=2m\nelectionTimeoutMs=500\n"
          "heartbeatIntervalMs=100\n")
@@ -83,7 +106,7 @@ class LightHosts(Deployment):
         self.machines = pathlib.Path(self.home, "machines")
         if self.disks:
             self.directory = self.disks[0].path / "prod"
-        for name, text in ("bin/ssh", SSH), ("sbin/systemctl", SYSTEMCTL), ("sbin/sudo", SUDO):
+        for name, text in ("bin/ssh", SSH), ("bin/judge", JUDGE), ("sbin/systemctl", SYSTEMCTL), ("sbin/sudo", SUDO):
             (self.machines / name).parent.mkdir(parents=True, exist_ok=True)
             (self.machines / name).write_text(text)
             (self.machines / name).chmod(0o755)
@@ -211,3 +234,14 @@ class LightHosts(Deployment):
         for host in self:
             self.power_on(host.number)
         return made
+
+
+class JudgedHosts(LightHosts):
+    """A dry run precedes each run of a script in prod, unless that is called as ./prod/SCRIPT."""
+
+    def shell(self, script: str, stdin: int = subprocess.DEVNULL) -> tuple[int, str]:
+        judged = re.sub(r"(?<!\S)prod/(hosts/\S+/)?(install|bootstrap|restore)(?![^\s;])", r"judge \g<0>", script)
+        status, text = super().shell(judged, stdin)
+        verdict = self.machines / "misjudged"
+        assert not verdict.exists(), f"{verdict.read_text()}The real run:\n{text}"
+        return status, text

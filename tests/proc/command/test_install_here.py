@@ -82,6 +82,15 @@ class Machine:
         return [self.work / "files/install", "--here", *options]
 
     def install(self, directory, *options):
+        """After a dry run, which must change nothing and foresee the outcome."""
+        before = self.files()
+        foreseen, said = self.run(directory, "--dry-run", *options)
+        assert self.files() == before, said
+        status, text = self.run(directory, *options)
+        assert (foreseen, "start pandod" in said) == (status, "has started" in text), said + text
+        return status, text
+
+    def run(self, directory, *options):
         done = subprocess.run(self.command(directory, *options), env=self.env, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, check=False)
         return done.returncode, done.stdout
@@ -178,9 +187,9 @@ def a_file_that_has_changed_on_the_host(t, m):
 def a_dry_run_shows_the_differences(t, m):
     prod = m.begin(t, "dry")
     before = m.files()
-    expect(t, m.install(prod, "--dry-run"), 0, "up to date")
+    expect(t, m.run(prod, "--dry-run"), 0, "up to date")
     configure(t, prod, "ssl.clientAuth : need\nexistsNeedsRead = \\\n  true\nssl.keyStore.password=se\\\n  cret")
-    text = expect(t, m.install(prod, "--dry-run"), 0, "need a restart")
+    text = expect(t, m.run(prod, "--dry-run"), 0, "need a restart")
     t.eq([line.split(":   ")[1] for line in text.splitlines() if ":   " in line],
          ["- ssl.clientAuth=want", "+ ssl.clientAuth=need", "+ ssl.keyStore.password=(hidden)"], text)
     t.eq(m.files(), before, "the host's files")
@@ -205,7 +214,7 @@ def a_cut_leaves_the_old_files_or_the_new(t, m):
             m.boot()
             t.ok(m.files() in ([new] if cut.finished else [old, new]), f"{cut}: a mixture, or a change that is undone")
             seen.add(m.files() == new)
-            expect(t, m.install(prod), 0)
+            expect(t, m.run(prod), 0)
             t.ok(m.files() == new and len(list(m.etc.iterdir())) == len(new), f"{cut}: the files after another run")
             if cut.finished:
                 break
@@ -229,7 +238,7 @@ def a_cut_while_an_archive_is_unpacked(t, m):
     for step in itertools.count(1, 1 if t.options.all else 7):
         shutil.rmtree(local, ignore_errors=True)
         local.mkdir()
-        expect(t, m.install(prod, first), 0)
+        expect(t, m.run(prod, first), 0)
         cut = power_cut.cut([m.disk], m.command(prod, second), step, (power_cut.NOTHING, power_cut.JOURNAL)[step % 2],
                             env=m.env)
         m.boot()
@@ -239,6 +248,19 @@ def a_cut_while_an_archive_is_unpacked(t, m):
         t.eq(contents(local), new, f"{cut}: the files after another run")
         if cut.finished:
             break
+
+
+def a_dry_run_foresees_a_packages_restart(t, m):
+    if not shutil.which("apt-get"):
+        t.skip("this machine has no apt")
+    prod, control = m.begin(t, "package"), m.work / "server/DEBIAN/control"
+    control.parent.mkdir(parents=True)
+    control.write_text("Package: pando-server\nVersion: 99\nArchitecture: all\n")
+    subprocess.run(["dpkg-deb", "--nocheck", "--build", m.work / "server"], check=True, capture_output=True)
+    expect(t, m.run(prod, "--dry-run", m.work / "server.deb"), 0, "would restart", "not checked: whether the package")
+    (m.work / "data/state.db").touch()
+    expect(t, m.run(prod, "--dry-run", m.work / "server.deb"), 75, "the package needs a restart")
+    (m.work / "data/state.db").unlink()
 
 
 def rejected_files_are_taken_back(t, m):
@@ -271,7 +293,7 @@ def main():
                          the_script_of_an_old_copy_keeps_the_crl, rejected_files_are_taken_back,
                          a_file_that_has_changed_on_the_host, a_dry_run_shows_the_differences,
                          only_an_empty_member_restarts_for_another_members_line, a_cut_leaves_the_old_files_or_the_new,
-                         a_cut_while_an_archive_is_unpacked):
+                         a_cut_while_an_archive_is_unpacked, a_dry_run_foresees_a_packages_restart):
                 runner.run(case.__name__.replace("_", " "), case, machine)
         finally:
             subprocess.run(["umount", "--lazy", work], check=False)

@@ -14,7 +14,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 from command import expect  # noqa: E402
-from light_hosts import LightHosts  # noqa: E402
+from light_hosts import JudgedHosts  # noqa: E402
 
 INSTALL = "pando setup prod; prod/install"
 
@@ -33,7 +33,7 @@ def runs(d, number):
 
 
 def with_reconfig(t):
-    with LightHosts(t.server_class, 4) as d:
+    with JudgedHosts(t.server_class, 4) as d:
         a, b, c, spare = (host.host for host in d)
         d.run(f"pando setup prod {a} {b} {spare}")
         (d.root(4) / "down").touch()
@@ -72,7 +72,7 @@ def by_hand(d, settings):
 
 def adopted(t):
     """It has no TLS, super user or reconfig, and its own ports, data directory and myid files."""
-    with LightHosts(t.server_class, 4) as d:
+    with JudgedHosts(t.server_class, 4) as d:
         _, b, c, spare = (host.host for host in d)
         by_hand(d, "")
         d.run(f"pando create /kept yes; pando setup prod {spare}")
@@ -84,7 +84,7 @@ def adopted(t):
 
 
 def a_refused_move(t):
-    with LightHosts(t.server_class, 4) as d:
+    with JudgedHosts(t.server_class, 4) as d:
         a, b, c, spare = (host.host for host in d)
         digest = base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()
         by_hand(d, f"reconfigEnabled=true\nDigestAuthenticationProvider.superDigest=super:{digest}\n")
@@ -103,14 +103,15 @@ def a_refused_move(t):
         wrapper.write_text('#!/bin/sh\ncase $* in *--add*) unset PANDO_AUTH ;; esac\n'
                            'exec "${0%/*}/../bin/pando" "$@"\n')
         wrapper.chmod(0o755)
-        text = expect(t, d.shell(f"PATH=$PWD/machines/forgetful:$PATH {install} --yes"), 1, "stays as it was")
+        unjudged = install.replace("prod/", "./prod/")
+        text = expect(t, d.shell(f"PATH=$PWD/machines/forgetful:$PATH {unjudged} --yes"), 1, "stays as it was")
         t.eq(("Erase" in text, runs(d, 1), runs(d, 4)), (False, True, False), text)
         expect(t, d.shell(install + "--yes"), 0, "Erase it")
         t.eq((voters(d), runs(d, 1)), ([("1", spare), ("2", b), ("3", c)], False), "the move")
 
 
 def a_dead_host(t, number, settings):
-    with LightHosts(t.server_class, 4) as d:
+    with JudgedHosts(t.server_class, 4) as d:
         a, b, c, spare = (host.host for host in d)
         by_hand(d, settings)
         d.run("pando create /kept yes")
@@ -126,12 +127,12 @@ def a_dead_host(t, number, settings):
 
 
 def on_the_hosts(t, is_adopted):
-    def install(number):
+    def install(number, option="--restart"):
         shutil.copytree(d.directory / "hosts" / d[number].host, d.root(number) / "var/files", dirs_exist_ok=True)
-        text = d.on(number, "/var/files/install --here || echo status $?")
+        text = d.on(number, f"/var/files/install --here {option} || echo status $?")
         return int("".join(re.findall(r"status (\d+)$", text)) or 0), text
 
-    with LightHosts(t.server_class, 3) as d:
+    with JudgedHosts(t.server_class, 3) as d:
         if is_adopted:
             d.configure_by_hand()
             d.run(f"pando setup prod --pull {d[1].host}; prod/install")
@@ -139,6 +140,10 @@ def on_the_hosts(t, is_adopted):
             d.install(3, "ssl.clientAuth=need\n")
             d.run("prod/bootstrap")
         d.run("echo maxSessions=5000 >>prod/ensemble.conf; pando setup prod")
+        d.until("pando status")
+        before = d.pids()
+        expect(t, install(1, ""), 75, "--restart, on one host at a time")
+        t.eq(d.pids(), before, "no restart unless it is asked for")
         d.power_off(3)
         d.until(f"pando -s {d[1].host}:{2191 if is_adopted else 2181} sync /")
         before = d.pids()

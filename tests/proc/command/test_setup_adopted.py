@@ -12,7 +12,7 @@ import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 from command import expect  # noqa: E402
-from light_hosts import LightHosts  # noqa: E402
+from light_hosts import JudgedHosts  # noqa: E402
 
 TLS = "secureClientPort=2181\nssl.caFile={0}/ca.crt\nssl.certFile={0}/server.crt\nssl.keyFile={0}/server.key\n"
 AS_ANN = "export PANDO_CA=ca/ca.crt PANDO_CERT=ca/ann.crt PANDO_KEY=ca/ann.key\n"
@@ -120,7 +120,7 @@ def securing_with_supplied_certificates(t, d):
 
 def main():
     def on_hosts(t, count, case, *arguments):
-        with LightHosts(t.server_class, count) as d:
+        with JudgedHosts(t.server_class, count) as d:
             case(t, d, *arguments)
 
     t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(

@@ -12,7 +12,7 @@ import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 from command import expect  # noqa: E402
-from light_hosts import LightHosts  # noqa: E402
+from light_hosts import JudgedHosts  # noqa: E402
 
 HEALTHY = "pando status --strict"
 
@@ -37,7 +37,7 @@ def adopt(t, d, hosts):
 
 
 def adopting(t, reconfig):
-    with LightHosts(t.server_class, 3) as d:
+    with JudgedHosts(t.server_class, 3) as d:
         d.configure_by_hand(reconfig)
         expect(t, d.shell("pando setup prod --pull"), 2, "name a member")
         expect(t, d.shell("pando setup prod --pull nowhere"), 1, "no host could be read")
@@ -57,7 +57,7 @@ def adopting(t, reconfig):
 
 
 def securing(t, reconfig):
-    with LightHosts(t.server_class, 3) as d:
+    with JudgedHosts(t.server_class, 3) as d:
         d.configure_by_hand(reconfig)
         address = d[1].host, 2191
         with zkwire.Client(address, timeout=600000) as c:
@@ -92,7 +92,7 @@ def securing(t, reconfig):
 
 
 def standalone(t):
-    with LightHosts(t.server_class, 1) as d:
+    with JudgedHosts(t.server_class, 1) as d:
         (d.root(1) / "etc/pando/pando.conf").write_text("clientPort=2191\n")
         d.on(1, "systemctl restart pandod")
         d.until(f"pando -s {d[1].host}:2191 create /kept")
@@ -139,7 +139,7 @@ def outdated(t, d):
 
 def revoked_by_the_old_guide(t):
     """With openssl and crlFile, on a host that has no revisions, as release 0.6.0 left it."""
-    with LightHosts(t.server_class, 1) as d:
+    with JudgedHosts(t.server_class, 1) as d:
         ca = "openssl ca -config conf -name ca -md sha256 -cert ca.crt -keyfile ca.key"
         d.run(f"pando setup prod {d[1].host}; pando cert issue prod app; cp -a prod safe; cd prod; touch revoked\n"
               f"printf '[ca]\\ndatabase=revoked\\n' >conf; {ca} -revoke app.crt; {ca} -gencrl -crldays 99 >crl.pem\n"
@@ -189,7 +189,7 @@ def main():
             t.run(f"securing keeps a session, {'with' if reconfig else 'without'} reconfig", securing, reconfig)
     else:
         t.run("adoption changes nothing, and a later change keeps each host's own settings", adopting, False)
-    with LightHosts(t.server_class, 3) as d:
+    with JudgedHosts(t.server_class, 3) as d:
         t.run("directory: an outdated one is updated, and a revoked key stays revoked", outdated, d)
         if t.options.long:
             t.run("directory: a lost one is made again, and gets a new CA", lost, d)

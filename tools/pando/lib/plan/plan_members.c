@@ -584,6 +584,9 @@ static void begin(struct change *c)
 	plan_add(c->p, STEP_LOOK, NULL);
 	if (can_edit)
 		apply_edits(c);
+	else if (c->is_edited && c->f->dry_run)
+		plan_addf(c->p, STEP_SAY, NULL,
+			"Not checked: the edited server lines, since no member serves.");
 }
 
 static void report_unfinished(const struct change *c)

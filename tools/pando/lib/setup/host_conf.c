@@ -5,6 +5,9 @@
 #define OWN_SETTINGS                                                                               \
 	"# Settings of this host alone go below this line, where pando setup keeps them."
 
+/* Beside a pando.conf that is as it was found: what pando setup would write, for a host that has lost its disk. */
+#define COMPLETE ".complete.conf"
+
 static struct rt_slice after_line(struct rt_slice text)
 {
 	struct conf_line line;
@@ -92,8 +95,11 @@ int host_conf_own(const struct setup_dir *dir, const struct setup_host *host, st
 	return r;
 }
 
-int host_conf_put(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own)
+static int put(
+	struct setup_dir *dir, const struct setup_host *host, struct rt_slice own, bool as_found)
 {
+	char complete[sizeof "hosts//" COMPLETE + sizeof host->name];
+	(void)snprintf(complete, sizeof complete, "hosts/%s/" COMPLETE, host->name);
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_fmt(&text,
@@ -102,9 +108,17 @@ int host_conf_put(struct setup_dir *dir, const struct setup_host *host, struct r
 	rt_buf_slice(&text, rt_buf_view(&dir->conf.text));
 	rt_buf_str(&text, "\n" OWN_SETTINGS "\n");
 	rt_buf_slice(&text, own);
-	int r = setup_dir_put(dir, host, "pando.conf", rt_buf_view(&text), 0600);
+	int r = as_found ? setup_dir_put(dir, NULL, complete, rt_buf_view(&text), 0600)
+			 : setup_dir_put(dir, host, "pando.conf", rt_buf_view(&text), 0600);
+	if (r == OK && !as_found && setup_dir_has(dir, host, COMPLETE))
+		r = setup_dir_retire(dir, host, COMPLETE);
 	rt_buf_done(&text);
 	return r;
+}
+
+int host_conf_put(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own)
+{
+	return put(dir, host, own, false);
 }
 
 int host_conf_draft(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own)
@@ -148,12 +162,10 @@ bool host_conf_is_as_found(const struct setup_dir *dir, const struct setup_host 
 int host_conf_update(struct setup_dir *dir, const struct setup_host *host)
 {
 	struct rt_buf own;
-	if (host_conf_is_as_found(dir, host))
-		return OK;
 	rt_buf_init(&own, SIZE_MAX);
 	int r = host_conf_own(dir, host, &own);
 	if (r == OK)
-		r = host_conf_put(dir, host, rt_buf_view(&own));
+		r = put(dir, host, rt_buf_view(&own), host_conf_is_as_found(dir, host));
 	rt_buf_done(&own);
 	return r;
 }

@@ -33,7 +33,7 @@ fetch() (
 	shift
 	as_root "$host" "set -e; umask 022; mkdir $stage/f; trap 'rm -rf $stage/f' EXIT; cd $stage/f
 		$script; tar -cf ../files.tar ." "$@"
-	ssh -n "$host" "cat $stage/files.tar" >"$folder.tar"
+	unstage_file files.tar "$folder.tar"
 	tar -xf "$folder.tar" -C "$folder" --no-same-owner --no-same-permissions --no-overwrite-dir
 )
 

@@ -9,7 +9,7 @@ set -u
 . tools/pando/setup/scripts/outdated.sh
 . tools/pando/setup/scripts/look.sh
 . tools/pando/setup/scripts/act.sh
-dir=$(dirname -- "$0")
+dir=$(dirname -- "$0") unfinished=''
 
 is_edited() { [ "$(sort "$dir/.members")" != "$(sort "$dir/.members.applied")" ]; }
 
@@ -54,11 +54,12 @@ step_install() {
 	shift 2
 	if has "$down" "$name"; then (exit 255); else install_host "$dir" "$name" $option "$@"; fi
 	case $? in
-	0) note "host $name" "install done" ;;
+	0) note "host $name" "install done" && return ;;
 	75) note "host $name" "install postponed" ;;
 	255) note "host $name" "install unreachable" && say "$name: cannot be reached" >&2 ;;
 	*) exit 1 ;;
 	esac
+	unfinished="$unfinished $name"
 }
 
 step_retire() {
@@ -117,5 +118,7 @@ check_directory "$dir" || exit 1
 ask_for_password $hosts $former
 check_crls "$dir" || exit 1
 follow_plan "$@"
+! $dry_run || [ -z "$unfinished" ] ||
+	die "This would not finish:$unfinished. Not checked: whether members that it starts would change that."
 $dry_run || cmp -s "$dir/.members" "$dir/.members.applied" || is_edited ||
 	replace_file "$dir/.members" "$dir/.members.applied"

@@ -23,10 +23,20 @@ PATIENCE_S=600
 # ---- On the host, as root ----
 
 . tools/pando/setup/scripts/change_files.sh
+. tools/pando/setup/scripts/dry_run.sh
 . tools/pando/setup/scripts/install_software.sh
 . tools/pando/setup/scripts/merge_files.sh
 
 is_empty() { [ ! -e $etc/pando.conf ] || [ ! -e "$(data_directory $etc/pando.conf)/state.db" ]; }
+
+# Sets conf. An adopted host's own settings may rely on a myid or a dynamicConfigFile, which are lost with its data.
+choose_settings() {
+	conf=$dir/pando.conf
+	[ -e "$dir/.complete.conf" ] || return 0
+	if { is_empty && ! is_running; } || grep -qs 'where pando setup keeps them' $etc/pando.conf; then
+		conf=$dir/.complete.conf
+	fi
+}
 
 # effective FILE: KEY=VALUE for the last line with each key, sorted.
 effective() {
@@ -47,8 +57,8 @@ effective() {
 # needs only its own addresses.
 settings() {
 	members=
-	! has_reconfig "$dir/pando.conf" || is_empty ||
-		members="/^server\.$(setting "$dir/pando.conf" serverId)[=: ]/!d; s/:\(observer\|participant\)//I"
+	! has_reconfig "$conf" || is_empty ||
+		members="/^server\.$(setting "$conf" serverId)[=: ]/!d; s/:\(observer\|participant\)//I"
 	effective "$1" | sed "/^server\.[0-9]/{$members}"
 }
 
@@ -82,7 +92,7 @@ check_trust() {
 		die "the pando command is needed to check the certificates; install it, or use --force"
 	old_cas=$etc/ca.crt new_cas=$(merged ca.crt) certificate=$(merged server.crt)
 	[ ! -e $etc/$TRUST ] || trusts_ca_file $etc/pando.conf || old_cas=$etc/$TRUST
-	[ ! -e "$dir/$TRUST" ] || trusts_ca_file "$dir/pando.conf" || new_cas=$(merged $TRUST)
+	[ ! -e "$dir/$TRUST" ] || trusts_ca_file "$conf" || new_cas=$(merged $TRUST)
 	trusts $old_cas $etc/server.crt || return 0
 	trusts "$new_cas" "$certificate" ||
 		die "server.crt has expired or is not from a CA in ca.crt; run pando setup with --renew"
@@ -95,7 +105,8 @@ check_trust() {
 # A server that was never enabled has only the package's sample.
 check_edits() {
 	is_running || systemctl -q is-enabled pandod 2>/dev/null || return 0
-	edits=$({ settings $installed && settings "$dir/pando.conf" && echo '#' && settings $etc/pando.conf; } |
+	edits=$({ settings $installed && settings "$dir/pando.conf" && settings "$conf" && echo '#' &&
+		settings $etc/pando.conf; } |
 		awk -F '[=: ]' '$0 == "#" { own = 1; next } !own { known[$0] }
 			own && !($0 in known) { printf " %s", $1 }')
 	[ -z "$edits" ] || die "$etc/pando.conf has settings that would be lost:$edits." \
@@ -112,7 +123,7 @@ check_revision() {
 	elif [ -e $etc/pando.conf ]; then
 		for key in ssl.crlFile ssl.quorum.crlFile; do
 			in_use=$(setting $etc/pando.conf $key)
-			[ -z "$in_use" ] || [ "$in_use" = "$(setting "$dir/pando.conf" $key)" ] ||
+			[ -z "$in_use" ] || [ "$in_use" = "$(setting "$conf" $key)" ] ||
 				die_outdated DIR "it lacks this host's $key"
 		done
 	fi
@@ -121,7 +132,7 @@ check_revision() {
 # Two names of one machine must not become two members.
 check_id() {
 	[ -e $etc/pando.conf ] && ! is_empty && is_running || return 0
-	own=$(setting $etc/pando.conf serverId) next=$(setting "$dir/pando.conf" serverId)
+	own=$(setting $etc/pando.conf serverId) next=$(setting "$conf" serverId)
 	[ -n "$own" ] || own=$(cat "$(data_directory $etc/pando.conf)/myid" 2>/dev/null) || true
 	[ "${own:-$next}" = "${next:-$own}" ] ||
 		die "this host runs as server $own, and cannot become server $next; correct its line in ensemble.conf"
@@ -169,13 +180,17 @@ put_files() {
 
 # The script of 0.6.0, in an old copy of the directory, drops only settings that it finds in this record.
 put_settings() {
-	put "$dir/pando.conf" pando.conf 640
-	put_record ${installed##*/} sed "/^[^#!=]*\(crlFile\|=.*$TRUST\)/s/^/#installed /" "$dir/pando.conf"
+	put "$conf" pando.conf 640
+	put_record ${installed##*/} sed "/^[^#!=]*\(crlFile\|=.*$TRUST\)/s/^/#installed /" "$conf"
 }
 
-# Sets report. Only the unit's own file is checked inside the unit's sandbox. pandod would ignore a mistyped key.
+# check_settings DIRECTORY: sets report. Only the unit's own file is checked inside the unit's sandbox. pandod would
+# ignore a mistyped key.
 check_settings() {
-	report=$(pandod -c $etc/pando.conf --check 2>&1 </dev/null) || return
+	accepted=true
+	report=$(pandod -c "$1/pando.conf" --check 2>&1 </dev/null) || accepted=false
+	report=$(printf '%s\n' "$report" | sed "s|$1|$etc|g")
+	$accepted || return
 	$changed && may_restart || return 0
 	case $report in *"unknown key"*) $force || return ;; esac
 	printf '%s\n' "$report" | grep warn >&2 || true
@@ -183,7 +198,7 @@ check_settings() {
 
 # An edit on the host may never have been applied, so the record counts too.
 needs_restart() {
-	next=$(settings "$dir/pando.conf")
+	next=$(settings "$conf")
 	[ -e $pending/restart ] || [ "$next" != "$(settings $etc/pando.conf)" ] ||
 		{ [ -e $installed ] && [ "$next" != "$(settings $installed)" ]; }
 }
@@ -202,7 +217,7 @@ install_configuration() {
 		put_settings
 	fi
 	try_change
-	if ! check_settings; then
+	if ! check_settings $etc; then
 		end_change
 		[ "$kept" = / ] || say "to get the directory's version of a kept file, remove it on the host" >&2
 		die "the previous settings are back. Correct ensemble.conf or its files: $report"
@@ -236,20 +251,27 @@ reload_server() {
 has_failed() { [ "$(systemctl show --value -p ActiveState pandod)" != inactive ]; }
 
 # A member with data may have been stopped for a reason, such as a standby's promotion. An empty one can do no harm.
+should_start() { $restart || is_empty || { $changed && has_failed; }; }
+
+leave_stopped() {
+	if has_failed; then
+		say "pandod has failed; see \`journalctl -u pandod\` there. --restart starts it" >&2
+		exit $POSTPONED
+	fi
+	say "${outcome:+$outcome, but }pandod is stopped; --restart starts it"
+}
+
 run_server() {
 	if is_running && ! $changed && ! $restart; then
 		reload_server
 		say "$outcome"
-	elif is_running || $restart || is_empty || { $changed && has_failed; }; then
+	elif is_running || should_start; then
 		systemctl -q enable pandod
 		sync -f /etc
 		systemctl restart pandod || die "pandod does not start; see \`journalctl -u pandod\` there"
 		say "pandod has started"
-	elif has_failed; then
-		say "pandod has failed; see \`journalctl -u pandod\` there. --restart starts it" >&2
-		exit $POSTPONED
 	else
-		say "$outcome, but pandod is stopped; --restart starts it"
+		leave_stopped
 	fi
 	rm -f $pending/restart $pending/reload
 }
@@ -261,28 +283,9 @@ finish_moving_trust() {
 	rm $pending/trusts-ca
 }
 
-show_file() {
-	if is_kept "$1"; then
-		say "would keep $etc/$1, which has changed only on this host"
-	elif ! cmp -s "$dir/$1" "$etc/$1"; then
-		say "would install $etc/$1"
-		outcome=''
-	fi
-}
-
-# For --dry-run, whose output ends up in tickets and logs, and so has no secrets.
-show_differences() {
-	each_file show_file
-	show_file pando.conf
-	{ effective $etc/pando.conf | sed 's/^/- /' && effective "$dir/pando.conf" | sed 's/^/+ /'; } |
-		sort -s -k 2 | uniq -u -s 2 | sort -t = -k 1.3,1 -k 1.1,1.1r |
-		sed -E 's/^([^=]*(password|superDigest|backupCommand)=).*/\1(hidden)/I' |
-		while IFS= read -r line; do say "  $line"; done
-	if is_running && needs_restart; then
-		say "these settings need a restart"
-	elif [ -n "$outcome" ]; then
-		say "the files are $outcome"
-	fi
+require_pandod() {
+	command -v pandod >/dev/null ||
+		die "pandod is not installed; name its packages as arguments, or its static archive"
 }
 
 software() { dpkg-query -W 'pando*' 'libpando*' 2>/dev/null || true; }
@@ -295,10 +298,11 @@ install_here() {
 	flock -n 9 || die "another install is running on this host; try again when it has finished"
 	outcome='up to date'
 	$dry_run || end_change
+	choose_settings
 	merge_files
 	check_keys
-	check_revision
 	check_id
+	check_revision
 	check_software "$@"
 	if ! $force; then
 		check_trust
@@ -306,15 +310,13 @@ install_here() {
 	fi
 	refuse_conflicts
 	if $dry_run; then
-		show_differences
-		show_restart
+		$check || predict
 		return
 	fi
 	had=$(software)
 	install_software "$@"
 	[ "$had" = "$(software)" ] || outcome=updated
-	command -v pandod >/dev/null ||
-		die "pandod is not installed; name its packages as arguments, or its static archive"
+	require_pandod
 	[ -d $etc ] || { install -d $etc && sync ${etc%/*}; }
 	install_configuration
 	run_server

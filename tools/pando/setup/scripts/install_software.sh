@@ -110,6 +110,7 @@ check_package() {
 	! has_package "$name" || present=$(dpkg-query -W -f '${Version}' "$name")
 	dpkg --compare-versions "$present" le "$next" || refuse_downgrade
 	! $dry_run || [ "$present" = "$next" ] || is_surplus "$1" || say "would install $name $next"
+	[ "$name" != pando-server ] || [ "$present" = "$next" ] || new_server="the package"
 }
 
 # check_archives ARCHIVE...
@@ -118,11 +119,19 @@ check_archives() {
 		die "the archive would hide the package pando-server; name packages instead, or remove that one first"
 	[ "$(for archive; do ! fits_cpu "$archive" || echo; done | wc -l)" = 1 ] ||
 		die "name exactly one archive for this host, pando-VERSION-linux-$(cpu).tar.gz"
-	! $dry_run || say "would unpack the archive in /usr/local"
+	$dry_run && ! $check || return 0
+	say "would unpack the archive in /usr/local"
+	for archive; do
+		! fits_cpu "$archive" || tar -xzOf "$archive" --wildcards '*/sbin/pandod' |
+			cmp -s - /usr/local/sbin/pandod || new_server="the archive"
+	done
+	[ -z "$new_server" ] || say "not checked: whether the archive is a downgrade"
 }
 
-# check_software PACKAGE...: what can be known without changing anything.
+# check_software PACKAGE...: what can be known without changing anything. For a dry run, it sets new_server to what
+# would replace pandod, if anything.
 check_software() {
+	new_server=''
 	case $* in
 	'') ;;
 	*.deb) for package; do check_package "$package"; done ;;

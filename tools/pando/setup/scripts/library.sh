@@ -88,6 +88,9 @@ hosts_of() (
 # Each may be empty.
 sockets='' password='' down=''
 
+# A command whose output is needed prints this first, to set it off from that of the host's login scripts.
+OUTPUT_MARK=pando-output-follows
+
 # Without the keepalive, a script would wait for hours for a host that has lost power.
 ssh_options() {
 	echo "-o ServerAliveInterval=15" \
@@ -101,10 +104,10 @@ ssh() { command ssh $(ssh_options) "$@"; }
 # host do that already. A person then logs in only once. It also keeps $stage, since logind removes a user's files from
 # /dev/shm soon after the last logout. Takes over the traps.
 share_connections() {
+	trap 'exit 130' HUP INT TERM
 	! command ssh -G "$1" 2>/dev/null | grep -q '^controlpath' || return 0
 	sockets=$(mktemp -d /tmp/pando-ssh-XXXXXX) || return 0
 	trap close_connections EXIT
-	trap 'exit 130' HUP INT TERM
 }
 
 close_connections() {
@@ -153,14 +156,15 @@ ask_for_password() {
 
 # as_root HOST SCRIPT [ARGUMENT...]: runs the shell script there, and returns its status, or 255 if ssh fails. Where
 # `password` does not do, sudo asks on standard output, so do not capture that; have the script write to $stage instead.
+# With a terminal, only the host sees Ctrl-C, and ssh reports death by a signal as its own failure.
 as_root() (
-	target=$1 script="exec </dev/null; export PATH=$ROOT_PATH:\$PATH; $2" terminal=-n
+	target=$1 script="trap 'exit 130' INT; exec </dev/null; export PATH=$ROOT_PATH:\$PATH; $2" terminal=-n
 	shift 2
 	script=$(quote "$script" sh "$@")
 	if [ -n "$password" ] && sudo_with_password "$target" : 2>/dev/null; then
 		sudo_with_password "$target" "$script"
 	else
-		[ ! -t 0 ] || terminal=-qt
+		[ ! -t 0 ] || ssh -n "$target" 'sudo -n sh -c :' >/dev/null 2>&1 || terminal=-qt
 		# shellcheck disable=SC2029 # as above
 		ssh $terminal "$target" "sudo sh -c $script"
 	fi
@@ -183,6 +187,9 @@ close_stage() {
 # stage_file FILE NAME: copies the file to $stage/NAME.
 # shellcheck disable=SC2029 # as above
 stage_file() { ssh "$stage_host" "cat >$(quote "$stage/$2")" <"$1"; }
+
+# unstage_file NAME FILE: copies $stage/NAME to the file.
+unstage_file() { ssh -n "$stage_host" "echo $OUTPUT_MARK; cat $stage/$1" >"$2" && sed -i -- "0,/$OUTPUT_MARK/d" "$2"; }
 
 # install_host DIR HOST ARGUMENT...: runs that host's script with these connections and this password, once the caller
 # has checked the directory. The password goes through a pipe, since every program would inherit a variable.

@@ -44,10 +44,13 @@ expect_name() {
 	esac
 }
 
-# For bash on a host: connects its input and output to port $0 of the first of the addresses that accepts.
+# For bash on a host: connects its input and output to port $0 of the first of the addresses that accepts. When
+# either direction ends, so does the other; bash 4.2 has no `wait -n` for that.
 # shellcheck disable=SC2016 # the host expands it
-CONNECT='for address; do exec 3<>"/dev/tcp/$address/$0" || continue; '\
-'cat <&3 & cat <&0 >&3 & wait -n; kill $(jobs -p); exit 0; done; exit 1'
+CONNECT='for address; do exec 3<>"/dev/tcp/$address/$0" || continue; echo '$OUTPUT_MARK'; cat <&0 >&3 & '\
+'up=$! ; { trap "kill $up \$(jobs -p)" EXIT; cat <&3 & wait; } & wait $up; kill $! ; exit 0; done; exit 1'
+# Passes on what follows the mark, and fails if there is none.
+AFTER_MARK="{ while read -r line; do case \$line in *$OUTPUT_MARK) exec cat ;; esac; done; exit 1; }"
 
 # via HOST COMMAND...: runs the command here, with that host's client port as PANDO_SERVERS, reached through ssh.
 via() (
@@ -60,14 +63,15 @@ via() (
 	remote="exec bash --norc -c $(quote "$CONNECT" "$(port_of "$name")" $addresses "$name") 127.0.0.1"
 	expect_name "$name"
 	export name remote
-	exec pando setup-relay "exec ssh $(ssh_options) -T \"\$name\" \"\$remote\" 2>/dev/null" -- "$@"
+	exec pando setup-relay \
+		"exec 2>/dev/null 9<&-; ssh $(ssh_options) -T \"\$name\" \"\$remote\" | $AFTER_MARK" -- "$@"
 )
 
 # reach HOST...: logs in, one host after the other, and notes what no step changes. Adds those that fail to `down`.
 reach() {
 	for name; do
 		found=$(ssh -n -o ConnectTimeout=10 "$name" "sh -c $(quote "PATH=$ROOT_PATH:\$PATH
-			echo machine \$(cat /proc/sys/kernel/random/boot_id /etc/machine-id 2>/dev/null)
+			echo; echo machine \$(cat /proc/sys/kernel/random/boot_id /etc/machine-id 2>/dev/null)
 			command -v pandod >/dev/null || echo bare")") || down="$down $name"
 		note "host $name" "$(echo "$found" | grep -xE 'bare|machine [0-9a-f -]*')"
 	done
@@ -99,7 +103,7 @@ ask_server() {
 # look_at HOST...: prints all server lines, and what these hosts say. They are asked at once, and each answer is one
 # short write, so the answers do not mix.
 look_at() (
-	printf 'place %s\n' "$setup"
+	printf 'place %s\n' "${pando_original:-$setup}"
 	for name in $hosts $former; do
 		echo "host $name"
 		! has "$hosts" "$name" || line_of "$name" "$setup/.members" | sed 's/^/wanted /'

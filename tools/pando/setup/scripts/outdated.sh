@@ -10,7 +10,7 @@ REVISIONS=.installed.revisions
 # die_outdated DIR REASON
 die_outdated() {
 	die "the setup directory is outdated: $2. Using it would undo later changes, such as a revocation." \
-		"Use the newer copy, or update this one with \`pando setup $1 --pull\`"
+		"Use the newer copy, or update this one with \`pando setup ${pando_original:-$1} --pull\`"
 }
 
 refuse_unfinished() {
@@ -20,16 +20,49 @@ refuse_unfinished() {
 
 script_arguments=$(quote "$@")
 
+# rehearse DIR: does the rest of run_setup in a copy, and exits. The copy is in memory, since it has the keys.
+rehearse() {
+	scratch=$(mktemp -d /dev/shm/pando-dry-run-XXXXXX 2>/dev/null || mktemp -d) || exit
+	trap 'rm -rf "$scratch"' EXIT
+	trap 'exit 130' HUP INT PIPE TERM
+	copy=$scratch/$(basename -- "$(realpath -- "$1")")
+	mkdir "$copy"
+	tar -chf - -C "$1" --exclude=.git --exclude='*.deb' --exclude='*.tar.gz' --exclude='*.backup' . |
+		tar -xpf - -C "$copy" || die "cannot copy $1 to $scratch"
+	(cd "$scratch" && take_edits "${copy##*/}") || exit
+	export pando_original="$1"
+	(start_over "$1" "$copy/${host:+hosts/$host/}${0##*/}")
+	exit
+}
+
+take_edits() { pando setup -- "$1" >/dev/null || die "Nothing was installed, since \`pando setup $1\` fails."; }
+
+# start_over DIR SCRIPT
+start_over() {
+	[ -e "$2" ] || die "ensemble.conf has no line for this host any more; run $1/install"
+	eval "exec sh -- \"\$2\" $script_arguments"
+}
+
 # run_setup DIR: takes up the administrator's edits. That may rewrite this script, so it starts over. It cannot finish
 # an interrupted command, whose options it does not know.
 run_setup() {
 	[ -z "${pando_setup_has_run-}" ] || return 0
 	refuse_during_restore "$1"
 	refuse_unfinished "$1"
-	pando setup -- "$1" >/dev/null || die "Nothing was installed, since \`pando setup $1\` fails."
-	[ -e "$0" ] || die "ensemble.conf has no line for this host any more; run $1/install"
 	export pando_setup_has_run=true
-	eval "exec sh -- \"\$0\" $script_arguments"
+	if $dry_run && [ -w "$1" ]; then rehearse "$1"; fi
+	take_edits "$1"
+	start_over "$1" "$0"
+}
+
+# refuse_clone DIR HOST REVISION
+refuse_clone() {
+	for model in $(hosts_of "$1"); do
+		! grep -qsxF -- "$3" "$1/hosts/$model/$REVISIONS" ||
+			die "$2 has the files of $model. If these are one machine, correct ensemble.conf." \
+				"If $2 is a clone, stop its pandod, remove its /etc/pando," \
+				"and empty its dataDir and dataLogDir"
+	done
 }
 
 # check_directory DIR: asks all hosts that are up, since the one that is being installed may have missed a change.
@@ -37,11 +70,13 @@ check_directory() (
 	refuse_unfinished "$1"
 	unrecorded=false
 	for name in $(hosts_of "$1"); do
-		last=$(! has "$down" "$name" &&
-			ssh -n -o ConnectTimeout=10 "$name" "tail -n 1 /etc/pando/$REVISIONS" 2>/dev/null) ||
-			unrecorded=true
-		[ -z "$last" ] || grep -qsxF -- "$last" "$1/hosts/$name/$REVISIONS" ||
+		last=$(! has "$down" "$name" && ssh -n -o ConnectTimeout=10 "$name" \
+			"printf $OUTPUT_MARK; tail -n 1 /etc/pando/$REVISIONS" 2>/dev/null) || unrecorded=true last=''
+		last=${last##*"$OUTPUT_MARK"}
+		if [ -n "$last" ] && ! grep -qsxF -- "$last" "$1/hosts/$name/$REVISIONS"; then
+			refuse_clone "$1" "$name" "$last"
 			die_outdated "$1" "$name has files from another copy of it"
+		fi
 	done
 	# The members tell doctor their revisions without ssh, and whether they have a CRL if they have no revision.
 	! $unrecorded || ! pando --timeout 5s doctor 2>/dev/null | grep -q 'is outdated: the member' ||

@@ -62,27 +62,19 @@ judge_here() {
 	fi
 }
 
-may_restart() { $safe || $force || ! is_running || is_empty || { ! $judged && judge_here && $safe; }; }
+# A tool may run --here on all hosts at once, where each would find that it can be spared. So that takes --restart.
+may_restart() { $safe || $force || ! is_running || is_empty || { ! $judged && $restart && judge_here && $safe; }; }
 
 require_restart_is_safe() {
-	if ! may_restart; then
+	! may_restart || return 0
+	if $judged; then
 		say "$1 needs a restart, and the other members are not known to have a quorum without this one." \
 			"Repeat this when they serve, or accept an outage with --force" >&2
-		exit "$POSTPONED"
-	fi
-}
-
-# For --dry-run.
-show_restart() {
-	if ! is_running; then
-		! { $restart || is_empty; } || say "would start pandod"
-	elif ! $restart && ! needs_restart; then
-		return 0
-	elif may_restart; then
-		say "would restart pandod"
 	else
-		say "would postpone the restart, since the others are not known to have a quorum without this member"
+		say "$1 needs a restart. Repeat this with --restart, on one host at a time," \
+			"or accept an outage with --force" >&2
 	fi
+	exit "$POSTPONED"
 }
 
 # The second look of --here, so that a tool goes on to the next member only when this one is back.
@@ -107,7 +99,7 @@ copy_and_install() (
 		stage_file "$package" "$count.$kind"
 		options="$options $stage/$count.$kind"
 	done
-	if $check; then step_install "$host" "--unsafe --dry-run >/dev/null"; else follow_plan; fi
+	if $check; then step_install "$host" "--check --dry-run >/dev/null"; else follow_plan; fi
 )
 
 # The others matter to the second look only if the member does not speak for itself.

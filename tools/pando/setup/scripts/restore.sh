@@ -48,7 +48,7 @@ on() (
 	tar -chf - -C "$work" $files | ssh "$1" "tar -xmf - -C $stage" || exit
 	# The keys must go even if this machine is cut off meanwhile.
 	as_root "$1" "trap 'rm -rf $stage/keys' EXIT HUP; sh \"\$@\"" "$stage/restore" --on-member "$@" || exit
-	case $2 in stop | dump) ssh -n "$1" "cat $stage/result" >"$work/result" ;; esac
+	case $2 in stop | dump) unstage_file result "$work/result" ;; esac
 )
 
 # ---- The source ----
@@ -188,8 +188,10 @@ step_restore() { on $1 restore "$source_path" --after-zxid $2 $expansion || { te
 step_promote() { on $1 promote || die "If $1 has lost its data, restore a backup or a directory aside-N."; }
 step_start() { on $1 start $2; }
 
-# The script starts an empty member.
-step_install() { if $dry_run; then install_host "$dir" $1 --dry-run; else install_host "$dir" $1; fi; }
+# The script starts an empty member. A dry run has not emptied it.
+step_install() {
+	if $dry_run; then install_host "$dir" $1 --dry-run --restart --safe; else install_host "$dir" $1; fi
+}
 
 # ---- What can be asked for ----
 

@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""A setup directory's scripts with mistakes, interruptions, and hosts or directories that are not as usual."""
+
+import os
+import pathlib
+import pty
+import shutil
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+from command import expect  # noqa: E402
+from light_hosts import QUICK, JudgedHosts  # noqa: E402
+
+# With a terminal, Ctrl-C reaches only the host's processes, and ssh exits with 255 if a signal has ended the command.
+TERMINAL_SSH = """#!{python}
+import os, subprocess, sys
+if {asks} and sys.argv[-1].startswith("sudo -n"):
+    sys.exit(1)
+words = [os.path.dirname(sys.argv[0]) + "/../bin/ssh", *sys.argv[1:]]
+if "-qt" not in words:
+    os.execv(words[0], words)
+words[-1] = words[-1].replace("sudo", "exec", 1)
+status = subprocess.call(words, start_new_session=True)
+sys.exit(status if status >= 0 else 255)
+"""
+OLD_BASH = """#!/bin/bash
+wait() { [ "$1" != -n ] && builtin wait "$@"; }
+export -f wait
+exec /bin/bash "$@"
+"""
+
+
+def program(path, text):
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(text)
+    path.chmod(0o755)
+
+
+def contents(directory):
+    return {path.relative_to(directory): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+def ctrl_c_ends_the_run(t, d):
+    d.run(f"pando setup prod {d[1].host} {d[2].host}")
+    (d.root(1) / "run/interrupt").touch()
+    program(d.machines / "sbin/flock", "#!/bin/sh\n[ ! -e /run/interrupt ] || kill -INT 0\n")
+    terminal = pty.openpty()
+    for asks in False, True:
+        program(d.machines / "terminal/ssh", TERMINAL_SSH.format(python=sys.executable + " -S", asks=asks))
+        status, text = d.shell('PATH="$PWD/machines/terminal:$PATH" exec env --default-signal ./prod/install',
+                               terminal[1])
+        t.eq((status, "cannot be reached" in text, d.pids()), (1 if asks else 130, False, [None, None]), text)
+    for end in terminal:
+        os.close(end)
+
+
+def dry_runs_foresee_refusals(t, d):
+    d.install(3, "")
+    d.run("prod/bootstrap; cp prod/ensemble.conf saved")
+    before = contents(d.directory)
+    expect(t, d.shell("sed -i /^server.3=/d prod/ensemble.conf; prod/install --dry-run; cp saved prod/ensemble.conf"),
+           0, "server 3: would be removed")
+    t.ok(contents(d.directory) == before, "the directory is as it was")
+    expect(t, d.shell("echo tickTime=abc >>prod/ensemble.conf; prod/install"), 1, "tickTime")
+    d.power_off(3)
+    for number in 1, 2:
+        d.until(f"pando -s {d[number].host} sync /")
+    expect(t, d.shell(f"sed -i s/=abc/=1500/ prod/ensemble.conf; prod/hosts/{d[1].host}/install"), 75, "quorum")
+    expect(t, d.shell("prod/install"), 1, "Not finished")
+
+
+def a_login_script_prints_something(t, d):
+    (d.root(1) / "greeting").write_text("Welcome\nno newline")
+    d.install(1, QUICK)
+    d.run("prod/bootstrap; pando create /kept; pando backup --key-file prod/backup.key monday")
+    for option in "--subtree /kept", "--yes":
+        d.run("pando delete /kept")
+        expect(t, d.shell(f"prod/restore monday {option}; pando stat /kept"), 0)
+    expect(t, d.shell("pando setup prod --pull; prod/install"), 0, "up to date")
+
+
+def a_host_has_an_old_bash(t, d):
+    program(d.machines / "sbin/bash", OLD_BASH)
+    d.install(1, "")
+    expect(t, d.shell("prod/bootstrap"), 0, "The ensemble serves")
+
+
+def the_directory_is_a_copy_or_read_only(t, d):
+    d.run(f"pando setup prod {d[1].host} gone; sed -i /^server.2=/d prod/ensemble.conf prod/.members.applied")
+    d.run("pando setup prod")
+    before, copy = contents(d.directory), d.directory.rename(d.directory.with_name("copy"))
+    expect(t, d.shell("unshare --mount sh -ec 'mount -n --bind -o ro copy copy; judge copy/install; copy/bootstrap'"),
+           0, "The ensemble serves")
+    expect(t, d.shell("copy/install"), 0, "up to date")
+    t.ok(contents(copy) == before, "the copy is as it was")
+
+
+def an_adopted_host_loses_its_disk(t, d):
+    d.configure_by_hand(reconfig=True)
+    pull = "pando setup prod --pull " + " ".join(host.host for host in d)
+    d.run(pull + "; prod/install")
+    others = d.pids()[:2]
+    d.on(3, "systemctl stop pandod; rm -r /var/lib/pando/* /etc/pando")
+    expect(t, d.shell("prod/install"), 0, "has started")
+    d.until("pando status")
+    t.ok("maxClientCnxns=103" in d.on(3, "cat /etc/pando/pando.conf"), "its own setting")
+    third = d.pids()[2]
+    d.run(f"prod/install; {pull}; prod/install")
+    t.eq(d.pids(), [*others, third], "no other restart")
+
+
+def a_new_host_is_a_clone(t, d):
+    d.run(f"pando setup prod {d[1].host}; prod/install; prod/bootstrap; pando setup prod --observers {d[2].host}")
+    shutil.copytree(d.root(1) / "etc/pando", d.root(2) / "etc/pando", dirs_exist_ok=True)
+    expect(t, d.shell("prod/install"), 1, f"{d[2].host} has the files of {d[1].host}", "remove its /etc/pando")
+    d.on(2, "rm -r /etc/pando")
+    expect(t, d.shell("prod/install"), 0, "is an observer")
+
+
+def main():
+    def on_hosts(t, case, count):
+        with JudgedHosts(t.server_class, count) as d:
+            case(t, d)
+
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    ensemble.enter()
+    if ensemble.uncuttable is not None:
+        pandotest.lacks_privilege(ensemble.uncuttable)
+    for case, count in ((ctrl_c_ends_the_run, 2), (dry_runs_foresee_refusals, 3), (a_login_script_prints_something, 1),
+                        (a_host_has_an_old_bash, 1), (the_directory_is_a_copy_or_read_only, 1),
+                        (an_adopted_host_loses_its_disk, 3), (a_new_host_is_a_clone, 2)):
+        t.run(case.__name__.replace("_", " "), on_hosts, case, count)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
