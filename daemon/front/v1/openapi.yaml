@@ -47,7 +47,7 @@ paths:
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}
-          description: Names to return, or nodes to visit. A page also ends after 4 MiB.
+          description: Names to return, or nodes to visit. A page may end sooner, as after 4 MiB.
         - {name: prefix, in: query, schema: {type: string}, description: Only children whose name starts with this.}
         - {name: contains, in: query, schema: {type: string}, description: Only nodes whose name contains this.}
         - {name: depth, in: query, schema: {type: integer, minimum: 0}, description: Levels of the subtree.}

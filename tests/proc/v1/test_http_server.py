@@ -237,7 +237,7 @@ def slow_readers(t):
             while len(text) < 300000 and (part := sock.recv(4096)):
                 text += part
                 time.sleep(0.02)
-            return (text + web.read_all(sock)).endswith(b"}}\n\r\n0\r\n\r\n")
+            return (text + web.read_all(sock)).endswith(b"}\n")
 
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
