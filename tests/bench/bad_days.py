@@ -78,7 +78,9 @@ def main() -> None:
             body.append(["" if number else day.title, label, *(summarize(unit, each) for each in values)])
             if misses_target(unit, *values):
                 run.failed.append(f"{name}: this build misses the target for its {label}")
-    run.finish([*figures.markdown(["Day", "", *builds], body), *notes,
+    if options.releases:
+        print(*figures.markdown(["Day", "", *builds], body), *notes, sep="\n")
+    run.finish([*figures.markdown(["Day", "", "pando"], [cells[:3] for cells in body]),
                 f"{options.rounds} rounds of {options.seconds:g} s. A run of sets lasts {6 * options.seconds:g} s."])
 
 

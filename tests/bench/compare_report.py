@@ -49,9 +49,9 @@ def tables(lines, options):
             [title, *(names[kind] for kind in options.servers), *("vs. " + names[kind].split()[0] for kind in others)],
             [[line.name, *map(line.cell, options.servers), *map(line.versus, others)]
              for line in lines if line.row.servers == servers and not line.row.only])
-    out += markdown(["The history", "Servers", "With", "Without", "vs. without"],
-                    [[line.name, str(line.row.servers), line.cell("pando"), line.cell("no-history"),
-                      line.versus("no-history")] for line in lines if "no-history" in line.found])
+    out += markdown(["The history", "Servers", "vs. without"],
+                    [[line.name, str(line.row.servers), line.versus("no-history")]
+                     for line in lines if "no-history" in line.found])
     java = " ".join(said("java", "-version").replace('"', "").replace("version ", "").split()[:2])
     return [*out, "%d rounds of %g s. Java is %s, with its default options." % (options.rounds, options.seconds, java)]
 

@@ -7,7 +7,6 @@ import contextlib
 import itertools
 import pathlib
 import re
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -27,7 +26,7 @@ from compare_kinds import use_default_java  # noqa: E402
 
 MEMBERS_US, CLIENT_US, PAUSE_US = 1000, 200, 1000
 KEYS = 10000  # as in Shapes.java
-PLACES = ("leader", "follower")
+PLACES = ("follower", "leader")
 APPLICATIONS = {"clickhouse": systems.clickhouse, "vault": systems.vault}
 WARM_UP = "get,set,exists,multi,children,multiRead,addWatch,removeWatches,sync,mutex"
 
@@ -101,8 +100,8 @@ class Bench:
                                                                                        row.shape)
         return lambda: self.ask(*target, row.threads)
 
-    def cells(self, row):
-        """The ratios at each place and with each sync, and then pando's last rate."""
+    def measure(self, row):
+        """Yields pando's rates and its peer's, for each place and each sync."""
         for place in PLACES:
             with contextlib.ExitStack() as stack:
                 self.zones.set_sync_us(0)
@@ -111,11 +110,9 @@ class Bench:
                 for sync_ms in self.options.syncs:
                     self.zones.set_sync_us(1000 * sync_ms * self.options.scale)
                     is_cold = sync_ms == self.options.syncs[0] and (place == PLACES[0] or row.shape in APPLICATIONS)
-                    ours, theirs = figures.values(self.run.alternate(
+                    yield figures.values(self.run.alternate(
                         f"{title(row)}, {place}, {sync_ms} ms", lambda load: {"rate": load()}, loads,
                         lambda: figures.settle(servers, patience_s=0.5, quiet_s=0.05), warm_up=is_cold), "rate")
-                    yield figures.ratio(ours, theirs)
-        yield figures.amount(statistics.median(ours) if ours else None, "/s")
 
 
 def main():
@@ -137,10 +134,12 @@ def main():
         bench = Bench(run, sorted({row.peer for row in rows}), stack)
         for row in rows:
             with run.surviving(title(row)):
-                body.append([title(row), *bench.cells(row)])
+                first, *others = bench.measure(row)
+                body.append(figures.row(title(row), "/s", *first) +
+                            [figures.ratio(*sides).split()[0] for sides in others])
     head = [f"{place.title()}, {sync_ms} ms" for place, sync_ms in itertools.product(PLACES, options.syncs)]
     scaled = f" All delays are multiplied by {options.scale}." if options.scale > 1 else ""
-    run.finish([*figures.markdown(["One connection (threads)", *head, "pando's rate in the last"], body),
+    run.finish([*figures.markdown(["One connection (threads)", "pando", "Peer", *head], body),
                 f"{options.rounds} rounds of {options.seconds:g} s.{scaled}"])
 
 
