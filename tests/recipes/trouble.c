@@ -32,7 +32,7 @@ static void pump(struct pando *c)
 static bool pump_until_at(int line, struct pando *c, const int *counter, int n)
 {
 	int64_t until = pando_now(c) + PATIENCE;
-	while (*counter < n && pando_now(c) < until)
+	while (__atomic_load_n(counter, __ATOMIC_ACQUIRE) < n && pando_now(c) < until)
 		pump(c);
 	return check_at(__FILE__, line, *counter >= n, "what is pumped for", "");
 }

@@ -97,9 +97,10 @@ struct count {
 static inline void count_add(struct count *k, int bad, int kind, const char *text)
 {
 	pthread_mutex_lock(&k->lock);
-	k->n++;
+	/* A test that runs one client itself polls these, without the lock. */
+	__atomic_add_fetch(&k->kinds[kind], 1, __ATOMIC_RELEASE);
+	__atomic_add_fetch(&k->n, 1, __ATOMIC_RELEASE);
 	k->bad += bad;
-	k->kinds[kind]++;
 	snprintf(k->last, sizeof k->last, "%s", text != NULL ? text : "");
 	pthread_cond_broadcast(&k->changed);
 	pthread_mutex_unlock(&k->lock);
