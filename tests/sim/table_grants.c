@@ -553,7 +553,8 @@ static unsigned take_requests(unsigned client)
 	return count;
 }
 
-/* To join is to create, read the node and a page, and watch what the page does not. The last two steps are free. */
+/* To join is to create, read the node and a page, and watch what the page does not. On pandod, a contender that is
+ * alone needs only one of the reads. The last two steps are free. */
 static void steps_in_a_queue_have_fixed_costs(unsigned ahead)
 {
 	struct contender k = { .client = SUBJECT };
@@ -562,7 +563,7 @@ static void steps_in_a_queue_have_fixed_costs(unsigned ahead)
 	for (unsigned i = 0; i < ahead; i++)
 		add_contender(PATH "/lock-", 0);
 	create_and_ask(&k);
-	EXPECT(take_requests(SUBJECT) == 3u + (ahead > 0 && world.plain) + (ahead > 1));
+	EXPECT(take_requests(SUBJECT) == 2u + world.plain + (ahead > 0) + (ahead > 1));
 	for (unsigned i = 0; i < ahead; i++) {
 		snprintf(path, sizeof path, PATH "/lock-%010u", i);
 		int64_t fence = ADMIN_CALL(exists, path, NULL)->stat->czxid;

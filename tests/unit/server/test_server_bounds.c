@@ -542,7 +542,7 @@ TEST(test_pipeline_of_reads_lets_the_tree_go_after_a_turns_worth)
 	/* all of them wait in its buffer behind a write */
 	p->given.stop_writes = true;
 	zk_create(c, "/a", "", 0);
-	for (int i = 0; i < 3000; i++)
+	for (int i = 0; i < 5000; i++)
 		zk_exists(c, "/", false);
 	inproc_settle(p);
 	p->given.stop_writes = false;
@@ -551,13 +551,13 @@ TEST(test_pipeline_of_reads_lets_the_tree_go_after_a_turns_worth)
 	inproc_sync(p);
 	ck_assert_uint_eq(take_frames(c), 0);
 	inproc_io(p, 0);
-	ck_assert_uint_eq(take_frames(c), 1 + LIMIT_TURN_READS);
+	ck_assert_uint_eq(take_frames(c), 1 + 2 * LIMIT_TURN_READS); /* deferred ones, and others */
 	zk_exists(d, "/", false); /* waits for its turn, not for all of them */
 	inproc_io(p, 0);
 	inproc_io(p, 0);
 	ck_assert_uint_eq(take_frames(d), 1);
 	inproc_settle(p);
-	ck_assert_uint_eq(take_frames(c), 3000 - LIMIT_TURN_READS);
+	ck_assert_uint_eq(take_frames(c), 5000 - 2 * LIMIT_TURN_READS);
 	zk_free(c);
 	zk_free(d);
 }

@@ -47,7 +47,7 @@ TEST(test_syncs_that_are_there_when_a_barrier_is_asked_for_share_it)
 	zk_sync(a, "/late"); /* what it must see may be newer than the barrier */
 	inproc_io(p, 0);
 	ck_told(a, "");
-	inproc_core(p);
+	srv_barrier_passed(p->shards[0], 1); /* the core would pass both at once */
 	inproc_io(p, 0);
 	ck_told(a, "1 OK \"/a\"\n2 NO_NODE\n3 OK \"/b\"\n");
 	ck_told(b, "1 OK \"/c\"\n");
