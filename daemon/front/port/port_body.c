@@ -243,6 +243,7 @@ static void pop_expanded(struct port_body *body)
 	struct port_part *part = first_part(body);
 	if (part == NULL || part->expanded == 0)
 		return;
+	ASSERT(part->loan != NULL);
 	key_loan_pop(part->loan, part->expanded);
 	part->expanded = 0;
 	recount(part);
