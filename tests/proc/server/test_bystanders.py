@@ -204,6 +204,8 @@ def congested_crowd(t, settings, count, value_bytes, mbit, different):
     if ensemble.uncuttable:
         pandotest.lacks_privilege(ensemble.uncuttable)
     with ensemble.Ensemble(t.server_class, 1, settings, start=False) as e, contextlib.ExitStack() as stack:
+        with e.wires.inside(1):  # BBR can mistake the router for a policer, and then sends a few kbit/s for minutes
+            pathlib.Path("/proc/sys/net/ipv4/tcp_congestion_control").write_text("reno")
         wait_until(e[1].start().mode, "the start")
         c = stack.enter_context(e[1].client(timeout=LONG))
         for n in range(different):
@@ -215,7 +217,7 @@ def congested_crowd(t, settings, count, value_bytes, mbit, different):
         requests = {client: client.encode("get", f"/{n % different}") for n, client in enumerate(clients)}
         errors = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(crowd.call_together, requests)
         wait_until(lambda: all(client.input for client in clients[:10]) or errors.done(), "the first replies")
-        for n in range(different // 4):
+        for n in range(different // 10):  # many more old values would overfill the pool
             c.must("set", f"/{n}", bytes(value_bytes))
         t.eq((errors.result(), shed(e[1])), ({zkwire.OK}, 0), "the replies, and the connections that were closed")
         print(f"# {waits(e[1])} waits, a peak of {pandotest.peak_bytes(e[1]) >> 20} MiB")
