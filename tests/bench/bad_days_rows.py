@@ -195,6 +195,7 @@ def bystander(trial: Trial) -> Round:
     network = trial.stack.enter_context(contextlib.closing(wires.Wires()))
     network.join(surroundings.FAR)
     crowd.narrow_wire(surroundings.FAR, 400)
+    crowd.use_reno()
     trial.start(host=wires.host(wires.HERE))
     other, served = trial.stack.enter_context(trial.server.client(timeout=SESSION_MS)), threading.Event()
     other.must("create", "/small", os.urandom(20000))

@@ -1,5 +1,6 @@
 """Hundreds of clients with large requests or replies at once."""
 
+import pathlib
 import selectors
 import subprocess
 
@@ -27,6 +28,12 @@ def call_together(requests):
                 if len(client.input) >= 4 + int.from_bytes(client.input[:4], "big"):
                     selector.unregister(client.sock)
     return {client.recv().err for client in requests}
+
+
+def use_reno():
+    """For new sockets in the current namespace of wires.py. BBR can mistake a narrow wire for a policer, and then
+    sends a few kbit/s for minutes."""
+    pathlib.Path("/proc/sys/net/ipv4/tcp_congestion_control").write_text("reno")
 
 
 def narrow_wire(number, mbit):

@@ -204,8 +204,8 @@ def congested_crowd(t, settings, count, value_bytes, mbit, different):
     if ensemble.uncuttable:
         pandotest.lacks_privilege(ensemble.uncuttable)
     with ensemble.Ensemble(t.server_class, 1, settings, start=False) as e, contextlib.ExitStack() as stack:
-        with e.wires.inside(1):  # BBR can mistake the router for a policer, and then sends a few kbit/s for minutes
-            pathlib.Path("/proc/sys/net/ipv4/tcp_congestion_control").write_text("reno")
+        with e.wires.inside(1):
+            crowd.use_reno()
         wait_until(e[1].start().mode, "the start")
         c = stack.enter_context(e[1].client(timeout=LONG))
         for n in range(different):
