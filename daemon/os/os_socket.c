@@ -11,8 +11,9 @@
 #define NEAR_RTT_US 1000
 /* A path that has carried no acknowledgement for so long is broken rather than congested. */
 #define UNREACHABLE_MS 60000
-/* Where Linux 5.4 has put tcpi_snd_wnd, which glibc's struct tcp_info lacks, in words. */
+/* Where Linux 5.4 has put tcpi_snd_wnd and tcpi_notsent_bytes, which glibc's struct tcp_info lacks, in words. */
 #define TCP_INFO_SND_WND 57
+#define TCP_INFO_NOTSENT_BYTES 36
 
 /* From <linux/sock_diag.h>, which a musl toolchain may lack. */
 enum { MEMINFO_RMEM_ALLOC = 0, MEMINFO_RCVBUF, MEMINFO_WMEM_QUEUED = 5, MEMINFO_COUNT };
@@ -82,9 +83,9 @@ struct os_socket_peer os_socket_peer(int fd)
 	socklen_t len = sizeof info;
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
 		return (struct os_socket_peer){ 0 };
-	/* A packet that this host's own queue has dropped does not count as sent, but backs off too. */
+	/* With an open window, bytes stay unsent only if this host's own queue has dropped them, or TCP paces them. */
 	bool is_pending = info.tcp.tcpi_unacked > 0 ||
-			  (info.tcp.tcpi_probes > 0 && len >= sizeof info.words);
+			  (info.words[TCP_INFO_NOTSENT_BYTES] > 0 && len >= sizeof info.words);
 	return (struct os_socket_peer){ .has_closed = info.tcp.tcpi_state != TCP_ESTABLISHED,
 		.is_congested = is_pending && info.words[TCP_INFO_SND_WND] > 0 &&
 				info.tcp.tcpi_last_ack_recv < UNREACHABLE_MS,

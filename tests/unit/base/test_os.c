@@ -1,12 +1,16 @@
-/* What daemon/os finds out about the machine, and its reader-writer lock. */
+/* What daemon/os finds out about the machine and its sockets, and its reader-writer lock. */
 #include <limits.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "daemon/os/os_limits.h"
 #include "daemon/os/os_rwlock.h"
+#include "daemon/os/os_socket.h"
 #include "tests/unit/unit.h"
 
 #define FILES_MAX 4
@@ -117,4 +121,36 @@ TEST(test_a_waiting_writer_goes_before_new_readers)
 	os_rwlock_unlock(&c.lock);
 	ck_assert_int_eq(pthread_join(writer, NULL), 0);
 	os_rwlock_done(&c.lock);
+}
+
+/* At a byte a second, the sender soon has nothing in flight, although its peer reads all that comes. */
+TEST(test_a_paced_connection_is_congested)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET,
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	socklen_t len = sizeof address;
+	int listener = socket(AF_INET, SOCK_STREAM, 0), sender = socket(AF_INET, SOCK_STREAM, 0);
+	ck_assert_int_eq(bind(listener, (void *)&address, len), 0);
+	ck_assert_int_eq(listen(listener, 1), 0);
+	ck_assert_int_eq(getsockname(listener, (void *)&address, &len), 0);
+	ck_assert_int_eq(connect(sender, (void *)&address, len), 0);
+	int reader = accept(listener, NULL, NULL);
+	ck_assert_int_eq(
+		setsockopt(sender, SOL_SOCKET, SO_MAX_PACING_RATE, &(int){ 1 }, sizeof(int)), 0);
+	ck_assert(!os_socket_peer(sender).is_congested);
+
+	static char bytes[4096];
+	struct tcp_info info;
+	bool has_room;
+	do {
+		has_room = send(sender, bytes, sizeof bytes, MSG_DONTWAIT) > 0;
+		while (recv(reader, bytes, sizeof bytes, MSG_DONTWAIT) > 0)
+			continue;
+		len = sizeof info;
+		ck_assert_int_eq(getsockopt(sender, IPPROTO_TCP, TCP_INFO, &info, &len), 0);
+	} while (has_room || info.tcpi_unacked > 0);
+	ck_assert(os_socket_peer(sender).is_congested);
+	close(reader);
+	close(sender);
+	close(listener);
 }
