@@ -378,7 +378,7 @@ static void take_reply(struct port_request *request, struct port_reply *reply)
 
 /* clientv3 repeats a read a hundred times, at each member in turn. Instant refusals would use that up
  * in seconds, and waiting for the whole deadline would keep it from a member that has a leader. */
-static int64_t defer_ms(const struct rpc *call)
+int64_t rpc_defer_ms(const struct rpc *call)
 {
 	if (call->method->describes_member && !call->needs_quorum)
 		return 0;
@@ -390,7 +390,7 @@ static void expect_reply(struct rpc *call, bool writing, rpc_reply_fn *on_reply)
 {
 	call->on_reply = on_reply;
 	call->writing = writing;
-	call->request.defer_ms = defer_ms(call);
+	call->request.defer_ms = rpc_defer_ms(call);
 }
 
 void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply)

@@ -358,7 +358,6 @@ void grpc_stream_take_data(struct stream *stream, struct rt_slice bytes)
 		stream->reading_ticks = 0;
 	rt_buf_slice(&stream->in, bytes);
 	stream->unconsumed += bytes.len;
-	stream->call.received_bytes += bytes.len;
 	weigh(stream);
 }
 
@@ -368,7 +367,6 @@ static void take_message(struct stream *stream, uint8_t compressed, struct rt_sl
 	struct etcd_status status = ETCD_OK;
 	struct rt_buf inflated;
 	rt_buf_init(&inflated, ETCD_MESSAGE_BYTES);
-	call->taken_bytes += PREFIX_BYTES + (uint64_t)bytes.len;
 	if (compressed > 1 || (compressed && !stream->gzip)) {
 		status = ETCD_STATUS(INTERNAL, "grpc: compressed flag set without a grpc-encoding");
 	} else if (compressed) {

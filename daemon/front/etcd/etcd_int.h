@@ -97,9 +97,6 @@ struct rpc {
 	bool needs_leader; /* the metadata `hasleader` */
 	bool from_python;  /* by gRPC's user-agent */
 	bool has_request, requests_ended;
-	/* Offsets in the stream of requests: the end of what has arrived, and of the request that was taken last. Both
-	 * stay 0 if the transport is half-duplex. */
-	uint64_t received_bytes, taken_bytes;
 	/* The replies that the client has not read yet. They are kept after the call has ended. */
 	struct port_body out;
 	bool congested; /* `out` has grown too long */
@@ -197,6 +194,8 @@ void rpc_set_kept_bytes(struct rpc *call, size_t bytes);
 
 /* What a request's record begins with. */
 struct keys_space rpc_space(const struct rpc *call, bool stale);
+/* How long its next request may wait for the member to be ready. */
+int64_t rpc_defer_ms(const struct rpc *call);
 /* Sends a request to the shard, on the call's watcher if it is about watches. One at a time. It ends
  * the call if the body is too large. */
 void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply);

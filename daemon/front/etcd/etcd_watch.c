@@ -1,5 +1,6 @@
-/* The Watch service. A stream has one watcher, where its watches go by the client's ids. Its requests
- * are served one at a time, since clients match the replies to them by their order.
+/* The Watch service. A stream has one watcher, where its watches go by the client's ids. Clients match
+ * the replies to their requests by order. Creations are pipelined on the watcher, which keeps that order and lets them
+ * share a barrier; any other request waits for them, and runs alone.
  *
  * python-etcd3 does not look at `canceled`, and would wait for ever. So where pando refuses or cancels a watch that
  * etcd would serve, a stream from Python ends with the error. Other clients keep the stream's other watches. */
@@ -9,12 +10,15 @@
 
 #define NO_WATCH (-1) /* the id in replies that are about no single watch */
 #define WATCH_BYTES 192u
+#define CREATIONS_MAX 256u /* of one stream, on their way at a time */
 #define LINGER_MS 1000
 #define OWN_ERROR "pando:" /* begins the text of an error that etcd does not have */
 
 struct watch {
 	int64_t id;
 	struct rt_list link;
+	struct rpc *call;
+	struct port_request creation;
 	int64_t position; /* the revision of its last event, or the one before its start */
 	bool wants_progress, takes_fragments;
 	bool had_events; /* since the last tick */
@@ -24,12 +28,15 @@ struct watch {
 	struct port_part *partial;
 };
 
+typedef void request_fn(struct rpc *call, struct arena *arena);
+
 struct watch_stream {
 	struct rt_set by_id;
 	struct rt_list watches;
 	int64_t next_id;
-	/* The requests that end before this offset had arrived when the last barrier was asked for. */
-	uint64_t barrier_bytes;
+	size_t creations;    /* that are unanswered */
+	request_fn *waiting; /* for them; or NULL */
+	bool has_passed_barrier;
 	bool is_ending; /* the server stops, and has asked for the last progress */
 	struct event tick, linger;
 };
@@ -58,6 +65,7 @@ static void drop_partial(struct watch *watch)
 
 static void watch_free(struct rpc *call, struct watch *watch)
 {
+	port_cancel(&watch->creation);
 	drop_partial(watch);
 	call->kept_bytes -= WATCH_BYTES;
 	call->etcd->stats.watches--;
@@ -263,33 +271,56 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 
 /* ---- Requests ---- */
 
-static void ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply)
+/* The stream is busy until `serve`, or the handler of its reply, says otherwise. */
+static void serve_alone(struct rpc *call, struct arena *arena, request_fn *serve)
 {
 	rpc_set_busy(call, true);
-	rpc_ask(call, op, body, on_reply);
+	if (stream_of(call)->creations > 0)
+		stream_of(call)->waiting = serve;
+	else
+		serve(call, arena);
 }
 
-static void on_created(struct rpc *call, struct arena *arena, struct port_reply *reply)
+static void answer_creation(
+	struct watch *watch, struct arena *arena, const struct port_reply *reply)
 {
-	rpc_set_busy(call, false);
+	struct rpc *call = watch->call;
 	struct etcd_status status = rpc_status_of(call, reply);
 	bool is_own_error = strncmp(status.text, OWN_ERROR, strlen(OWN_ERROR)) == 0;
 	if (status.code == GRPC_UNAVAILABLE || (is_own_error && call->from_python)) {
 		rpc_finish(call, status);
 	} else if (status.code != GRPC_OK) {
-		/* The refusal may have come before the barrier. */
-		stream_of(call)->barrier_bytes = 0;
-		watch_free(call, watch_find(call, call->number));
+		watch_free(call, watch);
 		refuse(call, arena, call->etcd->revision, reason_of(arena, status));
 	} else {
 		Etcdserverpb__WatchResponse *out =
-			response_new(call, arena, call->number, reply->header.revision);
+			response_new(call, arena, watch->id, reply->header.revision);
 		out->created = true;
-		struct watch *watch = watch_find(call, call->number);
-		if (watch->position < 0)
+		call->etcd->revision = reply->header.revision;
+		if (watch->position < 0) {
 			watch->position = reply->header.revision;
+			stream_of(call)->has_passed_barrier = true;
+		}
 		(void)rpc_send(call, &out->base);
 	}
+}
+
+static void on_created(struct port_request *request, struct port_reply *reply)
+{
+	struct watch *watch = rt_list_entry(request, struct watch, creation);
+	struct rpc *call = watch->call;
+	request_fn *waiting = stream_of(call)->waiting;
+	stream_of(call)->waiting = NULL;
+	stream_of(call)->creations--;
+	if (waiting == NULL)
+		rpc_set_busy(call, false);
+
+	struct arena arena;
+	arena_init(&arena);
+	answer_creation(watch, &arena, reply);
+	if (waiting != NULL && !call->ended)
+		serve_alone(call, &arena, waiting);
+	arena_done(&arena);
 }
 
 enum refusal { ACCEPTED, EMPTY_RANGE, DUPLICATE_ID, RESERVED_ID, NEGATIVE_START };
@@ -302,6 +333,11 @@ static void on_refused(struct rpc *call, struct arena *arena, struct port_reply 
 		[RESERVED_ID] = "pando: a watch cannot have the ID -1" };
 	rpc_set_busy(call, false);
 	refuse(call, arena, call->etcd->revision, reasons[call->number]);
+}
+
+static void serve_refusal(struct rpc *call, struct arena *arena)
+{
+	rpc_ask_revision(call, arena, on_refused);
 }
 
 static bool is_empty(struct keys_span span)
@@ -326,6 +362,8 @@ static struct watch *watch_new(struct rpc *call, const Etcdserverpb__WatchCreate
 	struct watch_stream *stream = stream_of(call);
 	struct watch *watch = rt_alloc(sizeof *watch);
 	*watch = (struct watch){ .id = create->watch_id,
+		.call = call,
+		.creation.defer_ms = rpc_defer_ms(call),
 		.position = create->start_revision > 0 ? create->start_revision - 1 : -1,
 		.wants_progress = create->progress_notify != 0,
 		.takes_fragments = create->fragment != 0 };
@@ -368,20 +406,27 @@ static void create_watch(
 					 : check_create(call, span, create->watch_id);
 	if (refusal != ACCEPTED) {
 		call->number = refusal;
-		rpc_set_busy(call, true);
-		rpc_ask_revision(call, arena, on_refused);
+		serve_alone(call, arena, serve_refusal);
 		return;
 	}
-	call->number = watch_new(call, create)->id;
-	/* "From now on" must not begin before a write that another member has acknowledged. One barrier ensures
-	 * that for all the requests that were there before it. */
-	bool needs_barrier = start == 0 && call->taken_bytes >= stream_of(call)->barrier_bytes;
-	if (needs_barrier)
-		stream_of(call)->barrier_bytes = call->received_bytes + 1;
-	ask(call, WIRE_OP_PANDO_KEYS_WATCH,
-		ARENA_ENCODE(arena, keys_watch_request, rpc_space(call, !needs_barrier),
-			call->number, span, start, flags_of(create)),
-		on_created);
+
+	/* "From now on" must not begin before a write that another member has acknowledged. Half-duplex requests
+	 * have all arrived before the first barrier. They go one at a time, so that a malformed one ends the stream only
+	 * after the replies to the others. */
+	struct watch_stream *stream = stream_of(call);
+	bool is_half_duplex = call->transport->is_half_duplex;
+	bool needs_barrier = start == 0 && !(is_half_duplex && stream->has_passed_barrier);
+	struct watch *watch = watch_new(call, create);
+	struct rt_slice body = ARENA_ENCODE(arena, keys_watch_request,
+		rpc_space(call, !needs_barrier), watch->id, span, start, flags_of(create));
+	if (body.len > KEYS_REQUEST_BYTES) {
+		rpc_finish(call, ETCD_TOO_LARGE);
+		return;
+	}
+	if (++stream->creations == CREATIONS_MAX || is_half_duplex)
+		rpc_set_busy(call, true);
+	port_watcher_send(
+		call->watcher, WIRE_OP_PANDO_KEYS_WATCH, body, &watch->creation, on_created);
 }
 
 static void on_cancelled(struct rpc *call, struct arena *arena, struct port_reply *reply)
@@ -396,16 +441,34 @@ static void on_cancelled(struct rpc *call, struct arena *arena, struct port_repl
 	(void)rpc_send(call, &out->base);
 }
 
+static void serve_cancellation(struct rpc *call, struct arena *arena)
+{
+	if (watch_find(call, call->number) == NULL)
+		rpc_set_busy(call, false);
+	else
+		rpc_ask(call, WIRE_OP_PANDO_KEYS_UNWATCH,
+			ARENA_ENCODE(
+				arena, keys_watch_control, rpc_space(call, true), call->number),
+			on_cancelled);
+}
+
 static void on_progress_asked(struct rpc *call, struct arena *arena, struct port_reply *reply)
 {
 	if (rpc_expect_ok(call, reply))
 		rpc_set_busy(call, false);
 }
 
+static void serve_progress(struct rpc *call, struct arena *arena)
+{
+	rpc_ask(call, WIRE_OP_PANDO_KEYS_PROGRESS,
+		ARENA_ENCODE(arena, keys_watch_control, rpc_space(call, true), NO_WATCH),
+		on_progress_asked);
+}
+
 /* The progress comes after all events that this member has. */
 static void on_stop(struct rpc *call)
 {
-	if (call->busy)
+	if (call->busy || stream_of(call)->creations > 0)
 		return;
 	struct arena arena;
 	arena_init(&arena);
@@ -439,15 +502,9 @@ void handle_watch(struct rpc *call, struct arena *arena, const void *request)
 	if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
 		create_watch(call, arena, watch->create_request);
 	} else if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST) {
-		ask(call, WIRE_OP_PANDO_KEYS_PROGRESS,
-			ARENA_ENCODE(arena, keys_watch_control, rpc_space(call, true), NO_WATCH),
-			on_progress_asked);
-	} else if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST &&
-		   watch_find(call, watch->cancel_request->watch_id) != NULL) {
+		serve_alone(call, arena, serve_progress);
+	} else if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST) {
 		call->number = watch->cancel_request->watch_id;
-		ask(call, WIRE_OP_PANDO_KEYS_UNWATCH,
-			ARENA_ENCODE(
-				arena, keys_watch_control, rpc_space(call, true), call->number),
-			on_cancelled);
+		serve_alone(call, arena, serve_cancellation);
 	}
 }

@@ -405,12 +405,13 @@ static void lane_send(struct lane *lane, int32_t op, struct rt_blob *frame,
 		lane_transmit(lane, pending);
 }
 
-/* Sends the deferred requests that may go, and moves those that are cancelled or overdue to `failed`. */
+/* Sends the deferred requests that may go, in order, and moves those that are cancelled or overdue to `failed`. */
 static void lane_poll(struct lane *lane, bool defers, bool defers_stale, struct rt_list *failed)
 {
+	bool waits = false;
 	rt_list_each (&lane->deferred, link, next) {
 		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
-		bool waits = is_stale(pending->op, pending->frame) ? defers_stale : defers;
+		waits |= is_stale(pending->op, pending->frame) ? defers_stale : defers;
 		pending->defer_ms -= POLL_MS;
 		if (pending->request == NULL || (waits && pending->defer_ms <= 0)) {
 			rt_list_remove(link);

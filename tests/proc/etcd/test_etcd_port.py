@@ -264,6 +264,28 @@ def fragments_and_progress(t):
         t.eq((notice[2], decode(notice[1][0])[3], notice.get(11)), ([9], revision, None), "a progress notice")
 
 
+def pipelined_watch_requests(t):
+    """Each request is paired with its reply's id, `created` and `canceled`."""
+    none = 2 ** 64 - 1
+    script = []
+    for last in 600, 700:  # more than may be on their way, and fewer
+        script += [([(1, [(1, b"k"), (3, 10 ** 12 * (i % 2)), (7, i)])], (i, 1, 0))
+                   for i in range(len(script) + 1, last)]
+        script += [([(1, [(1, b"k"), (7, last - 1)])], (none, 1, 1)), ([(1, [(1, b"x"), (7, last)])], (last, 1, 0)),
+                   ([(2, [(1, last)])], (last, 0, 1)), ([(1, [(1, b"x"), (7, last)])], (last, 1, 0)),
+                   ([(2, [(1, 9999)])], None)]
+    with serving(t) as server, Connection(server.etcd) as c:
+        c.call(PUT, [(1, b"k")])
+        body = b"".join(framed(request) for request, _ in script)
+        stream = c.open(WATCH, body)
+        expected = [reply for _, reply in script if reply]
+        replies = [c.next(stream) for _ in expected]
+        t.eq([tuple(reply.get(field, [0])[0] for field in (2, 3, 4)) for reply in replies], expected, "the replies")
+        c.cancel(c.open(WATCH, body))
+        c.call(PUT, [(1, b"x")])
+        t.eq({c.next(stream)[2][0] for _ in range(2)}, {600, 700}, "the watches that got an event")
+
+
 def contenders(port, name):
     pairs = ask(port, "kv/range", key=b64(name + "/"), range_end=b64(name + "0"), sort_target="CREATE").get("kvs", [])
     return [base64.b64decode(pair["key"]).decode() for pair in pairs]
@@ -562,7 +584,8 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (gateway, framing, floods, timeouts, flow_control, fragments_and_progress, locks, elections, tls,
                  required_login, members, configuration, json_over_http2, bodies_over_both_versions,
-                 probes_of_a_member_that_does_not_serve, the_token_key_stays_out_of_the_way):
+                 probes_of_a_member_that_does_not_serve, the_token_key_stays_out_of_the_way,
+                 pipelined_watch_requests):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 
