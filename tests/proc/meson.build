@@ -159,6 +159,7 @@ proc_tests = {
   'zkcli-habits': ['command/test_zkcli_habits.py', ['quick', 'big']],
 
   'api': ['v1/test_api.py', ['quick', 'threads']],
+  'http-lists': ['v1/test_http_lists.py', ['asan']],
   'http-memory': ['v1/test_http_memory.py'],
   'http-server': ['v1/test_http_server.py', ['threads']],
 

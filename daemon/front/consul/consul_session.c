@@ -25,10 +25,16 @@ static json_t *id_json(int64_t lease)
 	return text;
 }
 
+/* NULL unless it is JSON. */
+static json_t *note_of(const struct keys_lease *lease)
+{
+	return json_loadb((const char *)lease->note.p, lease->note.len, 0, NULL);
+}
+
 static json_t *session_json(const struct keys_lease_state *state)
 {
 	const struct keys_lease *lease = &state->lease;
-	json_t *note = json_loadb((const char *)lease->note.p, lease->note.len, 0, NULL);
+	json_t *note = note_of(lease);
 	json_t *session = json_object();
 	os_json_set(session, "ID", id_json(lease->id));
 	copy_text(session, note, "Name");
@@ -44,27 +50,40 @@ static json_t *session_json(const struct keys_lease_state *state)
 	return session;
 }
 
+static void format_session(void *call, struct rt_reader *states, struct port_body *out)
+{
+	struct keys_lease_state state;
+	PORT_DECODE(states, keys_lease_state, &state);
+	os_json_write(session_json(&state), OS_JSON_UTF8, &out->text);
+}
+
+static void select_by_node(struct rt_reader states, const char *node, struct rt_buf *out)
+{
+	while (rt_left(&states) > 0) {
+		struct keys_lease_state state;
+		PORT_DECODE(&states, keys_lease_state, &state);
+		json_t *note = note_of(&state.lease);
+		if (strcasecmp(node, json_string_value(json_object_get(note, "Node")) ?: "") == 0)
+			RT_APPEND(out, keys_lease_state, &state);
+		json_decref(note);
+	}
+}
+
 /* Answers with the lease_states that the reader has. */
 static void reply_sessions(struct consul_call *call, struct rt_reader states)
 {
-	struct rt_buf body;
-	consul_body_init(call, &body);
-	rt_buf_char(&body, '[');
-	for (const char *comma = ""; rt_left(&states) > 0 && !body.overflow;) {
-		struct keys_lease_state state;
-		PORT_DECODE(&states, keys_lease_state, &state);
-		json_t *session = session_json(&state);
-		if (call->node != NULL && strcasecmp(call->node, json_string_value(json_object_get(
-									 session, "Node"))) != 0) {
-			json_decref(session);
-			continue;
-		}
-		rt_buf_str(&body, comma);
-		os_json_write(session, OS_JSON_UTF8, &body);
-		comma = ",";
+	struct rt_slice records = rt_slice_of(states.p, rt_left(&states));
+	struct rt_buf selected;
+	rt_buf_init(&selected, SIZE_MAX);
+	if (call->node != NULL) {
+		select_by_node(states, call->node, &selected);
+		records = rt_buf_view(&selected);
 	}
-	rt_buf_char(&body, ']');
-	consul_reply(call, 200, CONSUL_JSON, &body);
+	rt_buf_char(&call->out.text, '[');
+	port_body_add_records(&call->out, records, format_session, ",");
+	rt_buf_char(&call->out.text, ']');
+	rt_buf_done(&selected);
+	consul_reply_body(call, 200, CONSUL_JSON);
 }
 
 /* ---- Creating ---- */

@@ -38,6 +38,9 @@ struct etcd_lent {
 
 /* A list whose only element is a struct etcd_lent for the loan. */
 void *etcd_lent_list(struct arena *arena, struct key_loan *loan);
+/* As the count of a reply's list, it says that the list is one struct rt_slice with at least one record: a buffer for
+ * each of a lease's `keys`, or an i64 for each of the `leases`. */
+#define ETCD_RECORDS SIZE_MAX
 /* Appends a message unless `out` is NULL, and returns its size. */
 uint64_t etcd_protobuf_encode(const ProtobufCMessage *message, struct port_body *out);
 

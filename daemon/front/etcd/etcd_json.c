@@ -296,6 +296,28 @@ static uint64_t put_value(
 	return put_scalar(field, from, out);
 }
 
+static void format_key(void *arg, struct rt_reader *records, struct port_body *out)
+{
+	put_base64(rt_get_slice(records), out);
+}
+
+static void format_lease(void *arg, struct rt_reader *records, struct port_body *out)
+{
+	Etcdserverpb__LeaseStatus lease = ETCDSERVERPB__LEASE_STATUS__INIT;
+	lease.id = rt_get_i64(records);
+	etcd_json_encode(&lease.base, out);
+}
+
+static void put_records(const ProtobufCFieldDescriptor *field, const struct rt_slice *records,
+	struct port_body *out)
+{
+	ASSERT(out != NULL); /* only the replies of streams are measured */
+	port_record_fn *format = field->type == PROTOBUF_C_TYPE_BYTES ? format_key : format_lease;
+	rt_buf_char(&out->text, '[');
+	port_body_add_records(out, *records, format, ",");
+	rt_buf_char(&out->text, ']');
+}
+
 static uint64_t put_field(const ProtobufCFieldDescriptor *field, const char *values, size_t count,
 	struct port_body *out)
 {
@@ -304,6 +326,10 @@ static uint64_t put_field(const ProtobufCFieldDescriptor *field, const char *val
 	bytes += put_text("\":", out);
 	if (field->label != PROTOBUF_C_LABEL_REPEATED)
 		return bytes + put_value(field, values, out);
+	if (count == ETCD_RECORDS) {
+		put_records(field, (const void *)values, out);
+		return 0;
+	}
 	for (size_t i = 0; i < count && (out == NULL || !out->text.overflow); i++) {
 		bytes += put_text(i == 0 ? "[" : ",", out);
 		bytes += put_value(field, values + i * etcd_field_size(field), out);

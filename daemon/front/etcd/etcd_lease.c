@@ -134,6 +134,12 @@ void handle_lease_keep_alive(struct rpc *call, struct arena *arena, const void *
 
 /* ---- Reading ---- */
 
+static void *list_of_records(struct arena *arena, struct rt_slice records, size_t *ret_count)
+{
+	*ret_count = records.len > 0 ? ETCD_RECORDS : 0;
+	return memcpy(arena_alloc(arena, sizeof records), &records, sizeof records);
+}
+
 static void take_lease(
 	struct arena *arena, struct rt_reader *body, Etcdserverpb__LeaseTimeToLiveResponse *out)
 {
@@ -144,11 +150,8 @@ static void take_lease(
 	PORT_DECODE(&leases, keys_lease_state, &state);
 	out->ttl = state.remaining_ms / MS_PER_S;
 	out->grantedttl = state.lease.ttl_ms / MS_PER_S;
-	out->n_keys = state.keys.count > 0 ? (size_t)state.keys.count : 0;
-	out->keys = arena_alloc(arena, out->n_keys * sizeof *out->keys);
-	struct rt_reader keys = rt_reader_of_vec(state.keys);
-	for (size_t i = 0; i < out->n_keys; i++)
-		out->keys[i] = bytes_of_slice(rt_get_slice(&keys));
+	out->keys =
+		list_of_records(arena, rt_slice_of(state.keys.p, state.keys.bytes), &out->n_keys);
 }
 
 static void on_time_to_live(struct rpc *call, struct arena *arena, struct port_reply *reply)
@@ -187,16 +190,16 @@ static void on_leases(struct rpc *call, struct arena *arena, struct port_reply *
 	Etcdserverpb__LeaseLeasesResponse *out =
 		ARENA_NEW(arena, etcdserverpb__lease_leases_response);
 	out->header = rpc_header(call, arena, reply->header.revision);
-	out->n_leases = list.leases.count > 0 ? (size_t)list.leases.count : 0;
-	out->leases = arena_pointers(arena, out->n_leases);
-	struct rt_reader leases = rt_reader_of_vec(list.leases);
-	for (size_t i = 0; i < out->n_leases; i++) {
+	struct rt_buf ids;
+	rt_buf_init(&ids, SIZE_MAX);
+	for (struct rt_reader leases = rt_reader_of_vec(list.leases); rt_left(&leases) > 0;) {
 		struct keys_lease_state state;
 		PORT_DECODE(&leases, keys_lease_state, &state);
-		out->leases[i] = ARENA_NEW(arena, etcdserverpb__lease_status);
-		out->leases[i]->id = state.lease.id;
+		rt_store64(rt_buf_grow(&ids, sizeof(int64_t)), (uint64_t)state.lease.id);
 	}
+	out->leases = list_of_records(arena, rt_buf_view(&ids), &out->n_leases);
 	rpc_answer(call, &out->base);
+	rt_buf_done(&ids);
 }
 
 void handle_lease_leases(struct rpc *call, struct arena *arena, const void *request)

@@ -4,7 +4,8 @@
 /* The numbers of the fields in kv.proto, and of the lists in rpc.proto that have those messages. */
 enum { KV_KEY = 1, KV_CREATE_REVISION, KV_MOD_REVISION, KV_VERSION, KV_VALUE, KV_LEASE };
 enum { EVENT_TYPE = 1, EVENT_KV, EVENT_PREV_KV };
-enum { RANGE_KVS = 2, WATCH_EVENTS = 11 };
+enum { RANGE_KVS = 2, WATCH_EVENTS = 11, LEASE_KEYS = 5, LEASES = 2 };
+enum { LEASE_STATUS_ID = 1 };
 
 /* Each of these returns the size of what it appends. With a NULL `out` it only measures. */
 
@@ -104,6 +105,39 @@ void *etcd_lent_list(struct arena *arena, struct key_loan *loan)
 	return list;
 }
 
+/* ---- Records ---- */
+
+static uint64_t put_record(struct port_body *out, uint32_t id, struct rt_reader *records)
+{
+	if (id == LEASE_KEYS)
+		return put_bytes(out, id, rt_get_slice(records));
+	int64_t lease = rt_get_i64(records);
+	uint64_t bytes = put_length(out, id, put_number(NULL, LEASE_STATUS_ID, lease));
+	put_number(out, LEASE_STATUS_ID, lease);
+	return bytes;
+}
+
+static void format_key(void *arg, struct rt_reader *records, struct port_body *out)
+{
+	put_record(out, LEASE_KEYS, records);
+}
+
+static void format_lease(void *arg, struct rt_reader *records, struct port_body *out)
+{
+	put_record(out, LEASES, records);
+}
+
+static uint64_t put_records(struct port_body *out, uint32_t id, const struct rt_slice *records)
+{
+	ASSERT(id == LEASE_KEYS || id == LEASES);
+	uint64_t bytes = 0;
+	for (struct rt_reader r = rt_reader_of(records->p, records->len); rt_left(&r) > 0;)
+		bytes += put_record(NULL, id, &r);
+	if (out != NULL)
+		port_body_add_records(out, *records, id == LEASES ? format_lease : format_key, "");
+	return bytes;
+}
+
 /* ---- Messages ---- */
 
 static uint64_t put_value(
@@ -137,6 +171,10 @@ uint64_t etcd_protobuf_encode(const ProtobufCMessage *message, struct port_body 
 		field < type->fields + type->n_fields; field++) {
 		const char *values;
 		size_t count = etcd_field_values(field, message, &values);
+		if (count == ETCD_RECORDS) {
+			bytes += put_records(out, field->id, (const void *)values);
+			continue;
+		}
 		for (size_t i = 0; i < count; i++)
 			bytes += put_value(out, field, values + i * etcd_field_size(field));
 	}

@@ -32,6 +32,7 @@ struct port_part {
 	struct rt_slice left;        /* in `text`, or in a block */
 	enum port_encoding encoding; /* that it still needs */
 	struct rt_buf text;
+	port_record_fn *format_record; /* NULL unless `left` has records */
 
 	struct key_loan *loan;
 	port_format_fn *format; /* NULL while it is only kept */
@@ -204,6 +205,23 @@ void port_body_add_loan(
 	key_loan_free(loan);
 }
 
+void port_body_add_records(struct port_body *body, struct rt_slice records, port_record_fn *format,
+	const char *between)
+{
+	body->text.overflow |= records.len > body->text.max;
+	if (records.len == 0 || body->text.overflow)
+		return;
+	struct rt_buf copy;
+	rt_buf_init(&copy, records.len);
+	rt_buf_slice(&copy, records);
+	seal(body);
+	part_new(body, &body->parts,
+		(struct port_part){ .left = rt_buf_view(&copy),
+			.text = copy,
+			.format_record = format,
+			.between = between });
+}
+
 struct port_part *port_body_keep(struct port_body *body, struct key_loan *loan)
 {
 	return part_new(body, &body->kept, (struct port_part){ .loan = loan });
@@ -251,6 +269,17 @@ static void pop_expanded(struct port_body *body)
 		part_free(part);
 }
 
+static void expand_records(struct port_body *body, struct port_part *part)
+{
+	struct rt_reader records = rt_reader_of(part->left.p, part->left.len);
+	while (rt_left(&records) > 0 && body->text.len < EXPANDED_BYTES) {
+		part->format_record(body->arg, &records, body);
+		if (rt_left(&records) > 0)
+			rt_buf_str(&body->text, part->between);
+	}
+	consume(part, part->left.len - rt_left(&records));
+}
+
 /* The whole queue is set aside meanwhile, so that what is appended comes first. */
 static void expand(struct port_body *body, struct port_part *part)
 {
@@ -259,7 +288,9 @@ static void expand(struct port_body *body, struct port_part *part)
 	rt_list_init(&later);
 	rt_list_move(&later, &body->parts);
 	rt_buf_init(&body->text, SIZE_MAX);
-	if (part->loan == NULL) {
+	if (part->format_record != NULL) {
+		expand_records(body, part);
+	} else if (part->loan == NULL) {
 		size_t len = part->left.len < EXPANDED_BYTES ? part->left.len : EXPANDED_BYTES;
 		while (part->encoding == PORT_JSON && len < part->left.len &&
 			(part->left.p[len] & 0xc0) == 0x80)
@@ -289,7 +320,8 @@ size_t port_body_read(struct port_body *body, uint8_t *to, size_t room)
 			rt_buf_done(&body->text);
 		} else if (part == NULL) {
 			seal(body);
-		} else if (part->loan != NULL || part->encoding != PORT_RAW) {
+		} else if (part->loan != NULL || part->format_record != NULL ||
+			   part->encoding != PORT_RAW) {
 			expand(body, part);
 		} else {
 			size_t len = part->left.len < room ? part->left.len : room;
@@ -310,7 +342,7 @@ uint64_t port_body_bytes(const struct port_body *body)
 struct port_memory port_body_memory(const struct port_body *body)
 {
 	struct port_memory memory = body->parts_memory;
-	memory.text_bytes += body->text.len;
+	memory.text_bytes += body->text.len + body->owner_bytes;
 	if (port_body_bytes(body) > 0)
 		return memory;
 	return (struct port_memory){ .unready_bytes = memory.text_bytes + memory.refs_bytes,

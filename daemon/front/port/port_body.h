@@ -1,6 +1,6 @@
-/* What a call has still to send: a queue of encoded text and of loans (key_loan.h). A loan is encoded only as the
- * client takes it, a few kilobytes ahead, and long values go out straight from their blocks. So a reply takes
- * little memory however long it is, and however many clients get the same value. */
+/* What a call has still to send: a queue of encoded text, of loans (key_loan.h) and of records. Loans and records are
+ * encoded only as the client takes them, a few kilobytes ahead, and long values go out straight from their blocks. So
+ * a loan takes little memory however long it is, and however many clients get the same value. */
 #ifndef PANDO_PORT_BODY_H
 #define PANDO_PORT_BODY_H
 
@@ -23,6 +23,7 @@ struct port_memory {
 struct port_body {
 	/* The end of the queue. The owner appends to this buffer, and may set its maximum size. */
 	struct rt_buf text;
+	size_t owner_bytes; /* that the owner keeps to format records; they count as text */
 
 	struct rt_list parts, kept;
 	uint64_t parts_bytes;
@@ -45,6 +46,12 @@ typedef void port_format_fn(void *arg, const struct key_item *item, struct port_
 /* Appends the items of a loan, which it takes over, with static text between them. */
 void port_body_add_loan(
 	struct port_body *body, struct key_loan *loan, port_format_fn *format, const char *between);
+/* Reads one record, and appends its item to `out`. arg is the body's. */
+typedef void port_record_fn(void *arg, struct rt_reader *records, struct port_body *out);
+/* The same as port_body_add_loan for a list that the tree cannot lend, in a compact form of the caller's choice. The
+ * records are copied. The text overflows if they exceed its maximum size. */
+void port_body_add_records(struct port_body *body, struct rt_slice records, port_record_fn *format,
+	const char *between);
 /* PORT_JSON is for valid UTF-8, and gives the inside of a JSON string. */
 enum port_encoding { PORT_RAW, PORT_BASE64, PORT_JSON };
 /* Appends bytes in that encoding. In a port_format_fn they must be the item's. */

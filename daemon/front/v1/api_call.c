@@ -82,16 +82,20 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 
 void call_release(struct call *call)
 {
-	if (call->clean != NULL)
-		call->clean(call);
 	port_conn_close(&call->conn);
 	evtimer_del(&call->timer);
 	port_wait_done(&call->waiting);
+	rt_buf_done(&call->body);
+	call->on_stop = NULL;
+	if (call->out.item != NULL)
+		return;
+
+	if (call->clean != NULL)
+		call->clean(call);
 	walk_free(call->walk);
 	api_keyspaces_free(call->keyspaces);
 	api_use_free(call->use);
-	rt_buf_done(&call->body);
-	call->clean = call->on_stop = NULL;
+	call->clean = NULL;
 	call->walk = NULL;
 	call->keyspaces = NULL;
 	call->use = NULL;
@@ -99,6 +103,7 @@ void call_release(struct call *call)
 
 void call_free(struct call *call)
 {
+	call->out.item = NULL;
 	call_release(call);
 	rt_list_remove(&call->link);
 	port_body_done(&call->out.body);

@@ -15,6 +15,7 @@ struct page_call {
 	bool with_data;
 	struct wire_history_position after; /* of changes; zxid 0 on the first page */
 	struct rt_buf cursor;               /* of nodes */
+	const struct pando_history *found;
 };
 
 static struct page_call *page_of(struct call *call) { return (struct page_call *)call; }
@@ -92,15 +93,19 @@ void api_get_history(struct http_request *req, void *arg)
 
 /* ---- Changes ---- */
 
+static json_t *change_json(struct call *call, size_t index)
+{
+	return history_json_change(page_of(call)->found->changes[index], page_of(call)->with_data);
+}
+
 static void on_changes(struct call *call, struct reply *reply)
 {
 	const struct pando_history *found = history_keep(call, reply);
 	if (found == NULL)
 		return;
 	call_list_begin(call, json_object(), "changes");
-	for (size_t i = 0; i < found->change_count; i++)
-		call_list_add(
-			call, history_json_change(found->changes[i], page_of(call)->with_data));
+	page_of(call)->found = found;
+	call_list_add_items(call, 0, found->change_count, change_json);
 	json_t *object = json_object();
 	os_json_set(object, "hidden", json_integer((json_int_t)found->hidden_count));
 	if (found->stop == PANDO_STOP_MORE) {
@@ -196,6 +201,14 @@ static bool lacks_what_was_asked(const struct page_call *page, const struct pand
 				       (lists_children ? PANDO_UNKNOWN_CHILDREN : 0));
 }
 
+static json_t *node_json(struct call *call, size_t index)
+{
+	const struct pando_past_node *node = page_of(call)->found->nodes[index];
+	json_t *object = api_json_at(rt_slice_str(node->path));
+	history_json_set_node(object, node, page_of(call)->with_data);
+	return object;
+}
+
 static void on_nodes(struct call *call, struct reply *reply)
 {
 	struct page_call *page = page_of(call);
@@ -225,11 +238,8 @@ static void on_nodes(struct call *call, struct reply *reply)
 	json_t *head = api_json_at(rt_slice_str(call->path)), *object = json_object();
 	os_json_set(head, "at", json_integer(page->history.from.zxid));
 	call_list_begin(call, head, "nodes");
-	for (size_t i = 0; i < found->node_count; i++) {
-		json_t *node = api_json_at(rt_slice_str(found->nodes[i]->path));
-		history_json_set_node(node, found->nodes[i], page->with_data);
-		call_list_add(call, node);
-	}
+	page->found = found;
+	call_list_add_items(call, 0, found->node_count, node_json);
 	if (incomplete)
 		os_json_set(object, "incomplete", json_true());
 	if (found->cursor_len > 0) {

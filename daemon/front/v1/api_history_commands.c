@@ -13,8 +13,9 @@ struct commands_call {
 
 static struct commands_call *commands_of(struct call *call) { return (struct commands_call *)call; }
 
-static json_t *changeset_json(const struct past_changeset *changeset)
+static json_t *changeset_json(struct call *call, size_t index)
 {
+	const struct past_changeset *changeset = &commands_of(call)->listing.lines[index];
 	json_t *object = api_json_at(rt_slice_str(changeset->top));
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
@@ -38,8 +39,7 @@ static void answer(struct call *call)
 	size_t count = l->count < l->wanted ? l->count : l->wanted;
 	past_listing_sort(l);
 	call_list_begin(call, json_object(), "commands");
-	for (size_t i = 0; i < count; i++)
-		call_list_add(call, changeset_json(&l->lines[i]));
+	call_list_add_items(call, 0, count, changeset_json);
 	json_t *rest = json_object();
 	os_json_set(rest, "more",
 		json_boolean(

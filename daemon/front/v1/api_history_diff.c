@@ -4,6 +4,7 @@
 struct diff_call {
 	struct history_call history;
 	struct past_state from, to;
+	struct past_difference *differences;
 	bool with_data;
 };
 
@@ -13,11 +14,14 @@ static void clean(struct call *call)
 {
 	rt_free(diff_of(call)->from.nodes);
 	rt_free(diff_of(call)->to.nodes);
+	rt_free(diff_of(call)->differences);
 	history_clean(call);
 }
 
-static json_t *difference_json(const struct past_difference *d, bool with_data)
+static json_t *difference_json(struct call *call, size_t index)
 {
+	const struct past_difference *d = &diff_of(call)->differences[index];
+	bool with_data = diff_of(call)->with_data;
 	json_t *object = api_json_at(rt_slice_str(d->path));
 	os_json_set(
 		object, "change", json_string(past_difference_name(d->what ?: PAST_DIFF_UNKNOWN)));
@@ -33,8 +37,8 @@ static void answer_diff(struct call *call)
 		history_fail_never_existed(call);
 		return;
 	}
-	size_t count;
-	struct past_difference *all = past_diff(&s->from, &s->to, &count);
+	size_t count, listed = 0;
+	struct past_difference *all = s->differences = past_diff(&s->from, &s->to, &count);
 	json_t *head = api_json_at(rt_slice_str(call->path));
 	os_json_set(head, "from", json_integer(s->history.from.zxid));
 	os_json_set(head, "to", json_integer(s->history.to.zxid));
@@ -44,9 +48,9 @@ static void answer_diff(struct call *call)
 		if (past_unknown(&all[i]) != 0)
 			os_json_set(tail, "incomplete", json_true());
 		if (all[i].what != 0 || past_unknown(&all[i]) != 0)
-			call_list_add(call, difference_json(&all[i], s->with_data));
+			all[listed++] = all[i];
 	}
-	rt_free(all);
+	call_list_add_items(call, 0, listed, difference_json);
 	call_list_answer(call, tail);
 }
 

@@ -12,6 +12,7 @@ struct tenures_call {
 	size_t count, hidden;
 	const struct pando_history *last; /* page of changes */
 	struct past_state contenders;
+	struct past_tenure *tenures;
 };
 
 static struct tenures_call *tenures_of(struct call *call) { return (struct tenures_call *)call; }
@@ -20,6 +21,7 @@ static void clean_tenures(struct call *call)
 {
 	rt_free(tenures_of(call)->changes);
 	rt_free(tenures_of(call)->contenders.nodes);
+	rt_free(tenures_of(call)->tenures);
 	history_clean(call);
 }
 
@@ -29,8 +31,9 @@ static void set_change(json_t *object, const char *key, const struct pando_chang
 		os_json_set(object, key, history_json_summary(change));
 }
 
-static json_t *tenure_json(const struct past_tenure *tenure)
+static json_t *tenure_json(struct call *call, size_t index)
 {
+	const struct past_tenure *tenure = &tenures_of(call)->tenures[index];
 	json_t *object = json_object();
 	os_json_set(object, "id",
 		os_json_text(tenure->data != NULL ? rt_slice_of(tenure->data, tenure->data_len)
@@ -54,12 +57,10 @@ static void answer_tenures(struct call *call)
 	t->count = past_oldest_first(t->changes, t->count, end.index > 0 ? end.zxid : 0);
 	size_t count, hidden = t->hidden +
 			       past_hidden_contenders(t->contenders.nodes, t->contenders.count);
-	struct past_tenure *tenures = past_tenures(
+	t->tenures = past_tenures(
 		call->path, t->changes, t->count, t->contenders.nodes, t->contenders.count, &count);
 	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "tenures");
-	for (size_t i = 0; i < count; i++)
-		call_list_add(call, tenure_json(&tenures[i]));
-	rt_free(tenures);
+	call_list_add_items(call, 0, count, tenure_json);
 	json_t *object = json_object();
 	os_json_set(object, "hidden", json_integer((json_int_t)hidden));
 	if (t->last->stop == PANDO_STOP_GAP)

@@ -16,6 +16,7 @@ struct restore_call {
 	int open_pages;
 	struct rt_buf author;
 	bool with_data;
+	size_t value_steps; /* how many steps of the reply have data */
 };
 
 static struct restore_call *restore_of(struct call *call) { return (struct restore_call *)call; }
@@ -301,26 +302,49 @@ static size_t data_bytes(const struct pando_past_node *node)
 	return node != NULL ? node->data_len : 0;
 }
 
-static json_t *steps_json(const struct past_plan *plan, bool with_data)
+static size_t count_value_steps(const struct past_plan *plan)
 {
-	json_t *steps = json_array();
-	for (size_t i = 0, bytes = 0; i < plan->step_count; i++) {
-		const struct past_step *step = &plan->steps[i];
-		json_t *object = api_json_at(rt_slice_str(step->path));
-		os_json_set(object, "action", json_string(past_action_name(step->action)));
-		if (past_step_reason(step) != NULL)
-			os_json_set(object, "reason", json_string(past_step_reason(step)));
-		if (with_data && i < plan->write_count && i < VALUE_STEPS_MAX &&
-			bytes < API_PAGE_BYTES / 4) {
-			history_json_set_version(object, "before",
-				step->action != PAST_CREATE ? step->now : NULL, true);
-			history_json_set_version(object, "after",
-				step->action != PAST_DELETE ? step->then : NULL, true);
-			bytes += data_bytes(step->now) + data_bytes(step->then);
-		}
-		os_json_append(steps, object);
+	size_t count = 0;
+	for (size_t bytes = 0;
+		count < plan->write_count && count < VALUE_STEPS_MAX && bytes < API_PAGE_BYTES / 4;
+		count++)
+		bytes += data_bytes(plan->steps[count].now) + data_bytes(plan->steps[count].then);
+	return count;
+}
+
+static json_t *step_json(struct call *call, size_t index)
+{
+	const struct past_step *step = &restore_of(call)->x.plan.steps[index];
+	json_t *object = api_json_at(rt_slice_str(step->path));
+	os_json_set(object, "action", json_string(past_action_name(step->action)));
+	if (past_step_reason(step) != NULL)
+		os_json_set(object, "reason", json_string(past_step_reason(step)));
+	if (index < restore_of(call)->value_steps) {
+		history_json_set_version(
+			object, "before", step->action != PAST_CREATE ? step->now : NULL, true);
+		history_json_set_version(
+			object, "after", step->action != PAST_DELETE ? step->then : NULL, true);
 	}
-	return steps;
+	return object;
+}
+
+static void answer_with_steps(struct call *call, json_t *summary)
+{
+	struct restore_call *s = restore_of(call);
+	const struct past_plan *plan = &s->x.plan;
+	s->value_steps = s->with_data ? count_value_steps(plan) : 0;
+	if (plan->unknown_count == 0 || s->x.options.dry_run) {
+		call_list_begin(call, summary, "steps");
+		call_list_add_items(call, 0, plan->step_count, step_json);
+		call_list_answer(call, json_object());
+		return;
+	}
+
+	json_t *steps = json_array();
+	for (size_t i = 0; i < plan->step_count; i++)
+		os_json_append(steps, step_json(call, i));
+	os_json_set(summary, "steps", steps);
+	fail_incomplete(call, summary);
 }
 
 static void answer_plan(struct call *call)
@@ -332,7 +356,6 @@ static void answer_plan(struct call *call)
 	os_json_set(object, "dryRun", json_boolean(x->options.dry_run));
 	os_json_set(object, "needsForce",
 		json_boolean(x->options.extent == NULL && past_needs_force(&x->plan, call->path)));
-	os_json_set(object, "steps", steps_json(&x->plan, restore_of(call)->with_data));
 	os_json_set(object, "writes", json_integer((json_int_t)x->plan.write_count));
 	os_json_set(object, "transactions", json_integer((json_int_t)past_restore_transactions(x)));
 	if (x->zxid != 0)
@@ -349,10 +372,7 @@ static void answer_plan(struct call *call)
 		os_json_set(object, "by", os_json_text(rt_slice_str(x->options.by->text)));
 	if (x->options.dry_run)
 		history_json_set_authors(object, &x->authors);
-	if (x->plan.unknown_count > 0 && !x->options.dry_run)
-		fail_incomplete(call, object);
-	else
-		call_answer(call, 200, object);
+	answer_with_steps(call, object);
 }
 
 /* A message or a remedy that is NULL is the error's usual one. */

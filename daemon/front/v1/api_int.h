@@ -54,6 +54,7 @@ struct reply {
 struct call;
 typedef void call_step_fn(struct call *call);
 typedef void call_reply_fn(struct call *call, struct reply *reply);
+typedef json_t *call_item_fn(struct call *call, size_t index);
 typedef void call_event_fn(struct call *call, int32_t type, struct rt_slice path, int64_t zxid);
 
 enum call_flag {
@@ -116,7 +117,8 @@ struct call {
 	call_step_fn *parse, *refuse;
 	struct {
 		struct port_body body;
-		size_t count; /* of its list's items */
+		bool has_items;     /* its list */
+		call_item_fn *item; /* if it is set, the reply needs the handler's state */
 		bool is_streaming;
 		call_step_fn *on_sent;
 	} out;
@@ -129,7 +131,7 @@ struct call {
 void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known);
 /* Frees a call whose request is finished. */
 void call_free(struct call *call);
-/* Frees all that the call has but its reply, and stops its timers. */
+/* Frees all that the call's reply does not need, and stops its timers. */
 void call_release(struct call *call);
 /* Aborts the request. */
 void call_abort(struct call *call);
@@ -182,18 +184,22 @@ struct wire_get_data_response call_decode_node(
 /* Answer with the node at call.path, or with its bare data. `data` is NULL to leave them out. */
 void call_answer_node(struct call *call, const struct rt_slice *data, const struct wire_stat *stat);
 void call_answer_raw(struct call *call, struct rt_slice data);
-/* A reply with a list of many objects is collected as text, which takes a fraction of jansson's memory.
- * It has the members of `head`, then the list under `key`, then the members of `tail`. Each function
+/* A reply with a list has the members of `head`, then the list under `key`, then the members of `tail`. Each function
  * releases its value, and the last answers with 200. */
 void call_list_begin(struct call *call, json_t *head, const char *key);
 void call_list_add(struct call *call, json_t *item);
 void call_list_answer(struct call *call, json_t *tail);
+/* Ends the list, and begins another. */
+void call_list_next(struct call *call, const char *key);
+/* Adds the items from `first` to before `end`, each of which is made when the client is about to take it. The handler's
+ * state lasts until then. A call has only one such function. */
+void call_list_add_items(struct call *call, size_t first, size_t end, call_item_fn *item);
+/* Adds a string for each of the protocol's strings in `names`, which is copied. */
+void call_list_add_names(struct call *call, struct rt_slice names);
 /* Adds a node to the list, as call_answer_node would give it. */
 void call_list_add_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
 	const struct wire_stat *stat);
-/* Exempts a list that has a bound of its own from httpMaxBufferBytes. */
-void call_list_lift_limit(struct call *call);
-/* Between the steps that fill such a list: false if it is still short. Otherwise it is sent so far, and `then` goes on.
+/* Between the steps that fill a list: false if it is still short. Otherwise it is sent so far, and `then` goes on.
  * It is too late for an error after that, so a failure calls end_page, and the next page reports it. */
 bool call_list_flush(struct call *call, call_step_fn *end_page, call_step_fn *then);
 

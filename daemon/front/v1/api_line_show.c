@@ -4,8 +4,12 @@
 #include "daemon/front/v1/api_history_int.h"
 #include "daemon/front/v1/api_line.h"
 #include "daemon/front/v1/api_use.h"
+#include "schema/runtime/rt_array.h"
 
-#define CONTENDER_JSON_BYTES 1024 /* about what jansson takes for one, without its texts */
+struct contender {
+	size_t place;
+	struct rt_blob *node; /* a get_data_response */
+};
 
 struct show_call {
 	struct call call;
@@ -22,7 +26,8 @@ struct show_call {
 	int64_t held_since_zxid; /* of a key that is the lock: the oldest write that is known to be its holder's */
 	enum lock_guess guess;
 	struct rt_buf path;
-	json_t *holders, *waiters;
+	struct contender *listed; /* the holders first */
+	size_t listed_count, listed_holders;
 };
 
 static struct show_call *show_of(struct call *call) { return (struct show_call *)call; }
@@ -34,9 +39,12 @@ static void clean_show(struct call *call)
 	line_done(&show->leases);
 	line_done(&show->gate);
 	rt_buf_done(&show->path);
-	json_decref(show->holders);
-	json_decref(show->waiters);
+	for (size_t i = 0; i < show->listed_count; i++)
+		rt_blob_unref(show->listed[i].node);
+	rt_free(show->listed);
 }
+
+static call_item_fn contender_json;
 
 static void answer_line(struct show_call *show)
 {
@@ -49,14 +57,16 @@ static void answer_line(struct show_call *show)
 					.remedy = "refuse the work that came with it" });
 		return;
 	}
-	json_t *object = api_json_at(rt_slice_str(call->path));
-	os_json_set(object, "holders", json_incref(show->holders));
-	os_json_set(object, "waiters", json_incref(show->waiters));
+	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "holders");
+	call_list_add_items(call, 0, show->listed_holders, contender_json);
+	call_list_next(call, "waiters");
+	call_list_add_items(call, show->listed_holders, show->listed_count, contender_json);
+	json_t *object = json_object();
 	os_json_set(object, "numWaiters",
 		json_integer((json_int_t)(show->line.count - show->held) + show->line.rest.count));
 	if (show->guess != LOCK_CERTAIN)
 		os_json_set(object, "guess", json_string(lock_guess_text(show->guess)));
-	call_answer(call, 200, object);
+	call_list_answer(call, object);
 }
 
 static void read_next(struct show_call *show);
@@ -68,10 +78,10 @@ static struct rt_slice lease_id_of(const char *contender)
 }
 
 /* Why `pando revoke` would refuse to write the node at this place, or NULL. */
-static const char *revoke_obstacle(const struct show_call *show)
+static const char *revoke_obstacle(const struct show_call *show, size_t at)
 {
 	const struct line *line = &show->line;
-	struct rc_place own = rc_place_of(line->places[show->at].name);
+	struct rc_place own = rc_place_of(line->places[at].name);
 	if (show->keyspace != NULL)
 		return "keyspace";
 	if (own.mark == RC_OTHER)
@@ -80,25 +90,47 @@ static const char *revoke_obstacle(const struct show_call *show)
 		return NULL;
 	if (rc_may_be_curators_latch(own.name))
 		return "latch";
-	for (size_t i = show->at + 1; i < line->count; i++)
+	for (size_t i = at + 1; i < line->count; i++)
 		if (line->places[i].family == RC_LATCH)
 			return rc_may_be_curators_latch(line->places[i].name) ? "latch" : NULL;
 	return line->rest.more ? "latch" : NULL;
 }
 
 /* A key's fencing token is a revision. A key that is itself the lock predates its holder, so its last write counts. */
-static json_t *contender_json(const struct show_call *show, struct wire_get_data_response node)
+static int64_t fence_of(const struct show_call *show, const struct wire_stat *stat)
 {
-	const struct rc_place *place = &show->line.places[show->at];
-	bool is_key = show->keyspace != NULL, is_lock = is_key && names_a_key(show->call.path);
-	if (is_key) {
-		node.stat.czxid =
-			(is_lock ? node.stat.mzxid : node.stat.czxid) + show->keyspace->offset;
-		node.stat.ctime = is_lock ? node.stat.mtime : node.stat.ctime;
-	}
-	json_t *object =
-		line_contender_json(rt_slice_of(show->path.p, show->path.len), place->mark, &node);
-	const char *obstacle = show->at < show->held ? revoke_obstacle(show) : NULL;
+	if (show->keyspace == NULL)
+		return stat->czxid;
+	return (names_a_key(show->call.path) ? stat->mzxid : stat->czxid) + show->keyspace->offset;
+}
+
+/* Valid until the next call. */
+static struct rt_slice path_at(struct show_call *show, size_t at)
+{
+	const char *name = show->line.places[at].name;
+	rt_buf_clear(&show->path);
+	if (name[0] == '/')
+		rt_buf_str(&show->path, name);
+	else
+		line_path(&show->call, name, &show->path);
+	return rt_buf_view(&show->path);
+}
+
+static json_t *contender_json(struct call *call, size_t index)
+{
+	struct show_call *show = show_of(call);
+	struct contender listed = show->listed[index];
+	struct rt_reader record = rt_reader_of(listed.node->bytes, listed.node->len);
+	struct wire_get_data_response node;
+	PORT_DECODE(&record, wire_get_data_response, &node);
+
+	const struct rc_place *place = &show->line.places[listed.place];
+	bool is_key = show->keyspace != NULL, is_lock = is_key && names_a_key(call->path);
+	node.stat.czxid = fence_of(show, &node.stat);
+	node.stat.ctime = is_lock ? node.stat.mtime : node.stat.ctime;
+	json_t *object = line_contender_json(path_at(show, listed.place), place->mark, &node);
+	const char *obstacle = listed.place < show->held ? revoke_obstacle(show, listed.place)
+							 : NULL;
 	if (obstacle != NULL)
 		os_json_set(object, "irrevocable", json_string(obstacle));
 	if (is_key && !is_lock)
@@ -155,18 +187,20 @@ static void on_contender(struct call *call, struct reply *reply)
 	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
 		return;
 	if (reply->err == ZK_OK) {
+		struct rt_slice record = rt_slice_of(reply->body.p, rt_left(&reply->body));
 		struct wire_get_data_response node;
 		API_DECODE(reply, get_data_response, &node);
 		bool holds = show->at < show->held;
-		json_t *contender = contender_json(show, node);
-		show->fence_found |= holds && json_integer_value(json_object_get(
-						      contender, "fence")) == show->fence;
+		show->fence_found |= holds && fence_of(show, &node.stat) == show->fence;
 		if (show->bytes < API_PAGE_BYTES) {
-			os_json_append(
-				holds ? show->holders : show->waiters, json_incref(contender));
-			call->collected += CONTENDER_JSON_BYTES + show->path.len + node.data.len;
+			show->listed = rt_array_grow(
+				show->listed, show->listed_count, sizeof *show->listed);
+			show->listed[show->listed_count++] =
+				(struct contender){ show->at, rt_blob_new(record) };
+			show->listed_holders += holds;
+			call->collected +=
+				sizeof *show->listed + sizeof(struct rt_blob) + record.len;
 		}
-		json_decref(contender);
 		show->bytes += show->path.len + node.data.len;
 		if (holds && may_be_earlier_token(show, &node.stat)) {
 			show->held_since_zxid = node.stat.mzxid;
@@ -185,14 +219,7 @@ static void read_next(struct show_call *show)
 		answer_line(show);
 		return;
 	}
-	const char *name = show->line.places[show->at].name;
-	rt_buf_clear(&show->path);
-	if (name[0] == '/')
-		rt_buf_str(&show->path, name);
-	else
-		line_path(&show->call, name, &show->path);
-	call_read_node(&show->call, WIRE_OP_GET_DATA, rt_slice_of(show->path.p, show->path.len),
-		false, on_contender);
+	call_read_node(&show->call, WIRE_OP_GET_DATA, path_at(show, show->at), false, on_contender);
 }
 
 static struct rc_place *add_places(struct line *line, size_t count)
@@ -409,8 +436,6 @@ void line_show(struct http_request *req, void *arg)
 		return;
 	struct call *call = &show->call;
 	rt_buf_init(&show->path, SIZE_MAX);
-	show->holders = json_array();
-	show->waiters = json_array();
 	show->limit = API_PAGE_DEFAULT;
 	show->fence = -1;
 	call->clean = clean_show;

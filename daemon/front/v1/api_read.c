@@ -20,8 +20,9 @@ struct read_call {
 	bool with_data, searches_values;
 	struct rt_slice after, prefix, contains; /* null for none */
 	bool has_listing;
-	size_t count; /* of the children */
-	size_t bytes; /* of their names, or of a subtree's paths and data */
+	struct rt_buf cursor; /* the name after which the server's next page begins */
+	size_t count;         /* of the children */
+	size_t bytes;         /* of their names, or of a subtree's paths and data */
 };
 
 static struct read_call *read_of(struct call *call) { return (struct read_call *)call; }
@@ -135,6 +136,13 @@ static void read_page(struct read_call *read, struct rt_slice after)
 	call_read(&read->call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, on_children);
 }
 
+static void end_page(struct call *call) { answer_page(call, rt_buf_view(&read_of(call)->cursor)); }
+
+static void read_next_page(struct call *call)
+{
+	read_page(read_of(call), rt_buf_view(&read_of(call)->cursor));
+}
+
 /* The server's pages can be shorter than ours. The Stat and the index are those of the first, so a caller who waits
  * with that index hears of any change during the others. */
 static void on_children(struct call *call, struct reply *reply)
@@ -149,20 +157,27 @@ static void on_children(struct call *call, struct reply *reply)
 		call_list_begin(call, node_json(call, &page.stat), "children");
 		call_set_index(call, page.stat.pzxid);
 	}
-	struct rt_reader names = rt_reader_of_vec(page.children);
-	for (; rt_left(&names) > 0; read->count++)
-		call_list_add(call, os_json_text(rt_get_slice(&names)));
+	call_list_add_names(call, rt_slice_of(page.children.p, page.children.bytes));
+	read->count += (size_t)page.children.count;
 	read->bytes += page.children.bytes;
-	if (page.next.p != NULL && read->count < (size_t)read->limit &&
-		read->bytes < API_PAGE_BYTES && !call_page_is_full(call)) {
-		read_page(read, page.next);
+	if (page.next.p == NULL || read->count >= (size_t)read->limit ||
+		read->bytes >= API_PAGE_BYTES) {
+		answer_page(call, page.next);
 		return;
 	}
-	answer_page(call, page.next);
+
+	rt_buf_clear(&read->cursor);
+	rt_buf_slice(&read->cursor, page.next);
+	if (!call_list_flush(call, end_page, read_next_page))
+		read_next_page(call);
 }
+
+static void clean_cursor(struct call *call) { rt_buf_done(&read_of(call)->cursor); }
 
 static void read_children(struct call *call)
 {
+	rt_buf_init(&read_of(call)->cursor, SIZE_MAX);
+	call->clean = clean_cursor;
 	call_on_close(call, call_abort);
 	read_page(read_of(call), read_of(call)->after);
 }
@@ -219,7 +234,6 @@ static void read_tree(struct call *call)
 {
 	struct read_call *read = read_of(call);
 	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "nodes");
-	call_list_lift_limit(call);
 	call_on_close(call, call_abort);
 	call_walk(call, &(struct walk_options){ .after = read->after,
 				.depth = read->depth,

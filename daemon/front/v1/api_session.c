@@ -66,16 +66,23 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 	for (size_t i = 0; i < count; i++)
 		sorted[i] = rt_name_key_of(rt_get_slice(&listing), false);
 	qsort(sorted, count, sizeof *sorted, compare_paths);
-	json_t *object = session_json(&call->token), *paths = json_array();
+
+	struct rt_buf paths;
+	rt_buf_init(&paths, SIZE_MAX);
 	for (size_t i = 0, bytes = 0; i < count && i < API_PAGE_MAX && bytes < API_PAGE_BYTES;
 		i++) {
-		os_json_append(paths, os_json_text(sorted[i].name));
+		struct rt_writer w = rt_buf_writer(&paths, sizeof(int32_t) + sorted[i].name.len);
+		rt_put_slice(&w, sorted[i].name);
 		bytes += sorted[i].name.len;
 	}
 	rt_free(sorted);
-	os_json_set(object, "numEphemerals", json_integer(own.ephemerals.count));
-	os_json_set(object, "ephemerals", paths);
-	call_answer(call, 200, object);
+
+	json_t *head = session_json(&call->token);
+	os_json_set(head, "numEphemerals", json_integer(own.ephemerals.count));
+	call_list_begin(call, head, "ephemerals");
+	call_list_add_names(call, rt_buf_view(&paths));
+	rt_buf_done(&paths);
+	call_list_answer(call, json_object());
 }
 
 static void on_closed(struct call *call, struct reply *reply)

@@ -58,16 +58,9 @@ static void stream_rest(struct call *call)
 
 static void answer_json(struct call *call)
 {
-	static const struct http_error too_large = { .status = 413,
-		.code = "too_large",
-		.message =
-			"the reply would exceed httpMaxBufferBytes, or its share of the memory budget",
-		.remedy = "ask for less, or raise httpMaxBufferBytes or memoryBudgetBytes" };
 	struct port_body *body = &call->out.body;
 	rt_buf_char(&body->text, '\n');
-	if (body->text.overflow)
-		call_fail(call, too_large);
-	else if (!call->out.is_streaming && port_body_reply(body, call->req, 200, JSON_TYPE))
+	if (!call->out.is_streaming && port_body_reply(body, call->req, 200, JSON_TYPE))
 		call_free(call);
 	else
 		stream_rest(call);
@@ -129,8 +122,7 @@ static void put_unclosed(struct call *call, json_t *value, const char *brackets)
 {
 	struct rt_buf *text = &call->out.body.text;
 	os_json_write(value, OS_JSON_UTF8, text);
-	if (!text->overflow)
-		text->len -= strlen(brackets);
+	text->len -= strlen(brackets);
 }
 
 static void put_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
@@ -168,22 +160,62 @@ void call_answer_raw(struct call *call, struct rt_slice data)
 
 void call_list_begin(struct call *call, json_t *head, const char *key)
 {
-	call->out.body.text.max = http_buffer_limit(call->api->server);
 	os_json_set(head, key, json_array());
 	put_unclosed(call, head, "]}");
 }
 
-void call_list_lift_limit(struct call *call) { call->out.body.text.max = SIZE_MAX; }
+void call_list_next(struct call *call, const char *key)
+{
+	rt_buf_fmt(&call->out.body.text, "],\"%s\":[", key);
+	call->out.has_items = false;
+}
 
 static void put_comma(struct call *call)
 {
-	rt_buf_str(&call->out.body.text, call->out.count++ > 0 ? "," : "");
+	rt_buf_str(&call->out.body.text, call->out.has_items ? "," : "");
+	call->out.has_items = true;
 }
 
 void call_list_add(struct call *call, json_t *item)
 {
 	put_comma(call);
 	os_json_write(item, OS_JSON_UTF8, &call->out.body.text);
+}
+
+static void format_item(void *arg, struct rt_reader *indexes, struct port_body *out)
+{
+	struct call *call = arg;
+	os_json_write(call->out.item(call, rt_get_u32(indexes)), OS_JSON_UTF8, &out->text);
+}
+
+void call_list_add_items(struct call *call, size_t first, size_t end, call_item_fn *item)
+{
+	ASSERT(call->out.item == NULL || call->out.item == item);
+	if (first == end)
+		return;
+	struct rt_buf indexes;
+	rt_buf_init(&indexes, SIZE_MAX);
+	for (size_t i = first; i < end; i++)
+		rt_store32(rt_buf_grow(&indexes, sizeof(uint32_t)), (uint32_t)i);
+
+	call->out.item = item;
+	call->out.body.owner_bytes = call->collected + call->held;
+	put_comma(call);
+	port_body_add_records(&call->out.body, rt_buf_view(&indexes), format_item, ",");
+	rt_buf_done(&indexes);
+}
+
+static void format_name(void *call, struct rt_reader *names, struct port_body *out)
+{
+	os_json_write(os_json_text(rt_get_slice(names)), OS_JSON_UTF8, &out->text);
+}
+
+void call_list_add_names(struct call *call, struct rt_slice names)
+{
+	if (names.len == 0)
+		return;
+	put_comma(call);
+	port_body_add_records(&call->out.body, names, format_name, ",");
 }
 
 void call_list_add_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
@@ -195,7 +227,6 @@ void call_list_add_node(struct call *call, struct rt_slice path, const struct rt
 
 bool call_list_flush(struct call *call, call_step_fn *end_page, call_step_fn *then)
 {
-	ASSERT(call->out.body.text.max == SIZE_MAX);
 	if (port_body_bytes(&call->out.body) <= POOL_SMALL_BYTES)
 		return false;
 	if (!call->out.is_streaming)
@@ -212,7 +243,6 @@ void call_list_answer(struct call *call, json_t *tail)
 	rt_buf_char(text, ']');
 	size_t brace = text->len;
 	put_unclosed(call, tail, has_tail ? "" : "}");
-	if (!text->overflow)
-		text->p[brace] = has_tail ? ',' : '}';
+	text->p[brace] = has_tail ? ',' : '}';
 	answer_json(call);
 }

@@ -148,7 +148,6 @@ static void on_done(struct call *call, struct reply *reply)
 	if (branch.name != NULL)
 		os_json_set(object, "branch", json_string(branch.name));
 	call_list_begin(call, object, "results");
-	call_list_lift_limit(call);
 	const char *path = path_at(txn, branch.first);
 	for (size_t i = 0; i < branch.count; i++, path = next_path(path))
 		list_result(call, reply, rt_slice_str(path));

@@ -147,8 +147,9 @@ void api_use_free(struct api_use *use)
 	rt_free(use);
 }
 
-static json_t *owned_json(const struct owned_node *node)
+static json_t *owned_json(struct call *call, size_t index)
 {
+	const struct owned_node *node = &call->use->nodes[index];
 	struct rt_slice path = rt_slice_str(node->path);
 	json_t *object = api_json_at(path);
 	os_json_set(object, "owner",
@@ -164,9 +165,12 @@ void call_answer_use(struct call *call)
 {
 	const struct api_use *use = call->use;
 	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "owned");
-	for (size_t i = 0; i < use->count; i++)
-		if (use->nodes[i].class != NODE_OWN)
-			call_list_add(call, owned_json(&use->nodes[i]));
+	for (size_t first = 0, end = 0; end <= use->count; end++) {
+		if (end < use->count && use->nodes[end].class != NODE_OWN)
+			continue;
+		call_list_add_items(call, first, end, owned_json);
+		first = end + 1;
+	}
 	json_t *tail = json_object(), *roots = json_array();
 	for (size_t i = 0; i < call->keyspaces->count; i++)
 		os_json_append(roots, os_json_text(call->keyspaces->all[i].root.path));

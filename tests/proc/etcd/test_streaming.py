@@ -204,6 +204,26 @@ def long_listings_of_consul(t):
         begin(server, server.consul, "GET", "/v1/kv/k?recurse").getresponse()  # unread at the stop
 
 
+def long_lists_of_leases(t):
+    """As JSON, the sessions and the keys are each longer than a reply may be in memory."""
+    with serving(t, {"httpMaxBufferBytes": "1m", "httpMaxBodyBytes": "512k"}) as server:
+        ids = [server.consul.session(Node="ab"[i % 2]) for i in range(4000)]
+        for path, expected in ("list", ids), ("node/B", ids[1::2]), ("node/c", []):
+            sessions = server.consul.must("GET", "session/" + path)
+            t.ok(sorted(one["ID"] for one in sessions) == sorted(expected), path)
+
+        c, lease = connect(server), "/etcdserverpb.Lease/Lease"
+        ids, keys = list(range(1, 4000)), [b"%01000d" % i for i in range(700)]
+        t.eq({c.call(lease + "Grant", [(1, 3600), (2, one)]).status for one in ids} |
+             {c.call(PUT, [(1, key), (3, 1)]).status for key in keys}, {OK}, "leases and keys")
+        t.ok(sorted(decode(one)[1][0] for one in c.call(lease + "Leases").messages[0][2]) == ids, "all leases")
+        t.ok(c.call(lease + "TimeToLive", [(1, 1), (2, 1)]).messages[0][5] == keys, "all keys")
+        leases, first = (server.gateway.request("POST", "/v3/lease/" + name, body='{"ID": 1, "keys": true}').json
+                         for name in ("leases", "timetolive"))
+        t.ok(sorted(int(one["ID"]) for one in leases["leases"]) == ids, "all leases from the gateway")
+        t.ok(list(map(base64.b64decode, first["keys"])) == keys, "all keys from the gateway")
+
+
 def the_end_of_a_long_reply(t):
     def ask(server, version):
         sock = server.consul.socket(receive_buffer=1 << 16)
@@ -345,7 +365,8 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     for case in (long_ranges_of_etcd, long_listings_of_consul, the_end_of_a_long_reply, a_separator_above_many_keys,
                  many_watchers_of_a_large_value, readers_that_keep_old_values_alive, many_watch_streams,
-                 watchers_whose_sends_are_shared, idle_tls_connections, streamed_ranges, a_chunk_for_each_reply):
+                 watchers_whose_sends_are_shared, idle_tls_connections, streamed_ranges, a_chunk_for_each_reply,
+                 long_lists_of_leases):
         t.run(case.__name__.replace("_", " "), case)
     t.finish()
 
