@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Random writes to a large tree on a model of a cloud volume, and three members with slow disks and links.
 
-The volume is a loop device whose writes a cgroup limits, so this needs root. A run takes about ten minutes.
+The volume is a loop device whose writes a cgroup limits, so this needs root. A run takes about twenty minutes.
 """
 
 import argparse
@@ -10,6 +10,7 @@ import pathlib
 import sys
 import time
 from functools import partial
+from typing import NamedTuple
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
@@ -29,7 +30,13 @@ AGEING = ("--root", "/ageing", "--nodes", 1, "--connections", 1, "--in-flight", 
           "--count", 1600)
 
 
-def on_volume(options: argparse.Namespace, kind: str) -> Round:
+class Tree(NamedTuple):
+    nodes: int
+    value_bytes: int
+    busy_rate: int
+
+
+def on_volume(options: argparse.Namespace, size: Tree, kind: str) -> Round:
     """All loads on one server, while the other does not run. The limits apply once it has its tree."""
     def write(seconds: float, *load: object) -> Round:
         figures.settle([server], 30, 2)
@@ -44,12 +51,12 @@ def on_volume(options: argparse.Namespace, kind: str) -> Round:
         command = server.command
         server.command = lambda: volume.prefix + command()
         group = Group(kind, [server.start()], None, None, options.pando)
-        tree = ("--nodes", options.nodes, "--size", 64, "--values", "random")
+        tree = ("--nodes", size.nodes, "--size", size.value_bytes, "--values", "random")
         if not server.real:
             group.bench("set", *AGEING)
-        group.bench("set", *tree, "--keep", "--count", options.nodes // 10)
+        group.bench("set", *tree, "--keep", "--count", size.nodes // 10)
         light = write(5 * options.seconds, "--rate", 500)
-        busy = write(options.seconds, "--rate", 5000)
+        busy = write(options.seconds, "--rate", size.busy_rate)
         full = write(options.seconds * 2 / 3, "--in-flight", 1)
         server.kill9()
         begun = time.monotonic()
@@ -58,17 +65,18 @@ def on_volume(options: argparse.Namespace, kind: str) -> Round:
         return {"light": light, "busy": busy, "full": {**full, "restart_s": time.monotonic() - begun}}
 
 
-def on_volumes(run: figures.Run, options: argparse.Namespace) -> list[list[str]]:
-    turns = run.alternate("a volume", partial(on_volume, options), {kind: kind for kind in CLASSES}, rounds=1)
+def table(run: figures.Run, options: argparse.Namespace, size: Tree) -> list[str]:
+    title = f"{size.nodes:,} nodes of {size.value_bytes:,} B"
+    turns = run.alternate(title, partial(on_volume, options, size), {kind: kind for kind in CLASSES}, rounds=1)
     light, busy, full = ([[one[load] for one in rounds] for rounds in turns] for load in ("light", "busy", "full"))
-    return [figures.row(name, unit, *figures.values(sides, key)) for name, unit, sides, key in (
+    body = [figures.row(name, unit, *figures.values(sides, key)) for name, unit, sides, key in (
         ("500 writes/s: p99 latency", "ms", light, "p99"),
         ("500 writes/s: p99.9 latency", "ms", light, "p99.9"),
         ("500 writes/s: written to the volume", "MB/s", light, "mb_per_s"),
-        ("5,000 writes/s: median latency", "ms", busy, "p50"),
-        ("5,000 writes/s: p99 latency", "ms", busy, "p99"),
+        (f"{size.busy_rate:,} writes/s: p99 latency", "ms", busy, "p99"),
         ("Writes, 64 clients", "/s", full, "per_second"),
         ("A restart after `kill -9` under that load", "s", full, "restart_s"))]
+    return figures.markdown([title, "pando", compare_report.zookeeper(), "vs. ZooKeeper"], body)
 
 
 def apart(run: figures.Run, options: argparse.Namespace, kind: str) -> Round:
@@ -89,15 +97,16 @@ def apart(run: figures.Run, options: argparse.Namespace, kind: str) -> Round:
 
 def main() -> None:
     parser = figures.parser(__doc__, rounds=None, seconds=30)
-    parser.add_argument("--nodes", type=int, default=1000000, help="default: %(default)s")
+    parser.add_argument("--nodes", type=int, default=1000000, help="of 64 B (default: %(default)s)")
     options = parser.parse_args()
     run = figures.Run(options)
     options.pando = run.built("tools/pando")
     compare_kinds.use_default_java()
-    body = on_volumes(run, options)
     sides = run.alternate("three members", partial(apart, run, options), {kind: kind for kind in CLASSES}, rounds=1)
-    body.append(figures.row("Three members, 500 writes/s: median latency", "ms", *figures.values(sides, "p50")))
-    run.finish(figures.markdown(["", "pando", compare_report.zookeeper(), "vs. ZooKeeper"], body))
+    members = figures.row("Three members, 500 writes/s: median latency", "ms", *figures.values(sides, "p50"))
+    run.finish([*table(run, options, Tree(options.nodes, 64, 5000)),
+                *table(run, options, Tree(options.nodes * 2 // 5, 1000, 2000)),
+                *figures.markdown(["", "pando", compare_report.zookeeper(), "vs. ZooKeeper"], [members])])
 
 
 if __name__ == "__main__":
