@@ -1,3 +1,23 @@
+# A test's suites decide when it runs. By default it runs in tools/test --full, and again in tools/sanitize address.
+# CI runs the unit tests under ASan, but of those with real servers only the suite asan.
+#
+#   quick      cheap, and reaches what no other quick test does: also in plain tools/test
+#   slow       costs too much CPU time for every change: CI leaves it to the release
+#   long       takes many minutes: only for a release, and in tools/test --long
+#   soak       long, and only repeats another: only in tools/test --long
+#   packages   long, and tests the files that ship: in every run for a release
+#   trials     kills and partitions servers: under ASan for a release
+#   interop    needs Java, Go, Chromium, a KDC, Prometheus or etcd: only in tools/test --interop
+#   asan       starts servers: also under ASan in CI
+#   alone      in tests/proc, and needs the whole machine: no other test of servers runs beside it
+#   big        slow under ASan, or runs no code that others do not: under ASan only with tools/sanitize address --all
+#   store      goes through a disk's crash points and corruptions: as big
+#   threads    exercises all threads: also in tools/sanitize thread; .ci/run names those that it runs
+#   tsan       the same, but too slow for ASan: under TSan instead
+#   ci         compiles the source again, or needs the linters: only in .ci/run, or with slow for a release
+#   jars       uses ZooKeeper's or Curator's jars: again in tools/test --apps, with newer jars
+#   hosts      needs hosts of its own: only for a release, and in tools/test --hosts
+#   apps       needs a program from conda-forge: only for a release, and in tools/test --apps
 fs = import('fs')
 
 # ZooKeeper's C client has no pkg-config file. meson would remember a failed search even after tools/test has installed

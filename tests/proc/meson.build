@@ -29,7 +29,7 @@ audit_args = bad_disk + (with_sasl ? ['--sasl'] : [])
 full_disk_args = with_etcd ? [] : ['--no-etcd']
 an_hour = ['--rounds', '5', '--seconds', '3600']
 
-# Name: script, its suites (docs/internals/testing.md), its arguments, and the number of its parts.
+# Name: script, its suites (tests/meson.build), its arguments, and the number of its parts.
 proc_tests = {
   'behaviour': ['zookeeper/test_behaviour.py', ['quick', 'asan']],
   'children-pages': ['zookeeper/test_children_pages.py', ['threads']],

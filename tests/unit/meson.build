@@ -4,7 +4,7 @@ command_text = declare_dependency(sources: files('../../tools/pando/cli/text.c')
 run_module = declare_dependency(link_with: run_lib, dependencies: run_deps)
 plan_search = declare_dependency(sources: files('plan/search.c'), dependencies: plan_dep)
 
-# A file of tests (unit.h): what it links, its suites (docs/internals/testing.md), and the number of its parts.
+# A file of tests (unit.h): what it links, its suites (tests/meson.build), and the number of its parts.
 unit_tests = {
   'base/test_access_rules': [[state_dep]],
   'base/test_cipher': [[api_dep]],

@@ -1,8 +1,8 @@
 /* What a port needs to ask a shard about a keyspace (docs/internals/keyspaces.md, schema/keys.def).
  *
  * A client is one connection to the port, or one HTTP request. It has a login for each credential
- * that it uses. A login's requests are pipelined on five internal connections, so that none waits
- * for what it does not need: linearizable reads, stale reads, writes, renewals, and reads of the
+ * that it uses. A login's requests are pipelined on six internal connections, so that none waits
+ * for what it does not need: linearizable reads, stale reads, writes, renewals, and reads of leases and of the
  * archive. They are opened when they are needed, and again after they are lost. A watcher is one
  * more, with its watches. The shard counts all of them as one client.
  *
