@@ -27,6 +27,10 @@ words[-1] = words[-1].replace("sudo", "exec", 1)
 status = subprocess.call(words, start_new_session=True)
 sys.exit(status if status >= 0 else 255)
 """
+LATE_PANDO = """#!/bin/sh
+"$(PATH=${PATH#*:} command -v pando)" "$@" || exit
+while [ "$1" = setup-look ] && pgrep -P $PPID | grep -qvx $$; do sleep 0.01; done
+"""
 OLD_BASH = """#!/bin/bash
 wait() { [ "$1" != -n ] && builtin wait "$@"; }
 export -f wait
@@ -89,6 +93,14 @@ def a_host_has_an_old_bash(t, d):
     expect(t, d.shell("prod/bootstrap"), 0, "The ensemble serves")
 
 
+def a_command_leaves_the_last_bytes_unread(t, d):
+    """The relay's cat then fails to write them. Here it always does, and before the command has ended."""
+    program(d.machines / "late/pando", LATE_PANDO)
+    program(d.machines / "late/cat", '#!/bin/sh\n/bin/cat "$@" && [ ! -S /dev/stdout ]\n')
+    d.install(1, "")
+    expect(t, d.shell('PATH="$PWD/machines/late:$PATH" ./prod/bootstrap'), 0, "The ensemble serves")
+
+
 def the_directory_is_a_copy_or_read_only(t, d):
     d.run(f"pando setup prod {d[1].host} gone; sed -i /^server.2=/d prod/ensemble.conf prod/.members.applied")
     d.run("pando setup prod")
@@ -132,7 +144,8 @@ def main():
         pandotest.lacks_privilege(ensemble.uncuttable)
     for case, count in ((ctrl_c_ends_the_run, 2), (dry_runs_foresee_refusals, 3), (a_login_script_prints_something, 1),
                         (a_host_has_an_old_bash, 1), (the_directory_is_a_copy_or_read_only, 1),
-                        (an_adopted_host_loses_its_disk, 3), (a_new_host_is_a_clone, 2)):
+                        (an_adopted_host_loses_its_disk, 3), (a_new_host_is_a_clone, 2),
+                        (a_command_leaves_the_last_bytes_unread, 1)):
         t.run(case.__name__.replace("_", " "), on_hosts, case, count)
     t.finish()
 

@@ -49,8 +49,8 @@ expect_name() {
 # shellcheck disable=SC2016 # the host expands it
 CONNECT='for address; do exec 3<>"/dev/tcp/$address/$0" || continue; echo '$OUTPUT_MARK'; cat <&0 >&3 & '\
 'up=$! ; { trap "kill $up \$(jobs -p)" EXIT; cat <&3 & wait; } & wait $up; kill $! ; exit 0; done; exit 1'
-# Passes on what follows the mark, and fails if there is none.
-AFTER_MARK="{ while read -r line; do case \$line in *$OUTPUT_MARK) exec cat ;; esac; done; exit 1; }"
+# Passes on what follows the mark, and fails only if there is none: a command may close before the server's last bytes.
+AFTER_MARK="{ while read -r line; do case \$line in *$OUTPUT_MARK) cat; exit 0 ;; esac; done; exit 1; }"
 
 # via HOST COMMAND...: runs the command here, with that host's client port as PANDO_SERVERS, reached through ssh.
 via() (
