@@ -69,7 +69,8 @@ class AttachedEnsemble(Shell):
         self.rounds += 1
         self.apps = self.enter_context(attached.Applications(attached.Target(
             addresses(names, 2181), addresses(names, 2379) if etcd else None, ca=home(self.admin) / "ca.crt",
-            login="shop:" + self.must("cat shop.password"), root=f"/shop/{self.rounds}", prefix=AT_ADMIN)))
+            login="shop:" + self.must("cat shop.password"), root=f"/shop/{self.rounds}", prefix=AT_ADMIN,
+            long_outages=True)))
 
     def pids(self):
         return [host.show("MainPID") for host in self.members]
