@@ -411,8 +411,8 @@ static void create_watch(
 	}
 
 	/* "From now on" must not begin before a write that another member has acknowledged. Half-duplex requests
-	 * have all arrived before the first barrier. They go one at a time, so that a malformed one ends the stream only
-	 * after the replies to the others. */
+	 * have all arrived before the first barrier. They go one at a time, so that a malformed one ends the stream
+	 * only after the replies to the others. */
 	struct watch_stream *stream = stream_of(call);
 	bool is_half_duplex = call->transport->is_half_duplex;
 	bool needs_barrier = start == 0 && !(is_half_duplex && stream->has_passed_barrier);
