@@ -270,12 +270,16 @@ class Election(Application):
             return f"the leader's token is {token}, but writes with {others} pass the fence"
         return len(new) < writes and "the leader makes no fenced write"
 
+    def is_excused(self, run):
+        """Whether no server could have prevented its exit."""
+        return False
+
     def check(self, demand):
         """Waits for one leader that does its work, and one standby. Fails at once if the leader has changed."""
         def find_fault():
             contenders = self.contenders()
             token = contenders[0][0] if contenders else None
-            exits = sum(run.ended for host in self.hosts for run in host.runs)
+            exits = sum(run.ended and not self.is_excused(run) for host in self.hosts for run in host.runs)
             if self.steady and not demand.sessions_end:
                 assert exits == self.exits, "it has exited"
                 assert token == self.token, f"the leader has changed from token {self.token} to {token}"
@@ -364,6 +368,12 @@ class EtcdLock(Election):
 
     def tokens(self, host):
         return [self.revisions.get(self.path + key, 0) for run in host.runs for key in run.said(self.path)]
+
+    def is_excused(self, run):
+        """A waiter that has to log in gives up within a minute without a quorum, on etcd too."""
+        run.output.thread.join(PATIENCE)
+        timeouts = {"etcdserver: request timed out", "context deadline exceeded"}
+        return self.target.long_outages and not run.said(self.path) and not timeouts.isdisjoint(run.said("Error: "))
 
     def contenders(self):
         reply = _etcdctl(self.target, "get", "--prefix", "--sort-by", "CREATE", self.path + "/")
