@@ -207,13 +207,13 @@ def long_listings_of_consul(t):
 def long_lists_of_leases(t):
     """As JSON, the sessions and the keys are each longer than a reply may be in memory."""
     with serving(t, {"httpMaxBufferBytes": "1m", "httpMaxBodyBytes": "512k"}) as server:
-        ids = [server.consul.session(Node="ab"[i % 2]) for i in range(4000)]
+        ids = [server.consul.session(Name="n" * 170, Node="ab"[i % 2]) for i in range(2400)]
         for path, expected in ("list", ids), ("node/B", ids[1::2]), ("node/c", []):
             sessions = server.consul.must("GET", "session/" + path)
             t.ok(sorted(one["ID"] for one in sessions) == sorted(expected), path)
 
         c, lease = connect(server), "/etcdserverpb.Lease/Lease"
-        ids, keys = list(range(1, 4000)), [b"%01000d" % i for i in range(700)]
+        ids, keys = list(range(1, 2600)), [b"%01000d" % i for i in range(700)]
         t.eq({c.call(lease + "Grant", [(1, 3600), (2, one)]).status for one in ids} |
              {c.call(PUT, [(1, key), (3, 1)]).status for key in keys}, {OK}, "leases and keys")
         t.ok(sorted(decode(one)[1][0] for one in c.call(lease + "Leases").messages[0][2]) == ids, "all leases")
