@@ -116,6 +116,7 @@ class Host:
 
     def __init__(self, name, root):
         self.name, self.root, self.process, self.pid, self.typed = name, root, None, None, None
+        self.may_lack_memory = False  # for a test that makes the server abort so
         self.cgroup = pathlib.Path("/sys/fs/cgroup", f"pando-test-{uuid.uuid4().hex}")
         hosts = [f"{'127.0.1.1' if other == name else address(other)} {other}.example.net {other}\n" for other in NAMES]
         (root / "etc/hosts").write_text("127.0.0.1 localhost\n" + "".join(hosts))
@@ -139,8 +140,10 @@ class Host:
     def _report_crashes(self):
         """systemd restarts the server, so nothing else would show them."""
         log = self.run("journalctl -q -b -o cat -u pandod")[1] if self.pid else ""
-        signals = re.findall(r"Main process exited, code=(?:killed|dumped), status=(\d+)", log)
-        exits.supervised(f"pandod on {self.name}", [128 + int(number) for number in signals], log)
+        for run in log.split("Starting pandod.service"):
+            signals = re.findall(r"Main process exited, code=(?:killed|dumped), status=(\d+)", run)
+            if not (self.may_lack_memory and "out of memory" in run):
+                exits.supervised(f"pandod on {self.name}", [128 + int(number) for number in signals], run)
 
     def __exit__(self, *_):
         self._report_crashes()

@@ -121,6 +121,7 @@ def the_memory_budget_is_used_up(t, s):
     s.works_thrice(cause, lambda: shrink_tree(t, s))
     cause()
     s.waits_for_all(lambda: s.change(page["memoryBudgetBytes"] + "=1G"))
+    host.may_lack_memory = True
     edit_unit(host, "LimitDATA=24M")
     host.run("systemctl restart pandod")
     s.finds("members: .*refused", "check that the server runs")
