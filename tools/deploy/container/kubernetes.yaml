@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "e7f5b1298cdac926"
+    pando/template: "bb1070750955d068"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.9.0"
+          image: "pando:0.9.0-dev"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
