@@ -258,6 +258,7 @@ class MonitoredEnsemble(Shell):
         if quorum:
             self.until("pando status", "leader", "follower", status=DEGRADED)
         else:
+            self.apps.expect_no_quorum()
             self.until(f"pando -s {name_of(self.members[1])} status", status=NO_SERVER)
         yield
         if quorum:

@@ -49,6 +49,7 @@ def no_quorum(t, s):
     page = Procedure("No quorum")
     first, survivor, third = s.members
     path = s.must(f"pando -s {name_of(survivor)} create -s /shop/setting kept")
+    s.apps.expect_no_quorum()
     systemctl("stop", first, third)
     s.until(page["pando status"], status=NO_SERVER)
     s.logs(survivor, page.message("not serving"))

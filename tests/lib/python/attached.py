@@ -363,6 +363,8 @@ class EtcdLock(Election):
     def __init__(self, target):
         # The revision that created each key which has been in the queue.
         self.path, self.revisions = target.root + "/lock", {}
+        # Whether the quorum was lost since the last check, and the waiters that have given up at such times.
+        self.has_lacked_quorum, self.excused = False, []
         words = target.etcdctl("lock", "--ttl", target.timeout_s, self.path)
         super().__init__("etcdctl lock", target, [(words, None)] * 2)
 
@@ -373,7 +375,13 @@ class EtcdLock(Election):
         """A waiter that has to log in gives up within a minute without a quorum, on etcd too."""
         run.output.thread.join(PATIENCE)
         timeouts = {"etcdserver: request timed out", "context deadline exceeded"}
-        return self.target.long_outages and not run.said(self.path) and not timeouts.isdisjoint(run.said("Error: "))
+        if self.has_lacked_quorum and not run.said(self.path) and not timeouts.isdisjoint(run.said("Error: ")):
+            self.excused.append(run)
+        return run in self.excused
+
+    def check(self, demand):
+        super().check(demand)
+        self.has_lacked_quorum = False
 
     def contenders(self):
         reply = _etcdctl(self.target, "get", "--prefix", "--sort-by", "CREATE", self.path + "/")
@@ -460,6 +468,11 @@ class Applications(contextlib.ExitStack):
         self.writer.programs[0].tell("tolerate")
         for name in LEADERS.values():
             self.elections[name].steady = False
+
+    def expect_no_quorum(self):
+        """Until the next check, etcdctl's waiter may give up."""
+        if self.target.etcd:
+            self.elections["etcdctl lock"].has_lacked_quorum = True
 
     def hand_out_credentials(self):
         """Gives the hosts the target's present login and certificate. Of the guide's programs, none is restarted."""
