@@ -1,10 +1,20 @@
 /* The commands that list connections, sessions and watches. */
 #include "daemon/admin/admin_commands_int.h"
 
+#include <stdlib.h>
+
 #include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PATHS_A_SESSION 100u /* in a page of several sessions */
+
+/* Adds a member whose items follow as records. `empty` is a new array or object. */
+static struct layout_list *add_list(const struct command_input *in, json_t *object, const char *key,
+	json_t *empty, layout_item_fn *item)
+{
+	os_json_set(object, key, empty);
+	return layout_list(in->layout, empty, item);
+}
 
 static void put_connection(void *lines, const struct srv_conn_info *info)
 {
@@ -16,8 +26,10 @@ void part_connections(struct srv *shard, struct rt_buf *lines)
 	srv_each_conn(shard, run_wall_ms(), put_connection, lines);
 }
 
-static json_t *connection_json(const struct srv_conn_info *c, bool brief)
+static json_t *connection_json(struct rt_slice record, bool brief)
 {
+	struct srv_conn_info info;
+	const struct srv_conn_info *c = memcpy(&info, record.p, sizeof info);
 	json_t *object = json_object();
 	os_json_set(object, "remote_socket_address", json_string(c->peer.name));
 	set_number(object, "interest_ops", c->session_id != 0);
@@ -45,27 +57,30 @@ static json_t *connection_json(const struct srv_conn_info *c, bool brief)
 	return object;
 }
 
-static void list_connections(const struct admin_report *r, bool brief, json_t *reply)
+static json_t *full_connection(struct rt_slice record) { return connection_json(record, false); }
+static json_t *brief_connection(struct rt_slice record) { return connection_json(record, true); }
+
+static void list_connections(const struct command_input *in, layout_item_fn *item, json_t *reply)
 {
-	json_t *plain = json_array(), *secure = json_array();
+	const struct admin_report *r = in->report;
+	struct layout_list *plain = add_list(in, reply, "connections", json_array(), item);
+	struct layout_list *secure = add_list(in, reply, "secure_connections", json_array(), item);
 	for (uint32_t i = 0; i < r->shard_count; i++) {
 		const struct srv_conn_info *all = (const void *)r->lines[i].p;
 		for (size_t n = 0; n < r->lines[i].len / sizeof *all; n++)
-			os_json_append(all[n].peer.secure ? secure : plain,
-				connection_json(&all[n], brief));
+			layout_add(all[n].peer.secure ? secure : plain,
+				rt_slice_of(&all[n], sizeof *all));
 	}
-	os_json_set(reply, "connections", plain);
-	os_json_set(reply, "secure_connections", secure);
 }
 
 void fill_connections(const struct command_input *in, json_t *reply)
 {
-	list_connections(in->report, false, reply);
+	list_connections(in, full_connection, reply);
 }
 
 void fill_brief_connections(const struct command_input *in, json_t *reply)
 {
-	list_connections(in->report, true, reply);
+	list_connections(in, brief_connection, reply);
 }
 
 /* A session is captured as its state_session_info, followed by its account and `listed` paths. */
@@ -80,21 +95,13 @@ struct capture {
 	uint32_t sessions_left, paths_max, paths_left;
 };
 
-static void put_slice(struct rt_buf *out, struct rt_slice text)
-{
-	uint8_t length[4];
-	rt_store32(length, text.len);
-	rt_buf_put(out, length, sizeof length);
-	rt_buf_slice(out, text);
-}
-
 static void capture_path(void *arg, struct rt_slice path)
 {
 	struct capture *capture = arg;
 	if (capture->paths_left == 0)
 		return;
 	capture->paths_left--;
-	put_slice(capture->out, path);
+	put_counted(capture->out, path);
 }
 
 static bool capture_session(void *arg, const struct state_session_info *info)
@@ -105,7 +112,7 @@ static bool capture_session(void *arg, const struct state_session_info *info)
 	rt_buf_put(capture->out, &session, sizeof session);
 	/* Unless roles are enforced, anybody may ask, and must not learn the names of accounts. */
 	bool is_monitor = policy_mode(state_policy(capture->state)) == POLICY_ENFORCE;
-	put_slice(capture->out, is_monitor ? info->account : rt_slice_str(""));
+	put_counted(capture->out, is_monitor ? info->account : rt_slice_str(""));
 	capture->paths_left = session.listed;
 	state_each_own(capture->state, info->id, capture_path, capture);
 	return --capture->sessions_left > 0 && !capture->out->overflow;
@@ -125,104 +132,150 @@ void capture_sessions(const struct state *state, struct command_page page, struc
 			page.limit == 1 ? UINT32_MAX : PATHS_A_SESSION, 0 });
 }
 
-/* The paths of the next session, which goes to *ret; NULL at the end. */
-static json_t *next_session(struct rt_reader *captured, struct state_session_info *ret)
+struct listed_session {
+	struct state_session_info info;
+	struct rt_reader paths;
+	struct rt_slice record; /* all that was captured of it */
+};
+
+/* False at the end. */
+static bool next_session(struct rt_reader *captured, struct listed_session *ret)
 {
 	struct captured_session session;
+	const uint8_t *start = captured->p;
 	if (rt_left(captured) == 0)
-		return NULL;
-	memcpy(&session, captured->p, sizeof session);
-	captured->p += sizeof session;
-	*ret = session.info;
-	ret->account = rt_get_slice(captured);
-	json_t *paths = json_array();
+		return false;
+	rt_get_bytes(captured, (uint8_t *)&session, sizeof session);
+	ret->info = session.info;
+	ret->info.account = rt_get_slice(captured);
+
+	const uint8_t *paths = captured->p;
 	for (uint32_t i = 0; i < session.listed; i++)
-		os_json_append(paths, os_json_text(rt_get_slice(captured)));
-	return paths;
+		(void)rt_get_slice(captured);
+	ret->paths = rt_reader_of(paths, (size_t)(captured->p - paths));
+	ret->record = rt_slice_of(start, (size_t)(captured->p - start));
+	return true;
 }
 
-/* The array under a key, which is added if it is new. Releases the key. */
-static json_t *array_at(json_t *object, json_t *key)
-{
-	/* a watch may be set on any bytes, and jansson's keys end at a NUL */
-	json_t *array = json_object_get(object, json_string_value(key));
-	if (array == NULL) {
-		array = json_array();
-		os_json_set(object, json_string_value(key), array);
-	}
-	json_decref(key);
-	return array;
-}
-
-static json_t *decimal_id(int64_t id) { return command_text("%lld", (long long)id); }
 static json_t *hex_id(int64_t id) { return command_text("0x%llx", (unsigned long long)id); }
+
+static json_t *id_item(struct rt_slice record)
+{
+	int64_t id;
+	memcpy(&id, record.p, sizeof id);
+	return json_integer(id);
+}
+
+static void add_under_number(struct layout_list *list, int64_t number, struct rt_slice record)
+{
+	char key[24];
+	snprintf(key, sizeof key, "%lld", (long long)number);
+	layout_add_under(list, rt_slice_str(key), record);
+}
+
+struct expiry {
+	int64_t ms, session_id;
+};
+
+static int by_expiry(const void *a, const void *b)
+{
+	const struct expiry *x = a, *y = b;
+	if (x->ms != y->ms)
+		return x->ms < y->ms ? -1 : 1;
+	return (x->session_id > y->session_id) - (x->session_id < y->session_id);
+}
 
 /* A session's deadline moves with every packet and is not replicated, so each is listed under the
  * latest time at which it would expire if its client fell silent now. */
 void fill_dump(const struct command_input *in, json_t *reply)
 {
-	json_t *by_expiry = json_object(), *by_session = json_object(), *paths;
+	struct layout_list *ids =
+		add_list(in, reply, "expiry_time_to_session_ids", json_object(), id_item);
+	struct layout_list *paths =
+		add_list(in, reply, "session_id_to_ephemeral_paths", json_object(), os_json_text);
 	struct rt_reader captured = rt_reader_of(in->captured.p, in->captured.len);
-	for (struct state_session_info s; (paths = next_session(&captured, &s)) != NULL;) {
-		os_json_append(array_at(by_expiry, decimal_id(in->report->now_ms + s.timeout_ms)),
-			json_integer(s.id));
-		json_t *key = decimal_id(s.id);
-		if (s.ephemerals > 0)
-			os_json_set(by_session, json_string_value(key), paths);
-		else
-			json_decref(paths);
-		json_decref(key);
+	struct expiry *all = NULL;
+	size_t count = 0, cap = 0;
+	for (struct listed_session s; next_session(&captured, &s);) {
+		RT_MAKE_ROOM(all, count, cap, 64);
+		all[count++] = (struct expiry){ in->report->now_ms + s.info.timeout_ms, s.info.id };
+		while (rt_left(&s.paths) > 0)
+			add_under_number(paths, s.info.id, rt_get_slice(&s.paths));
 	}
-	os_json_set(reply, "expiry_time_to_session_ids", by_expiry);
-	os_json_set(reply, "session_id_to_ephemeral_paths", by_session);
+
+	if (count > 0)
+		qsort(all, count, sizeof *all, by_expiry);
+	for (size_t i = 0; i < count; i++)
+		add_under_number(ids, all[i].ms, rt_slice_of(&all[i].session_id, sizeof(int64_t)));
+	rt_free(all);
 }
 
-/* Ids are text, because JavaScript's numbers cannot hold them. */
+/* Takes over the paths. Ids are text, because JavaScript's numbers cannot hold them. */
+static json_t *session_json(const struct state_session_info *s, json_t *paths)
+{
+	return json_pack("{sosisIsoso*so*so*}", "id", hex_id(s->id), "timeout_ms", s->timeout_ms,
+		"ephemeral_count", (json_int_t)s->ephemerals, "ephemerals", paths, "terminated",
+		s->terminated ? json_true() : NULL, "internal", s->is_carrier ? json_true() : NULL,
+		"account", s->account.len > 0 ? os_json_text(s->account) : NULL);
+}
+
+static json_t *session_item(struct rt_slice record)
+{
+	struct rt_reader captured = rt_reader_of(record.p, record.len);
+	struct listed_session s;
+	bool is_whole = next_session(&captured, &s) && rt_left(&captured) == 0;
+	ASSERT(is_whole);
+	json_t *paths = json_array();
+	while (rt_left(&s.paths) > 0)
+		os_json_append(paths, os_json_text(rt_get_slice(&s.paths)));
+	return session_json(&s.info, paths);
+}
+
+/* On a page of one session, it is the list of paths that can be long. */
 void fill_sessions(const struct command_input *in, json_t *reply)
 {
-	json_t *sessions = json_array(), *next = json_null(), *paths;
 	struct rt_reader captured = rt_reader_of(in->captured.p, in->captured.len);
-	for (struct state_session_info s; (paths = next_session(&captured, &s)) != NULL;) {
-		if (json_array_size(sessions) == in->page.limit) {
-			next = hex_id(s.id);
-			json_decref(paths);
-			break;
-		}
-		os_json_append(
-			sessions, json_pack("{sosisIsoso*so*so*}", "id", hex_id(s.id), "timeout_ms",
-					  s.timeout_ms, "ephemeral_count", (json_int_t)s.ephemerals,
-					  "ephemerals", paths, "terminated",
-					  s.terminated ? json_true() : NULL, "internal",
-					  s.is_carrier ? json_true() : NULL, "account",
-					  s.account.len > 0 ? os_json_text(s.account) : NULL));
+	struct listed_session s;
+	json_t *sessions = json_array();
+	if (in->page.limit > 1) {
+		struct layout_list *list = layout_list(in->layout, sessions, session_item);
+		for (uint32_t i = 0; i < in->page.limit && next_session(&captured, &s); i++)
+			layout_add(list, s.record);
+	} else if (next_session(&captured, &s)) {
+		json_t *paths = json_array();
+		struct layout_list *list = layout_list(in->layout, paths, os_json_text);
+		while (rt_left(&s.paths) > 0)
+			layout_add(list, rt_get_slice(&s.paths));
+		os_json_append(sessions, session_json(&s.info, paths));
 	}
+
 	set_number(reply, "total", admin_tree_of(in->report).counts.sessions);
 	os_json_set(reply, "sessions", sessions);
-	os_json_set(reply, "next", next);
-}
-
-static json_t *watches_json(const struct admin_report *r, bool by_path)
-{
-	struct watch_line *all;
-	size_t count = words_watches(r, by_path, &all);
-	json_t *map = json_object();
-	for (size_t i = 0; i < count; i++) {
-		json_t *path = os_json_text(all[i].path);
-		if (by_path)
-			os_json_append(array_at(map, path), json_integer(all[i].session_id));
-		else
-			os_json_append(array_at(map, decimal_id(all[i].session_id)), path);
-	}
-	rt_free(all);
-	return map;
+	os_json_set(reply, "next", next_session(&captured, &s) ? hex_id(s.info.id) : json_null());
 }
 
 void fill_watches(const struct command_input *in, json_t *reply)
 {
-	os_json_set(reply, "session_id_to_watched_paths", watches_json(in->report, false));
+	struct layout_list *list =
+		add_list(in, reply, "session_id_to_watched_paths", json_object(), os_json_text);
+	struct watch_line *all;
+	size_t count = words_watches(in->report, false, &all);
+	for (size_t i = 0; i < count; i++)
+		add_under_number(list, all[i].session_id, all[i].path);
+	rt_free(all);
 }
 
 void fill_watches_by_path(const struct command_input *in, json_t *reply)
 {
-	os_json_set(reply, "path_to_session_ids", watches_json(in->report, true));
+	struct layout_list *list =
+		add_list(in, reply, "path_to_session_ids", json_object(), id_item);
+	struct watch_line *all;
+	size_t count = words_watches(in->report, true, &all);
+	for (size_t i = 0; i < count; i++) {
+		/* A watch may be set on any bytes, and some parsers refuse a NUL in a key. */
+		const char *path = (const char *)all[i].path.p;
+		layout_add_under(list, rt_slice_of(path, strnlen(path, all[i].path.len)),
+			rt_slice_of(&all[i].session_id, sizeof(int64_t)));
+	}
+	rt_free(all);
 }

@@ -6,6 +6,7 @@
 #define PANDO_ADMIN_COMMANDS_H
 
 #include "daemon/admin/admin.h"
+#include "daemon/admin/admin_layout.h"
 
 /* The page of `sessions` that was asked for. */
 struct command_page {
@@ -20,6 +21,7 @@ struct command_input {
 	const struct admin_report *report; /* without `state`; with no shards, lists are left out */
 	struct rt_slice captured;
 	struct command_page page;
+	struct layout *layout; /* gets the long lists, for which the reply has placeholders */
 };
 
 struct command {
@@ -48,8 +50,5 @@ json_t *command_error(const char *name, const char *error);
 
 /* ZooKeeper's reply to a name that is no command. A new reference. */
 json_t *command_unknown(const char *name);
-
-/* Appends a reply in ZooKeeper's layout, and releases it. If it does not fit, out->overflow is set. */
-void command_print(json_t *reply, struct rt_buf *out);
 
 #endif

@@ -14,6 +14,15 @@ static inline void set_number(json_t *object, const char *key, uint64_t number)
 	os_json_set(object, key, json_integer((json_int_t)number));
 }
 
+/* Appends the bytes so that rt_get_slice can read them. */
+static inline void put_counted(struct rt_buf *out, struct rt_slice text)
+{
+	uint8_t length[4];
+	rt_store32(length, text.len);
+	rt_buf_put(out, length, sizeof length);
+	rt_buf_slice(out, text);
+}
+
 /* Each is the `part`, `capture` or `fill` of the commands that its name says. */
 void part_connections(struct srv *shard, struct rt_buf *lines);
 void capture_dump(const struct state *state, struct command_page page, struct rt_buf *out);

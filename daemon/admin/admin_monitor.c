@@ -6,6 +6,7 @@
 
 #include "daemon/admin/admin_commands.h"
 #include "daemon/admin/admin_health.h"
+#include "daemon/admin/admin_stream.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_json.h"
 #include "daemon/os/os_say.h"
@@ -15,8 +16,9 @@
 
 #define PAUSE_FACTOR 3
 #define PAUSE_MAX_US 2000000
-#define LIST_SHARE 8 /* of httpMaxBufferBytes for a copied list, which grows as JSON */
+#define LIST_SHARE 8 /* of httpMaxBufferBytes for what each thread copies of a list */
 #define TEXT_BYTES 65536
+#define JSON_TYPE "application/json"
 
 enum query_kind { QUERY_PING, QUERY_PROMETHEUS, QUERY_METRICS_JSON, QUERY_COMMAND };
 
@@ -61,49 +63,46 @@ static void set_timer(struct event *timer, int64_t us)
 
 /* ---- Replies ---- */
 
-struct reply {
-	int status;
-	const char *type;
-	struct rt_buf body;
-};
-
-static void put_json(struct reply *reply, json_t *value)
+/* Takes over the reference. */
+static struct shared_reply *render_error(int status, json_t *error)
 {
-	os_json_write(value, OS_JSON_UTF8, &reply->body);
-	rt_buf_char(&reply->body, '\n');
+	struct layout layout;
+	layout_init(&layout, SIZE_MAX);
+	layout_print(&layout, error);
+	return shared_reply_new(status, JSON_TYPE, &layout);
 }
 
-/* The caller frees the body. `complete` is false if a list did not fit its buffer. */
-static struct reply render(const struct monitor *m, const struct query *query,
+/* `complete` is false if a list did not fit its buffer. */
+static struct shared_reply *render(const struct monitor *m, const struct query *query,
 	struct admin_report *report, struct rt_slice captured, bool complete)
 {
-	struct reply reply = { .status = 200, .type = "application/json" };
-	rt_buf_init(&reply.body, buffer_bytes(m) / 2);
+	const char *type = JSON_TYPE;
+	struct layout layout;
+	layout_init(&layout, buffer_bytes(m) / 2);
 	report->http = http_server_stats(m->server);
 	if (query->kind == QUERY_PROMETHEUS) {
-		reply.type = "text/plain; version=0.0.4; charset=utf-8";
-		metrics_print_prometheus(report, &reply.body);
+		type = "text/plain; version=0.0.4; charset=utf-8";
+		metrics_print_prometheus(report, &layout.text);
 	} else if (query->kind == QUERY_METRICS_JSON) {
-		put_json(&reply, metrics_json(report));
+		os_json_write(metrics_json(report), OS_JSON_UTF8, &layout.text);
+		rt_buf_char(&layout.text, '\n');
 	} else if (complete) {
-		command_print(command_run(query->command,
-				      &(struct command_input){ report, captured, query->page }),
-			&reply.body);
+		struct command_input input = { report, captured, query->page, &layout };
+		layout_print(&layout, command_run(query->command, &input));
 	}
-	if (query->command != NULL && (!complete || reply.body.overflow)) {
-		reply.status = 500;
-		rt_buf_clear(&reply.body);
-		command_print(
-			command_error(query->command->name,
-				"The reply is too long; raise httpMaxBufferBytes or memoryBudgetBytes."),
-			&reply.body);
-	}
-	return reply;
+	if (query->command == NULL || (complete && layout_fits(&layout)))
+		return shared_reply_new(200, type, &layout);
+
+	layout_done(&layout);
+	return render_error(500,
+		command_error(query->command->name,
+			"The reply is too long; raise httpMaxBufferBytes or memoryBudgetBytes."));
 }
 
-static void send_reply(struct http_request *req, const struct reply *reply)
+static void send_once(struct http_request *req, struct shared_reply *reply)
 {
-	http_reply(req, reply->status, reply->type, rt_slice_of(reply->body.p, reply->body.len));
+	shared_reply_send(reply, req);
+	shared_reply_release(reply);
 }
 
 /* Removes the first waiter and returns its request; NULL if there is none. */
@@ -178,11 +177,11 @@ static void answer_served(struct monitor *m)
 	bool complete = !captured.overflow;
 	for (uint32_t i = 0; i < report.shard_count; i++)
 		complete = complete && !report.lines[i].overflow;
-	struct reply reply =
+	struct shared_reply *reply =
 		render(m, &m->query, &report, rt_slice_of(captured.p, captured.len), complete);
 	for (struct http_request *req; (req = take_request(&m->served)) != NULL;)
-		send_reply(req, &reply);
-	rt_buf_done(&reply.body);
+		shared_reply_send(reply, req);
+	shared_reply_release(reply);
 	rt_buf_done(&captured);
 }
 
@@ -205,9 +204,7 @@ static void submit(struct monitor *m, struct http_request *req, struct query que
 		if (report.status.not_serving == NULL)
 			report.status.not_serving = "the server is starting";
 		report.status.may_read = false;
-		struct reply reply = render(m, &query, &report, (struct rt_slice){ 0 }, true);
-		send_reply(req, &reply);
-		rt_buf_done(&reply.body);
+		send_once(req, render(m, &query, &report, (struct rt_slice){ 0 }, true));
 		return;
 	}
 	struct waiter *waiter = rt_alloc(sizeof *waiter);
@@ -343,21 +340,11 @@ static bool parse_page(const struct http_request *req, struct command_page *ret)
 
 static void serve_index(struct http_request *req)
 {
-	struct reply reply = { .status = 200, .type = "text/html; charset=utf-8" };
-	rt_buf_init(&reply.body, TEXT_BYTES);
-	commands_print_index(&reply.body);
-	send_reply(req, &reply);
-	rt_buf_done(&reply.body);
-}
-
-/* Takes over the reference. */
-static void send_command_error(struct http_request *req, int status, json_t *error)
-{
-	struct reply reply = { .status = status, .type = "application/json" };
-	rt_buf_init(&reply.body, SIZE_MAX);
-	command_print(error, &reply.body);
-	send_reply(req, &reply);
-	rt_buf_done(&reply.body);
+	struct rt_buf page;
+	rt_buf_init(&page, TEXT_BYTES);
+	commands_print_index(&page);
+	http_reply(req, 200, "text/html; charset=utf-8", rt_buf_view(&page));
+	rt_buf_done(&page);
 }
 
 static void serve_command(struct http_request *req, void *m)
@@ -369,7 +356,7 @@ static void serve_command(struct http_request *req, void *m)
 		return;
 	}
 	if (query.command == NULL) { /* with 200, as in ZooKeeper */
-		send_command_error(req, 200, command_unknown(name));
+		send_once(req, render_error(200, command_unknown(name)));
 		return;
 	}
 	if (!parse_page(req, &query.page)) {
@@ -382,7 +369,7 @@ static void serve_command(struct http_request *req, void *m)
 	const char *why = word != NULL ? refusal(m, http_caller(req), word) : NULL;
 	query.without_clients = why != NULL;
 	if (why != NULL && words_reveal(word) != WORD_REVEALS_CLIENTS)
-		send_command_error(req, 403, command_error(query.command->name, why));
+		send_once(req, render_error(403, command_error(query.command->name, why)));
 	else
 		submit(m, req, query);
 }

@@ -12,5 +12,5 @@ admin_lib = static_library('pando_admin', 'admin_metrics.c', 'admin_members.c', 
 admin_dep = declare_dependency(link_with: admin_lib, dependencies: admin_deps)
 
 monitor_deps = [admin_dep, http_dep]
-monitor_lib = static_library('pando_monitor', 'admin_monitor.c', dependencies: monitor_deps)
+monitor_lib = static_library('pando_monitor', 'admin_monitor.c', 'admin_stream.c', dependencies: monitor_deps)
 monitor_dep = declare_dependency(link_with: monitor_lib, dependencies: monitor_deps)

@@ -123,6 +123,7 @@ LAYERS = {
     "daemon/backup/": (THREAD, ANY_SYSTEM),
     "daemon/history/history_thread.": (THREAD + ["daemon/net/auth/auth_digest.h"], ANY_SYSTEM),
     "daemon/admin/admin_monitor.": (THREAD + ["daemon/net/http/http_server.h", DISK], ANY_SYSTEM),
+    "daemon/admin/admin_stream.": (FLOOR + ["daemon/net/http/http.h"], ANY_SYSTEM),
     "daemon/front/page/": (FLOOR + ["daemon/net/http/http.h", "daemon/front/page/page_files.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),

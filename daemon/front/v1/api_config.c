@@ -66,14 +66,15 @@ static void fail_undecryptable(struct config_call *config)
 				"check the value, and the ring that httpKeyring names on this member" });
 }
 
+/* Fails the call, while an error can still be sent, if its connection could not hold the pairs. */
+static bool reserve_reply(struct call *call)
+{
+	return call_reserve(call, port_body_memory(&call->out.body).text_bytes);
+}
+
 /* References stay as they are: the client resolves them, also from its own environment. */
 static void answer_spring(struct config_call *config)
 {
-	json_t *sources = config_sources_json(&config->table);
-	if (sources == NULL) {
-		fail_undecryptable(config);
-		return;
-	}
 	json_t *object = json_object(), *profiles = json_array();
 	for (size_t i = 0; config->profiles[i] != NULL; i++)
 		os_json_append(profiles, text_json(config->profiles[i]));
@@ -85,8 +86,11 @@ static void answer_spring(struct config_call *config)
 		object, "label", config->label != NULL ? text_json(config->label) : json_null());
 	os_json_set(object, "version", os_json_text(rt_slice_of(config->text.p, config->text.len)));
 	os_json_set(object, "state", json_null());
-	os_json_set(object, "propertySources", sources);
-	call_answer(&config->call, 200, object);
+	call_list_begin(&config->call, object, "propertySources");
+	if (!config_put_sources(&config->call.out.body, &config->table))
+		fail_undecryptable(config);
+	else if (reserve_reply(&config->call))
+		call_list_answer(&config->call, json_object());
 }
 
 static void fail_unrenderable(struct call *call, const char *message, const char *remedy)
@@ -122,6 +126,13 @@ static void answer_file(struct config_call *config, const struct pairs *values)
 	call_free(&config->call);
 }
 
+static void answer_values(struct call *call, const struct pairs *values)
+{
+	config_put_values(&call->out.body, values);
+	if (reserve_reply(call))
+		call_answer_body(call, 200);
+}
+
 static void answer_resolved(struct config_call *config)
 {
 	struct pairs values = { 0 };
@@ -135,7 +146,7 @@ static void answer_resolved(struct config_call *config)
 			"the values exceed 8 MiB once their ${references} are expanded",
 			"look for values that refer to themselves or to each other");
 	else if (config->as == AS_JSON)
-		call_answer(&config->call, 200, config_values_json(&values));
+		answer_values(&config->call, &values);
 	else
 		answer_file(config, &values);
 	pairs_done(&values);

@@ -5,29 +5,50 @@
 
 #include "common/settings/spring_root.h"
 #include "common/settings/spring_scalar.h"
-#include "daemon/net/http/http.h"
 #include "daemon/os/os_json.h"
 
-static json_t *text_json(const char *text) { return os_json_text(rt_slice_str(text)); }
-
-/* A key need not be UTF-8. */
-static void set_member(json_t *object, const char *key, json_t *value)
+/* A literal is sent as a number or a boolean, if it is one in JSON too. */
+static void put_record(struct rt_buf *records, const char *key, const char *value, bool is_literal)
 {
-	json_t *name = text_json(key);
-	MUST(name != NULL);
-	os_json_set(object, json_string_value(name), value);
-	json_decref(name);
+	struct rt_slice name = rt_slice_str(key), text = rt_slice_str(value);
+	struct rt_writer out =
+		rt_buf_writer(records, 2 * sizeof(uint32_t) + name.len + text.len + 1);
+	rt_put_slice(&out, name);
+	rt_put_slice(&out, text);
+	rt_put_bool(&out, is_literal);
 }
 
-json_t *config_values_json(const struct pairs *values)
+static void format_member(void *arg, struct rt_reader *records, struct port_body *out)
 {
-	json_t *object = json_object();
+	os_json_write(os_json_text(rt_get_slice(records)), OS_JSON_UTF8, &out->text);
+	rt_buf_char(&out->text, ':');
+
+	struct rt_slice text = rt_get_slice(records);
+	json_t *value = NULL;
+	if (rt_get_bool(records))
+		value = json_loadb((const char *)text.p, text.len, JSON_DECODE_ANY, NULL);
+	os_json_write(value ?: os_json_text(text), OS_JSON_UTF8, &out->text);
+}
+
+/* Frees the records. */
+static void put_object(struct port_body *body, struct rt_buf *records)
+{
+	rt_buf_char(&body->text, '{');
+	port_body_add_records(body, rt_buf_view(records), format_member, ",");
+	rt_buf_char(&body->text, '}');
+	rt_buf_done(records);
+}
+
+void config_put_values(struct port_body *body, const struct pairs *values)
+{
+	struct rt_buf records;
+	rt_buf_init(&records, SIZE_MAX);
 	struct pair *all = pairs_in_order(values);
 	MUST(all != NULL);
 	for (size_t i = 0; i < values->count; i++)
-		set_member(object, all[i].key, text_json(all[i].value));
+		put_record(&records, all[i].key, all[i].value, false);
 	free(all);
-	return object;
+	put_object(body, &records);
 }
 
 static enum spring_type type_of(const struct pairs *layer, const struct pair *pair)
@@ -43,60 +64,54 @@ static enum spring_type type_of(const struct pairs *layer, const struct pair *pa
 
 /* Types matter: Spring binds the number 1000.0 to an int, but not that text. A number that would lose digits
  * stays text. */
-static json_t *value_json(const struct table *table, size_t layer, const struct pair *pair)
+static bool put_pair(
+	struct rt_buf *records, const struct table *table, size_t layer, const struct pair *pair)
 {
 	struct table_secrets *secrets = table->secrets;
 	size_t len = strlen(pair->value);
-	json_t *value = NULL;
 	if (secrets != NULL && cipher_is_secret(pair->value, len)) {
 		struct clear_text clear;
-		if (cipher_decrypt(secrets->ring,
-			    (struct cipher_place){ secrets->paths[layer], pair->key }, pair->value,
-			    len, &clear, &secrets->error))
-			value = text_json(clear.p);
+		bool good = cipher_decrypt(secrets->ring,
+			(struct cipher_place){ secrets->paths[layer], pair->key }, pair->value, len,
+			&clear, &secrets->error);
+		if (good)
+			put_record(records, pair->key, clear.p, false);
 		clear_text_done(&clear);
-		return value;
+		return good;
 	}
 	enum spring_type type = type_of(&table->layers[layer], pair);
-	if (type != SPRING_STRING && (type != SPRING_REAL || len <= DBL_DIG + 1))
-		value = json_loads(pair->value, JSON_DECODE_ANY, NULL);
-	return value ?: text_json(pair->value);
+	put_record(records, pair->key, pair->value,
+		type != SPRING_STRING && (type != SPRING_REAL || len <= DBL_DIG + 1));
+	return true;
 }
 
-static bool add_values(json_t *object, const struct table *table, size_t layer)
+static bool put_layer(struct port_body *body, const struct table *table, size_t layer)
 {
+	struct rt_buf records;
+	rt_buf_init(&records, SIZE_MAX);
 	struct pair *all = pairs_in_order(&table->layers[layer]);
 	MUST(all != NULL);
 	bool good = true;
-	for (size_t i = 0; good && i < table->layers[layer].count; i++) {
-		if (spring_is_note(all[i].key))
-			continue;
-		json_t *value = value_json(table, layer, &all[i]);
-		good = value != NULL;
-		if (good)
-			set_member(object, all[i].key, value);
-	}
+	for (size_t i = 0; good && i < table->layers[layer].count; i++)
+		good = spring_is_note(all[i].key) || put_pair(&records, table, layer, &all[i]);
 	free(all);
+	put_object(body, &records);
 	return good;
 }
 
 /* Empty layers are listed too, since a refresh keeps the old values of a source that has vanished. For the same reason
  * a source has the same name on every branch. */
-json_t *config_sources_json(const struct table *table)
+bool config_put_sources(struct port_body *body, const struct table *table)
 {
-	json_t *sources = json_array();
 	for (size_t i = 0; i < table->count; i++) {
 		const char *name = table->names.v[i];
-		json_t *source = json_object(), *values = json_object();
-		os_json_set(source, "name",
-			os_json_text(
-				rt_slice_of(name, strcspn(name, table->is_spring ? "@" : ""))));
-		os_json_set(source, "source", values);
-		os_json_append(sources, source);
-		if (!add_values(values, table, i)) {
-			json_decref(sources);
-			return NULL;
-		}
+		size_t len = strcspn(name, table->is_spring ? "@" : "");
+		rt_buf_fmt(&body->text, "%s{\"name\":", i > 0 ? "," : "");
+		os_json_write(os_json_text(rt_slice_of(name, len)), OS_JSON_UTF8, &body->text);
+		rt_buf_str(&body->text, ",\"source\":");
+		if (!put_layer(body, table, i))
+			return false;
+		rt_buf_char(&body->text, '}');
 	}
-	return sources;
+	return true;
 }

@@ -1,14 +1,14 @@
-/* Configuration as JSON. The caller owns the results. */
+/* Configuration as JSON. The body keeps a copy of the pairs, and encodes them as its client reads. */
 #ifndef PANDO_API_CONFIG_JSON_H
 #define PANDO_API_CONFIG_JSON_H
 
-#include <jansson.h>
-
 #include "common/settings/settings_layers.h"
+#include "daemon/front/port/port_body.h"
 
-/* An object of strings. */
-json_t *config_values_json(const struct pairs *values);
-/* Spring's propertySources. NULL, with table.secrets.error set, if a secret cannot be decrypted. */
-json_t *config_sources_json(const struct table *table);
+/* Appends an object of strings. */
+void config_put_values(struct port_body *body, const struct pairs *values);
+/* Appends the items of Spring's propertySources. False, with table.secrets.error set, if a secret cannot be decrypted;
+ * the body is then incomplete. */
+bool config_put_sources(struct port_body *body, const struct table *table);
 
 #endif

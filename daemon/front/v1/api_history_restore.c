@@ -264,25 +264,6 @@ static void on_present(struct call *call)
 
 /* ---- Outcomes ---- */
 
-static void fail_incomplete(struct call *call, json_t *restored)
-{
-	const struct past_step *step = restore_of(call)->x.plan.steps;
-	while (step->action != PAST_SKIP_UNKNOWN)
-		step++;
-	json_t *extra = json_object();
-	os_json_set(extra, "restored", restored);
-	call_fail(call,
-		(struct http_error){ .status = 409,
-			.code = "incomplete",
-			.message =
-				"the history does not know all of the past of the paths marked skip-unknown, "
-				"so they are not fully restored; all other steps were carried out",
-			.remedy =
-				"set those nodes yourself, or restore them to another point or through another member",
-			.path = step->path,
-			.extra = extra });
-}
-
 static json_t *losses_json(const struct past_survey *survey)
 {
 	json_t *all = json_array();
@@ -328,6 +309,28 @@ static json_t *step_json(struct call *call, size_t index)
 	return object;
 }
 
+static void fail_incomplete(struct call *call, json_t *restored)
+{
+	const struct past_plan *plan = &restore_of(call)->x.plan;
+	const struct past_step *step = plan->steps;
+	while (step->action != PAST_SKIP_UNKNOWN)
+		step++;
+	json_t *extra = json_object();
+	os_json_set(restored, "steps", json_array());
+	os_json_set(extra, "restored", restored);
+	call_fail_with_items(call,
+		(struct http_error){ .status = 409,
+			.code = "incomplete",
+			.message =
+				"the history does not know all of the past of the paths marked skip-unknown, "
+				"so they are not fully restored; all other steps were carried out",
+			.remedy =
+				"set those nodes yourself, or restore them to another point or through another member",
+			.path = step->path,
+			.extra = extra },
+		plan->step_count, step_json);
+}
+
 static void answer_with_steps(struct call *call, json_t *summary)
 {
 	struct restore_call *s = restore_of(call);
@@ -337,14 +340,9 @@ static void answer_with_steps(struct call *call, json_t *summary)
 		call_list_begin(call, summary, "steps");
 		call_list_add_items(call, 0, plan->step_count, step_json);
 		call_list_answer(call, json_object());
-		return;
+	} else {
+		fail_incomplete(call, summary);
 	}
-
-	json_t *steps = json_array();
-	for (size_t i = 0; i < plan->step_count; i++)
-		os_json_append(steps, step_json(call, i));
-	os_json_set(summary, "steps", steps);
-	fail_incomplete(call, summary);
 }
 
 static void answer_plan(struct call *call)

@@ -184,6 +184,8 @@ struct wire_get_data_response call_decode_node(
 /* Answer with the node at call.path, or with its bare data. `data` is NULL to leave them out. */
 void call_answer_node(struct call *call, const struct rt_slice *data, const struct wire_stat *stat);
 void call_answer_raw(struct call *call, struct rt_slice data);
+/* Answers with the JSON that the handler has put into out.body. */
+void call_answer_body(struct call *call, int status);
 /* A reply with a list has the members of `head`, then the list under `key`, then the members of `tail`. Each function
  * releases its value, and the last answers with 200. */
 void call_list_begin(struct call *call, json_t *head, const char *key);
@@ -194,6 +196,9 @@ void call_list_next(struct call *call, const char *key);
 /* Adds the items from `first` to before `end`, each of which is made when the client is about to take it. The handler's
  * state lasts until then. A call has only one such function. */
 void call_list_add_items(struct call *call, size_t first, size_t end, call_item_fn *item);
+/* Fails with such items. They go into an empty array, which ends the object that ends error.extra. */
+void call_fail_with_items(
+	struct call *call, struct http_error error, size_t count, call_item_fn *item);
 /* Adds a string for each of the protocol's strings in `names`, which is copied. */
 void call_list_add_names(struct call *call, struct rt_slice names);
 /* Adds a node to the list, as call_answer_node would give it. */

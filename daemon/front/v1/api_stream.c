@@ -56,11 +56,11 @@ static void stream_rest(struct call *call)
 	stream_then(call, end_stream);
 }
 
-static void answer_json(struct call *call)
+void call_answer_body(struct call *call, int status)
 {
 	struct port_body *body = &call->out.body;
 	rt_buf_char(&body->text, '\n');
-	if (!call->out.is_streaming && port_body_reply(body, call->req, 200, JSON_TYPE))
+	if (!call->out.is_streaming && port_body_reply(body, call->req, status, JSON_TYPE))
 		call_free(call);
 	else
 		stream_rest(call);
@@ -141,7 +141,7 @@ static void put_node(struct call *call, struct rt_slice path, const struct rt_sl
 void call_answer_node(struct call *call, const struct rt_slice *data, const struct wire_stat *stat)
 {
 	put_node(call, rt_slice_str(call->path), data, stat);
-	answer_json(call);
+	call_answer_body(call, 200);
 }
 
 void call_answer_raw(struct call *call, struct rt_slice data)
@@ -244,5 +244,15 @@ void call_list_answer(struct call *call, json_t *tail)
 	size_t brace = text->len;
 	put_unclosed(call, tail, has_tail ? "" : "}");
 	text->p[brace] = has_tail ? ',' : '}';
-	answer_json(call);
+	call_answer_body(call, 200);
+}
+
+void call_fail_with_items(
+	struct call *call, struct http_error error, size_t count, call_item_fn *item)
+{
+	static const char brackets[] = "]}}}";
+	put_unclosed(call, http_error_json(call->req, &error), brackets);
+	call_list_add_items(call, 0, count, item);
+	rt_buf_str(&call->out.body.text, brackets);
+	call_answer_body(call, error.status);
 }

@@ -143,6 +143,8 @@ struct http_error {
  * WWW-Authenticate unless the request has X-Requested-With, and 429 and 503 get Retry-After. In
  * place of 503, an EventSource gets an empty stream, after which it connects again. */
 void http_reply_error(struct http_request *req, const struct http_error *error);
+/* Only that body, for a handler that streams it. A new reference. */
+json_t *http_error_json(const struct http_request *req, const struct http_error *error);
 
 /* Has fn called once, from the event loop, if the connection ends before the request is finished:
  * the client went away, stalled, or the server is stopping. fn, or a later callback, must still

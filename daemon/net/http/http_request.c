@@ -275,13 +275,13 @@ void http_reply_json(struct http_request *req, int status, json_t *value)
 	rt_buf_done(&text);
 }
 
-static json_t *error_json(const struct http_error *error, const char *request_path)
+json_t *http_error_json(const struct http_request *req, const struct http_error *error)
 {
 	json_t *members = json_object(), *body = json_object();
 	os_json_set(members, "code", json_string(error->code));
 	os_json_set(members, "message", os_json_text(rt_slice_str(error->message)));
 	os_json_set(members, "path",
-		os_json_text(rt_slice_str(error->path != NULL ? error->path : request_path)));
+		os_json_text(rt_slice_str(error->path != NULL ? error->path : http_path(req))));
 	os_json_set(members, "remedy", os_json_text(rt_slice_str(error->remedy)));
 	if (error->extra != NULL)
 		MUST(json_object_update(members, error->extra) == 0);
@@ -304,7 +304,7 @@ static void ask_to_reconnect(struct http_request *req, const struct http_error *
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_str(&text, ": ");
-	os_json_write(error_json(error, http_path(req)), OS_JSON_UTF8, &text);
+	os_json_write(http_error_json(req, error), OS_JSON_UTF8, &text);
 	rt_buf_str(&text, "\nretry: 1000\n");
 	http_reply(req, 200, "text/event-stream", rt_slice_of(text.p, text.len));
 	rt_buf_done(&text);
@@ -322,7 +322,7 @@ void http_reply_error(struct http_request *req, const struct http_error *error)
 			req, "WWW-Authenticate", "Basic realm=\"pando\", charset=\"UTF-8\"");
 	if (error->status == 429 || error->status == 503)
 		http_set_header(req, "Retry-After", "1");
-	http_reply_json(req, error->status, error_json(error, http_path(req)));
+	http_reply_json(req, error->status, http_error_json(req, error));
 }
 
 void http_on_close(struct http_request *req, http_handler_fn *fn, void *arg)

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Every list of /v1 is streamed. Each one here is longer, as JSON, than a reply may be in memory."""
+"""Every list of /v1 and /commands is streamed. Those of /v1 are longer, as JSON, than a reply may be in memory."""
 
+import contextlib
+import json
 import os
 import sys
 
@@ -9,6 +11,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."
 
 import pandotest  # noqa: E402
 import web  # noqa: E402
+import zkwire  # noqa: E402
 
 BUFFER_BYTES = 1 << 20
 DATA = "\x01" * 2000  # six times as long in JSON
@@ -65,12 +68,83 @@ def locks(t, http):
     t.eq([one["node"] for one in long_reply(t, http, "history/locks/l")["tenures"]], nodes, "its history")
 
 
+def incomplete_restore(t, http):
+    """The history leaves out /r/secret, so the plan comes inside an error."""
+    empty = create(http, "/r/secret?parents")["stat"]["czxid"]
+    for i in range(COUNT):
+        create(http, f"/r/{i}", data=DATA)
+    reply = http.request("POST", f"/v1/history/restore/r?at={empty}&data")
+    t.eq((reply.error(), len(reply.body) > BUFFER_BYTES), ((409, "incomplete"), True), "the error")
+    steps = reply.json["error"]["restored"]["steps"]
+    t.eq([step["before"]["data"] for step in steps if step["action"] == "delete"], [DATA] * COUNT, "its plan")
+
+
+def configuration(t, http):
+    values = {f"key{i}": DATA for i in range(COUNT)}
+    create(http, "/config/layers/shop?parents", data="".join(f"{key}={value}\n" for key, value in values.items()))
+    sources = long_reply(t, http, "config/shop/default").get("propertySources", [])
+    t.ok([source for source in sources if source["source"]] == [{"name": "shop", "source": values}], "for Spring")
+    t.ok(long_reply(t, http, "config/shop/default?format=json") == values, "resolved")
+    create(http, "/config/layers/vast", data=f"a={DATA}\n" + "".join(f"key{i}=${{a}}\n" for i in range(3000)))
+    t.eq(http.get("/v1/config/vast/default?format=json").error(), (413, "too_large"), "too long even as pairs")
+
+
+def as_zookeeper_prints(value, indent="\n"):
+    if isinstance(value, list):
+        return "[" + ",".join(" " + as_zookeeper_prints(item, indent) for item in value) + " ]"
+    if isinstance(value, dict):
+        lines = [f"{indent}  {json.dumps(key)} : {as_zookeeper_prints(value[key], indent + '  ')}" for key in value]
+        return "{" + ",".join(lines) + (indent if value else " ") + "}"
+    return json.dumps(value)
+
+
+def listing(t, http, command):
+    """Requests that come together share a reply. All but the last of these clients leave in the middle of it."""
+    connections = [http.connection() for _ in range(5)]
+    for connection, method in zip(connections, ("GET", "GET", "HEAD", "GET", "GET")):
+        connection.sock = http.socket(receive_buffer=1 << 12)
+        connection.request(method, "/commands/" + command)
+    for connection in connections:
+        with contextlib.closing(connection), connection.getresponse() as reply:
+            text = reply.read(None if connection is connections[-1] else 1).decode()
+    t.eq((reply.status, reply.chunked), (200, True), command + " is streamed")
+    t.ok(text == as_zookeeper_prints(json.loads(text)) + "\n", command + " has ZooKeeper's layout")
+    return json.loads(text)
+
+
+def commands(t, http, server):
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(server.client(timeout=600000 + i % 3)) for i in range(2 * COUNT)]
+        ids = {client.session.id for client in clients}
+        owned = {client.session.id: [f"/{i}-{name}" for name in NAMES[:20]] for i, client in enumerate(clients[:2])}
+        watched = [f"/{i:02}{DATA}" for i in range(25)]
+        for client in clients[:2]:
+            for path in owned[client.session.id]:
+                client.must("create", path, flags=zkwire.EPHEMERAL)
+            for path in watched:
+                client.err("exists", path, watch=True)
+
+        t.ok(ids <= {one["session_id"] for one in listing(t, http, "cons")["connections"]}, "connections")
+        t.ok(len(listing(t, http, "stats")["connections"]) >= len(ids), "the same in brief")
+        dump = listing(t, http, "dump")
+        t.ok(ids <= {one for some in dump["expiry_time_to_session_ids"].values() for one in some}, "deadlines")
+        t.ok({int(one): sorted(paths) for one, paths in dump["session_id_to_ephemeral_paths"].items()} == owned, "dump")
+        t.ok(ids <= {int(one["id"], 16) for one in listing(t, http, "sessions")["sessions"]}, "sessions")
+        page = listing(t, http, f"sessions?limit=1&from={min(owned):x}")
+        t.ok(sorted(page["sessions"][0]["ephemerals"]) == owned[min(owned)], "one session")
+        t.ok(listing(t, http, "wchp")["path_to_session_ids"] == dict.fromkeys(watched, sorted(owned)), "by path")
+        by_session = listing(t, http, "wchc").get("session_id_to_watched_paths")
+        t.ok(by_session == {str(one): watched for one in owned}, "watches")
+
+
 def main():
     t, http = pandotest.Runner(*pandotest.arguments(__doc__)), web.Port()
     with pandotest.Pandod({"httpAddress": http.address, "httpMaxBufferBytes": BUFFER_BYTES, "httpMaxBodyBytes": "512k",
-                           "maxSessionTimeout": 3600000, "unsafeNoFsync": "yes"}):
+                           "maxSessionTimeout": 3600000, "unsafeNoFsync": "yes", "maxClientCnxns": 0,
+                           "history.exclude": "/r/secret", "4lw.commands.whitelist": "*"}) as server:
         pandotest.wait_until(lambda: http.status("/readyz") == 200, "the start")
-        for case in names, history, locks:
+        t.run("commands", commands, http, server)
+        for case in names, history, locks, incomplete_restore, configuration:
             t.run(case.__name__, case, http)
     t.finish()
 
