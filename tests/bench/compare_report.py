@@ -65,7 +65,7 @@ def publish_picture(lines, machine):
 def publish_headlines(lines):
     path = pathlib.Path(pandotest.ROOT, "README.md")
     text = re.sub(r"(?<=\| pando \| )ZooKeeper [\d.]+", zookeeper().rpartition(".")[0], path.read_text("utf-8"))
-    for line in (line for line in lines if line.row.headline):
+    for line in (line for line in lines if isinstance(line.row.headline, str)):
         cells = [line.row.headline, *(amount(line.values.get(kind), line.row.unit) for kind in ("pando", "zookeeper"))]
         text, count = re.subn(r"(?m)^\| %s \|.*" % re.escape(cells[0]), "| %s |" % " | ".join(cells), text)
         if count == 0:

@@ -203,7 +203,7 @@ class Row:
     """`more`: a larger value is better. `fresh`: it is measured once, on a server that was just started. `once`: once,
     on those of the other rows. `slow`: it is measured only on request. `also`: further kinds of server that take part.
     `only`: the usual ones do not. `apart`: on other servers than the rest, which would have gigabytes of log to read
-    after a restart. `headline`: its name in README.md."""
+    after a restart. `headline`: it belongs to --headlines; as text, also its name in README.md."""
 
     def __init__(self, name, servers, measure, value, unit, fresh=False, once=False, slow=False, also=(), only=False,
                  apart=False, headline=None):
@@ -255,12 +255,10 @@ ROWS = [
     rate("Writes at full speed", 3, load("set", length=LONG), **HISTORY),
     rate("Writes, 64 clients", 3, load("set", *ONE_EACH)),
     rate("70 % reads and 30 % writes of 1 KiB, pipelined", 3, load("mixed", "--read-share", 70, *KIB), slow=True),
-    rate("Lock hand-offs among 8 contenders", 3, compare_locks.hand_offs(8),
-         headline="Lock hand-offs among 8 contenders, three servers"),
+    rate("Lock hand-offs among 8 contenders", 3, compare_locks.hand_offs(8), headline=True),
     rate("Lock hand-offs among 1,000 contenders", 3, compare_locks.hand_offs(1000), slow=True),
     rate("Writes, one client at a follower", 3, one_client("set", at_leader=False), slow=True),
-    rate("Writes, one client at the leader", 3, lone_writes,
-         headline="Writes of one client at the leader, three servers"),
+    rate("Writes, one client at the leader", 3, lone_writes, headline=True),
     latency("p99 latency of one client's writes at the leader", 3, lone_writes, "p99"),
     latency("The same beside a flood of large writes", 3, large_flood, "p99", slow=True),
     Row("Writes of that flood", 3, large_flood, median("flood_per_second"), "/s", slow=True),
