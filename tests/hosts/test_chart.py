@@ -12,6 +12,7 @@ import os
 import pathlib
 import re
 import shutil
+import socket
 import sys
 import time
 
@@ -501,6 +502,20 @@ def addresses(t, k):
         applications.check("a neighbour's install")
 
 
+def leaving_the_service(t, k):
+    """kube-proxy learns of a deletion no sooner than the kubelet. Until then, it sends new connections to that pod."""
+    k.must(guide(",bootstrap=true"))
+    address = k.pods()["pando-1"]["status"]["podIP"], 2181
+    began = time.monotonic()
+    k.must("kubectl delete --wait=false pod/pando-1")
+    with contextlib.suppress(OSError):
+        while time.monotonic() < began + PATIENCE:
+            socket.create_connection(address, attached.PATIENCE).close()
+            time.sleep(0.1)
+    t.ok(time.monotonic() - began >= 5, "the pod takes connections until the hook has ended")
+    k.must(ROLLOUT)
+
+
 def released_neighbour(t, k):
     """Its members call the pods' addresses, so only pandod can tell that they mean somebody else."""
     k.must(INSTALL.replace(CHART, "released/" + RELEASED_CHART))
@@ -596,7 +611,7 @@ CASES = {case.__name__ + " without a release": functools.partial(without_release
     for case in (scaling, restoring, survivor, reconfig, restoring_with_a_member_down, survivor_with_a_member_down,
                  volumes, stopping, changing_values, released_secure, restoring_on_a_new_install, released_plain,
                  one_member, installing, importing, importing_with_a_member_down, addresses, released_neighbour,
-                 undoing_a_restore, no_room_to_grow, one_command, one_node, failed_checks)}
+                 undoing_a_restore, no_room_to_grow, one_command, one_node, failed_checks, leaving_the_service)}
 
 
 if __name__ == "__main__":

@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "bb1070750955d068"
+    pando/template: "0c34cb38a8480409"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -215,6 +215,9 @@ spec:
             - {name: peer, containerPort: 2888}
             - {name: client, containerPort: 2181}
             - {name: monitoring, containerPort: 8080}
+          # Until kube-proxy has seen the deletion, it sends clients here, and a connection to a pod that is gone hangs.
+          lifecycle:
+            preStop: {exec: {command: [sleep, "5"]}}
           # Up to ten minutes for loading a large tree.
           startupProbe:
             httpGet: {path: /livez, port: monitoring}

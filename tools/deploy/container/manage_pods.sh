@@ -100,7 +100,7 @@ volume_pod() {
 		amend "metadata: {$(owners), labels: {pando/volume: '${1##*-}', $RUN_LABEL: '$run'}}
 spec: {terminationGracePeriodSeconds: 1, initContainers: null, containers: [{name: pando, args: [sleep, infinity],
   env: [{name: ZOO_MY_ID, value: '${1##*-}', valueFrom: null}],
-  ports: null, startupProbe: null, livenessProbe: null, readinessProbe: null}]}"
+  ports: null, lifecycle: null, startupProbe: null, livenessProbe: null, readinessProbe: null}]}"
 }
 
 # Prints the quotas on pods that are exceeded already. Under such a one, a pod that is deleted cannot be replaced.

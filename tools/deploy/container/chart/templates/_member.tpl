@@ -31,6 +31,9 @@ spec:
         {{- range $name, $port := include "pando.ports" . | fromYaml }}
         - {name: {{ $name }}, containerPort: {{ $port }}}
         {{- end }}
+      # Until kube-proxy has seen the deletion, it sends clients here, and a connection to a pod that is gone hangs.
+      lifecycle:
+        preStop: {exec: {command: [sleep, "5"]}}
       # Up to ten minutes for loading a large tree.
       startupProbe:
         httpGet: {path: /livez, port: monitoring}
