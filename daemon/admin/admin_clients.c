@@ -168,9 +168,13 @@ static json_t *id_item(struct rt_slice record)
 
 static void add_under_number(struct layout_list *list, int64_t number, struct rt_slice record)
 {
-	char key[24];
-	snprintf(key, sizeof key, "%lld", (long long)number);
-	layout_add_under(list, rt_slice_str(key), record);
+	char digits[24];
+	struct rt_buf key;
+	rt_buf_init(&key, sizeof digits);
+	rt_buf_borrow(&key, digits, sizeof digits);
+	rt_buf_i64(&key, number);
+	layout_add_under(list, rt_buf_view(&key), record);
+	rt_buf_done(&key);
 }
 
 struct expiry {
