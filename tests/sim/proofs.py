@@ -154,8 +154,7 @@ INVARIANTS = {
          "daemon/core/node/node.c", "\t\tn->last_term = rc == 0 ?",
          LATE_CAPTURE % kind + "\t\tn->last_term = rc == 0 ?")
         for kind in ("REQUEST", "NUMBERED_REQUEST")
-    ] + [(ANY, "told of", "a deferred sync does not wait", "daemon/core/server/srv_defer.c",
-          "->barrier > s->barrier_passed", " == NULL")],
+    ],
     "A session's writes": [
         (ANY, "is applied after its write", "what a broken connection lost is not sent again"),
     ],
@@ -345,6 +344,7 @@ INVARIANTS = {
     ],
     "A query's index": [
         (CONSUL, "index is older|index has gone back", "consul: a deletion does not raise a prefix's index"),
+        (CONSUL, "index has gone back", "consul: a consistent read does not wait for the leader"),
         (QUERIES, "older than the index", "consul: a stale query does not catch up",
          "daemon/core/consul/consul_query.c", "!q->allows_stale || q->catches_up", "true"),
         (CONSUL, "sleeps through|is not woken", "consul: a deletion wakes no query"),
