@@ -344,7 +344,7 @@ INVARIANTS = {
     ],
     "A query's index": [
         (CONSUL, "index is older|index has gone back", "consul: a deletion does not raise a prefix's index"),
-        (CONSUL, "index has gone back", "consul: a consistent read does not wait for the leader"),
+        (CONSUL, "consistent read misses", "consul: a consistent read does not wait for the leader"),
         (QUERIES, "older than the index", "consul: a stale query does not catch up",
          "daemon/core/consul/consul_query.c", "!q->allows_stale || q->catches_up", "true"),
         (CONSUL, "sleeps through|is not woken", "consul: a deletion wakes no query"),
