@@ -190,7 +190,8 @@ static void count_change(
 										: 0;
 	track->first_zxid = track->first_zxid ?: change->zxid;
 	track->classes |= 1U << past_class_of(change);
-	track->kinds |= 1U << change->kind;
+	/* A newer server may send any other kind. Those share bit 0, which no known kind has. */
+	track->kinds |= 1U << (change->kind <= PANDO_CHANGE_ACL ? change->kind : 0);
 	track->by_author = true;
 	undo->change_count++;
 }
