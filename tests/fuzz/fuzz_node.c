@@ -11,11 +11,14 @@
 
 #define MEMBERS 5u
 #define MESSAGE_BYTES 2000u
+#define TERMS_KEPT 1024u
 
 static const uint8_t ensemble_id[16] = { 9 };
 static bool stopped;
 static uint64_t barrier;
 static uint64_t forgotten; /* the log has nothing up to here */
+/* Of the newest entries that were given to the log, by their index. */
+static uint64_t logged_terms[TERMS_KEPT];
 /* What the driver owes an answer for. */
 static struct raft_piece taking; /* transfer 0: nothing */
 static struct raft_want wanted;  /* peer 0: nothing */
@@ -41,6 +44,8 @@ static void happens(struct node_event ev)
 	if (stopped)
 		return;
 	step(ev);
+	for (uint64_t i = fx.persist_first; i < fx.persist_first + fx.persist_count; i++)
+		logged_terms[i % TERMS_KEPT] = node_entry(n, i)->term;
 	if (fx.take != NULL)
 		taking = *fx.take;
 	if (fx.want_count > 0)
@@ -170,6 +175,13 @@ static void is_elected(void)
 	}
 }
 
+/* The node may have released an entry that is durable. */
+static uint64_t term_at(uint64_t index)
+{
+	return index > node_durable_index(n) ? node_entry(n, index)->term
+					     : logged_terms[index % TERMS_KEPT];
+}
+
 /* Mostly as a leader does: behind the last entry or one before it, and the same leader until the term changes. */
 static void leads(struct rt_reader *rd)
 {
@@ -179,7 +191,7 @@ static void leads(struct rt_reader *rd)
 	node_status(n, &st);
 	uint64_t term = st.term + (b >= 224);
 	uint64_t prev = st.last_index - (odd % 4 < st.last_index ? odd % 4 : 0);
-	uint64_t prev_term = prev > forgotten ? node_entry(n, prev)->term : 0;
+	uint64_t prev_term = prev > forgotten ? term_at(prev) : 0;
 	prev = prev > forgotten ? prev : 0;
 	struct rt_writer w = head(bytes, PEER_MESSAGE_APPEND, other(b), term);
 	peer_append_encode(&w, &(struct peer_append){ .prev_index = prev,
