@@ -128,7 +128,9 @@ static void test_grant_and_the_end_of_its_session(void)
 	count_wait_kind(&latch, PANDO_GRANT_LOST, 1);
 	count_wait_kind(&latch, PANDO_GRANT_TAKEN, 2);
 	CHECK(!pando_grant_held(g) && pando_grant_held(l));
-	CHECK_IS(pando_grant_result(g), PANDO_SESSION_EXPIRED);
+	/* If the client has reconnected by then, ZooKeeper reports the deletion before the session's end. */
+	if (pando_features(a) & PANDO_EXACTLY_ONCE || pando_grant_result(g) != PANDO_NO_NODE)
+		CHECK_IS(pando_grant_result(g), PANDO_SESSION_EXPIRED);
 	CHECK_IS(pando_grant_take(g, PATIENCE), PANDO_OK);
 	/* closed before they are freed: lost, and nothing else can be done */
 	pando_close(a);
