@@ -95,6 +95,21 @@ static void say_append(uint64_t term)
 	rt_buf_done(&noop);
 }
 
+/* It has met nobody, and has applied nothing: only its log tells it that the level was raised. */
+TEST(test_a_new_leader_keeps_the_level_of_its_unapplied_entries)
+{
+	struct node_status st;
+	join_three();
+	say_append(1);
+	node_status(n, &st);
+	ck_assert_uint_lt(st.level, DISK_LEVEL);
+
+	lead();
+	node_status(n, &st);
+	ck_assert_uint_eq(st.applied, 0);
+	ck_assert_uint_eq(st.level, DISK_LEVEL);
+}
+
 /* Of the messages of the last step, from *inout_at on, the next of that kind: its body. False when there is none. */
 static bool next_sent(uint8_t kind, size_t *inout_at, struct rt_reader *ret_body)
 {

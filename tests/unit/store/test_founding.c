@@ -48,6 +48,25 @@ static int found_ensemble(struct sim_disk *d, uint8_t ensemble, uint64_t failing
 	return rc;
 }
 
+TEST(test_an_empty_directory_may_found_only_with_its_initialize_file)
+{
+	static struct data data;
+	struct run_conf conf;
+	struct sim_disk d;
+	configure(&conf);
+	sim_disk_init(&d);
+	struct store_fs fs = sim_disk_fs(&d);
+	data_init(&data, &conf, &fs, NULL);
+
+	ck_assert(!start_may_found(&data));
+	ck_assert_int_eq(folder_mark(&fs, FOLDER, FOLDER_INITIALIZE_NAME, 0, &err), 0);
+	ck_assert(start_may_found(&data));
+
+	data_done(&data);
+	sim_disk_done(&d);
+	run_conf_done(&conf);
+}
+
 /* The first founding uses up the initialize file and comes to nothing. The second has to replace its log. */
 TEST(test_a_founder_that_cannot_replace_its_log_may_still_found)
 {
