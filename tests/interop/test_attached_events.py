@@ -22,7 +22,7 @@ OUTLASTS_S = attached.Target.timeout_s + 5
 
 def recovers(t, d, apps, event, **expected):
     apps.cron.wait_until_due()
-    apps.check(event, sessions_end=True, **expected)
+    t.checked(apps.check, event, sessions_end=True, **expected)
     apps.hand_over(event)
 
 
