@@ -8,7 +8,7 @@ tool_env = proc_env + {'PANDO_TOOL': pando_exe.full_path()}
 
 # Faults that are loaded before everything else, and so without a sanitizer of their own.
 faults = {'no_random': executable('no_random', 'no_random.c', override_options: ['b_sanitize=none'])}
-foreach name : ['detour', 'faulty_disk', 'power_cut', 'shifted_clock']
+foreach name : ['detour', 'faulty_disk', 'full_socket', 'heap_counter', 'power_cut', 'shifted_clock']
   faults += {name: shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'],
     dependencies: cc.find_library('dl', required: false),
     build_by_default: name in ['detour', 'faulty_disk'])} # for tests/bench
@@ -193,6 +193,10 @@ if with_etcd
     'undo-random': ['history/test_undo_random.py', ['big']],
     'undo-random-long': ['history/test_undo_random.py', ['long'], ['--rounds', '300', '--stall', '6']],
     'keyspace-owner': ['etcd/test_keyspace_owner.py'],
+    'priorities': ['server/test_priorities.py', ['big']],
+    'priorities-known': ['server/test_priorities.py', ['big', 'slow'], ['--known', '--seed', '3', '--count', '8']],
+    'priorities-long': ['server/test_priorities.py', ['long'], ['--seed', '11', '--count', '40']],
+    'priorities-1024': ['server/test_priorities.py', ['long'], ['--known', '--count', '6', '--mib', '1024']],
     'backpressure': ['server/test_backpressure.py', ['big']],
     'streaming': ['etcd/test_streaming.py', ['threads']],
     'streaming-full': ['etcd/test_streaming.py', ['long'], ['--full']],

@@ -31,6 +31,21 @@ class Cgroup:
         else:
             (self.path / "io.max").write_text(f"{device} wiops={requests or 'max'} wbps={size or 'max'}")
 
+    def count_sockets(self) -> None:
+        """Under cgroup v1, socket_bytes covers only the sockets that are created after this."""
+        if self.is_v1:
+            (self.path / "memory.kmem.tcp.limit_in_bytes").write_text(str(1 << 50))
+
+    def socket_bytes(self) -> int:
+        """What cgroup v2 charges for sockets."""
+        return int((self.path / "memory.kmem.tcp.usage_in_bytes").read_text()) if self.is_v1 else self.stat("sock")
+
+    def anonymous_bytes(self) -> int:
+        return self.stat("rss" if self.is_v1 else "anon")
+
+    def stat(self, name: str) -> int:
+        return int(dict(line.split() for line in (self.path / "memory.stat").read_text().splitlines())[name])
+
     def kills(self) -> int:
         """How many processes the kernel has killed for memory."""
         text = (self.path / ("memory.oom_control" if self.is_v1 else "memory.events")).read_text()

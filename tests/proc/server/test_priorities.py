@@ -1,0 +1,313 @@
+#!/usr/bin/env python3
+"""The priorities for memory in pandod(8), on three members in real cgroups. A seed draws the crowds and their requests,
+their link, the tree and a fault. Whatever it draws:
+
+1. No member is killed, or would be if its sockets counted, and the busy one starts again after a crash. Long before
+   that, it is a failure if the heap has memory that no gauge explains, or the entry cache exceeds its share.
+2. Keys that were deleted can be brought back.
+3. On every port, a bystander with values of 50 kB keeps its lock or its connection, and does not queue behind a crowd.
+"""
+
+import collections
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import random
+import re
+import resource
+import subprocess
+import sys
+import threading
+import typing
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import bulk  # noqa: E402
+import cgroups  # noqa: E402
+import crowd  # noqa: E402
+import ensemble  # noqa: E402
+import grpc_wire  # noqa: E402
+import pandotest  # noqa: E402
+import traffic  # noqa: E402
+import web  # noqa: E402
+import zkwire  # noqa: E402
+from command import expect, pando  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+from slow_links import preloaded  # noqa: E402
+from traffic import Crowd  # noqa: E402
+
+MIB, PATIENCE = 1 << 20, 600
+CROWD_WIRE = 9
+# A tick is a pause and a round of monitoring, so ticks are as slow as the machine.
+TICK_S, LOAD_TICKS, WAIT_TICKS_MAX = 0.1, 100, 50
+# Gauges and heap are not read at one instant, so a difference counts only if it lasts.
+LASTING_TICKS = 5
+BASE_BYTES = 24 * MIB
+ACCOUNTS = ("memory_tree", "client", "feed", "dirty_set", "entry_cache", "unapplied", "watch_history", "key_history",
+            "history_queued", "http_state")
+DOOMED_KEYS, TXN_OPS = 40000, 125
+SETTINGS = {"electionTimeoutMs": 5000, "logSegmentBytes": "16m", "ioThreads": 2, "httpMaxConnectionsPerAddress": 0,
+            **{name + "Address": f"0.0.0.0:{traffic.PORTS[name]}" for name in ("http", "etcd", "consul")}}
+FAULTS = ("none", "member down", "member frozen", "member restarts", "slow disk", "link lost", "sessions end",
+          "prefix deleted")
+
+
+class Situation(typing.NamedTuple):
+    crowds: list
+    fault: str = "none"
+    mbit: int = 0  # towards the crowds; 0 for no limit
+    filling_bytes: int = 0  # the size of the nodes that nearly fill the tree; 0 for none
+    at_leader: bool = True
+
+
+# Each of these has got a member killed, or has cost a lock or an undo.
+KNOWN = {
+    "attached reads": Situation([Crowd("multiReads between sets", 1, 64)], "member down"),
+    "listings in turn": Situation([Crowd("listings", 900, arrival_s=5)], mbit=100),
+    "readers of one value": Situation([Crowd("large gets", 1500)], mbit=200, filling_bytes=3000),
+    "a deleted prefix": Situation([Crowd("small gets", 1)], "prefix deleted", filling_bytes=3000),
+    "floods": Situation([Crowd("small sets", 600, 64)], filling_bytes=3000),
+}
+
+
+def draw(seed):
+    def draw_crowd(most):
+        clients = min(choose((1, 30, 200, 600, 1500)), most)
+        return Crowd(choose(list(traffic.REQUESTS)), clients, choose((1, 64)), choose((0, 5)),
+                     choose((0, 0, clients // 10)))
+
+    choose = random.Random(seed).choice
+    return Situation([draw_crowd(most) for most in choose(((1500,), (600, 600)))], choose(FAULTS),
+                     choose((0, 100, 200)), choose((0, 100, 3000, 300000)), choose((True, False)))
+
+
+def connect(server):
+    return server.client(timeout=traffic.SESSION_MS, patience=PATIENCE)
+
+
+def port(server, name):
+    return web.Port(traffic.PORTS[name], host=server.host, patience=PATIENCE)
+
+
+def etcd_call(etcd, method, message):
+    stream = etcd.call("/etcdserverpb.KV/" + method, message)
+    assert stream.status[0] == 0, stream.status
+    return stream.messages[0]
+
+
+class Meter:
+    """A member's cgroup and heap, and the worst that was seen of them."""
+
+    def __init__(self, server, group):
+        self.server, self.group = server, group
+        self.heap_file, self.faults_file = pathlib.Path(server.folder, "heap"), pathlib.Path(server.folder, "faults")
+        self.heap_file.write_bytes(bytes(8))
+        self.recent, self.peaks = collections.deque(maxlen=LASTING_TICKS), collections.Counter()
+        group.count_sockets()
+
+    def prefix(self):
+        modules = " ".join(os.environ[name] for name in ("PANDO_HEAP_COUNTER", "PANDO_FAULTY_DISK"))
+        return self.group.prefix + preloaded(modules, PANDO_HEAP_FILE=self.heap_file, PANDO_FAULTS=self.faults_file)
+
+    def sample(self):
+        text = self.server.words("mntr", PATIENCE)
+        gauges = collections.Counter({name: int(n) for name, n in re.findall(r"zk_pando_(\w+)_bytes\t(\d+)", text)})
+        if not gauges:
+            return
+        sockets = self.group.socket_bytes()
+        heap = int.from_bytes(self.heap_file.read_bytes(), sys.byteorder)
+        self.recent.append(heap - sum(gauges[name] for name in ACCOUNTS))
+        self.peaks |= gauges | collections.Counter(
+            unexplained=min(self.recent), sockets=sockets, charged=self.group.anonymous_bytes() + sockets)
+
+    def check(self, t):
+        peaks, share = self.peaks, self.peaks["memory_budget"] // 32
+        shown = ("charged", "sockets", "unexplained", "client_limit", *ACCOUNTS)
+        print(f"# server {self.server.number}, peak MiB:", ", ".join(f"{name} {peaks[name] >> 20}" for name in shown))
+        t.ok(peaks["charged"] < t.options.mib * MIB, "with its sockets, a member fits its container")
+        # The queues to other members, and the history's queries, have a share each but no gauge.
+        t.ok(peaks["unexplained"] <= BASE_BYTES + 2 * share, "the gauges explain the heap")
+        t.ok(peaks["entry_cache"] <= 3 * share, "the entry cache keeps to its share and that of unapplied writes")
+
+
+class Bystanders:
+    """One for each port. They count how many ticks each request takes."""
+
+    def __init__(self, stack, server):
+        self.ticks, self.waits, self.has_ended = 0, collections.Counter(), threading.Event()
+        value = bytes(traffic.MODEST)
+        holder = stack.enter_context(connect(server))
+        holder.must("create", "/lock", flags=zkwire.EPHEMERAL)
+        etcd = stack.enter_context(grpc_wire.Connection(port(server, "etcd")))
+        http, consul = (stack.enter_context(contextlib.closing(port(server, name).connection()))
+                        for name in ("http", "consul"))
+        steps = {
+            "ZooKeeper": [(holder.must, "get", "/modest"), (holder.must, "set", "/lock", value),
+                          (holder.must, "children", "/line")],
+            "/v1": [(self.call, http, "GET", "/v1/nodes/modest?raw"), (self.call, http, "PUT", "/v1/nodes/lock", value),
+                    (self.call, http, "GET", "/v1/nodes/line?children")],
+            "etcd": [(etcd_call, etcd, "Range", [(1, b"modest")]),
+                     (etcd_call, etcd, "Put", [(1, b"modest"), (2, value)])],
+            "Consul": [(self.call, consul, "GET", "/v1/kv/modest?raw"),
+                       (self.call, consul, "PUT", "/v1/kv/modest", value)],
+        }
+        threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(len(steps)))
+        self.results = {name: threads.submit(self.repeat, name, calls) for name, calls in steps.items()}
+        stack.callback(self.has_ended.set)
+
+    @staticmethod
+    def call(connection, *request):
+        connection.request(*request)
+        reply = web.Reply(connection.getresponse())
+        assert reply.status == 200, (request[:2], reply.status, reply.body)
+
+    def repeat(self, name, calls):
+        while not self.has_ended.wait(TICK_S):
+            for number, (function, *args) in enumerate(calls):
+                begun = self.ticks
+                function(*args)
+                self.waits[name, number] = max(self.waits[name, number], self.ticks - begun)
+
+    def check(self, t, may_queue):
+        self.has_ended.set()
+        for name, result in self.results.items():
+            t.eq(result.exception(), None, f"what befell the bystander on {name}")
+        print("# the bystanders' longest waits, in ticks:", self.waits.most_common(3))
+        t.ok(may_queue or max(self.waits.values()) <= WAIT_TICKS_MAX, "no bystander waits behind larger work")
+
+
+def plant(stack, server, situation):
+    """Writes the tree. Returns the sessions that own ephemeral nodes."""
+    owners = []
+    with connect(server) as client, grpc_wire.Connection(port(server, "etcd")) as etcd:
+        wait_until(lambda: port(server, "consul").request("PUT", "/v1/kv/small").status == 200, "Consul's port")
+        for name, size in traffic.VALUES.items():
+            client.must("create", "/" + name, bytes(size))
+            if size <= traffic.HALF:
+                etcd_call(etcd, "Put", [(1, name.encode()), (2, bytes(size))])
+                port(server, "consul").request("PUT", "/v1/kv/" + name, body=bytes(size))
+        for parent in traffic.DIRECTORIES:
+            for batch in bulk.batches([parent, *traffic.children(parent)], 200):
+                bulk.write(client, "create", batch)
+
+        for first in range(0, DOOMED_KEYS if situation.fault == "prefix deleted" else 0, TXN_OPS):
+            etcd_call(etcd, "Txn", [(2, [(2, [(1, b"doomed/%08d" % n), (2, b"v" * 100)])])
+                                    for n in range(first, first + TXN_OPS)])
+        limit = server.metric("zk_pando_memory_tree_limit_bytes")
+        while situation.fault == "sessions end" and server.metric("zk_pando_memory_tree_bytes") < limit / 2:
+            owners.append(stack.enter_context(connect(server)))
+            for batch in bulk.batches(range(100000), 12):
+                bulk.write(owners[-1], "create", (f"/{len(owners)}-{n}" for n in batch), flags=zkwire.EPHEMERAL)
+        for _ in bulk.fill(client, bytes(situation.filling_bytes)) if situation.filling_bytes else ():
+            if server.metric("zk_pando_memory_tree_bytes") > 0.92 * limit:
+                break
+    return owners
+
+
+def strike(fault, e, target, other, owners):
+    if fault == "member down":
+        other.kill9()
+    elif fault == "member frozen":
+        other.pause()
+    elif fault == "member restarts":
+        other.kill9()
+        other.start()
+    elif fault == "slow disk":
+        target.meter.faults_file.write_text("sync / +50\n")
+    elif fault == "link lost":
+        e.part([target.number], [CROWD_WIRE])
+    elif fault == "sessions end":
+        for owner in owners:
+            owner.send("close")
+    elif fault == "prefix deleted":
+        with grpc_wire.Connection(port(target, "etcd")) as etcd:
+            etcd_call(etcd, "DeleteRange", [(1, b"doomed/"), (2, b"doomed0")])
+
+
+def start_members(t, stack):
+    groups = [stack.enter_context(cgroups.container(t.options.mib * MIB)) for _ in range(3)]
+    stack.callback(lambda: t.eq([group.kills() for group in groups], [0] * 3, "processes killed for memory"))
+    e = stack.enter_context(ensemble.Ensemble(t.server_class, 3, SETTINGS, start=False))
+    e.prefix = lambda number: e.wires.prefix(number) + e[number].meter.prefix()
+    for server, group in zip(e, groups):
+        with e.wires.inside(server.number):
+            crowd.use_reno()
+        server.meter = Meter(server, group)
+        server.start()
+    return e
+
+
+@contextlib.contextmanager
+def crowds(t, e, target, situation):
+    e.wires.join(CROWD_WIRE)
+    if situation.mbit:
+        crowd.narrow_wire(CROWD_WIRE, situation.mbit)
+    with subprocess.Popen([*e.wires.prefix(CROWD_WIRE), sys.executable, "-B", traffic.__file__, target.host,
+                           json.dumps(situation.crowds)], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        yield
+        e.heal()
+        print("# the crowds:", process.communicate()[0].decode().strip())
+    t.eq(process.returncode, 0, "the crowds' exit status")
+
+
+def endure(t, situation):
+    print("#", situation, flush=True)
+    if ensemble.uncuttable:
+        pandotest.lacks_privilege(ensemble.uncuttable)
+    with contextlib.ExitStack() as stack:
+        e = start_members(t, stack)
+        leader = e.wait_whole()
+        follower, other = e.others(leader)
+        target = leader if situation.at_leader else follower
+        owners = plant(stack, target, situation)
+
+        bystanders = Bystanders(stack, target)
+        with crowds(t, e, target, situation):
+            while bystanders.ticks < t.options.ticks and not bystanders.has_ended.wait(TICK_S):
+                if bystanders.ticks == LOAD_TICKS // 10:
+                    strike(situation.fault, e, target, other, owners)
+                for server in e.running():
+                    server.meter.sample()
+                bystanders.ticks += 1
+        # Priority 3 says nothing about a crowd of the bystanders' own size.
+        bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds))
+        for server in e:
+            server.meter.check(t)
+
+        target.meter.faults_file.write_text("")
+        if situation.fault == "prefix deleted":
+            expect(t, pando(target, "undo", "--yes", "/etcd/doomed"), 0)
+            with connect(target) as client:
+                t.eq(len(client.must("children", "/etcd/doomed")), DOOMED_KEYS, "the keys that have come back")
+        target.kill9()
+        target.start()
+        wait_until(lambda: target.process.poll() is not None or target.mode(), "the restart", PATIENCE, pause=0.1)
+
+
+def add_options(parser):
+    parser.add_argument("--seed", type=int, default=1, help="the first seed")
+    parser.add_argument("--count", type=int, default=2, help="the number of seeds")
+    parser.add_argument("--known", action="store_true", help="also the situations that are known to be hard")
+    parser.add_argument("--mib", type=int, default=256, help="each member's memory")
+    parser.add_argument("--ticks", type=int, default=LOAD_TICKS, help="for how long the crowds go on")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    ensemble.enter()
+    for name, situation in KNOWN.items() if t.options.known else ():
+        t.run(name, endure, situation)
+    for seed in range(t.options.seed, t.options.seed + t.options.count):
+        t.run(f"seed {seed}", endure, draw(seed))
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
