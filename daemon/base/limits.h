@@ -148,6 +148,8 @@
  * expected size of their replies. */
 #define LIMIT_DEFERRED_NODES 4096u
 #define LIMIT_DEFERRED_BYTES (4u << 20)
+/* Those of a shard. Beyond it, each connection may have LIMIT_TURN_REPLY_BYTES. */
+#define LIMIT_DEFERRED_BYTES_ALL (8u << 20)
 
 /* Bytes that a shard proposes in one turn; above it requests wait for the next. */
 #define LIMIT_TURN_PROPOSAL_BYTES (8u << 20)
@@ -196,8 +198,9 @@
 /* Containers and nodes with a time to live whose end is proposed in one step of the core. */
 #define LIMIT_EXPIRE_STEP 256u
 
-/* Batches of the feed that a shard may be behind before apply waits for it. */
+/* Batches of the feed that a shard may be behind before apply waits for it, and their feed_bytes. */
 #define LIMIT_FEED_BATCHES 32u
+#define LIMIT_FEED_BYTES (16u << 20)
 
 /* Between the servers of an ensemble. How often a leader is heard, and how long the others wait for it, up to twice
  * that at random: a few lost heartbeats are no reason for an election, and a client hardly notices one. */
@@ -226,6 +229,8 @@
 
 /* Applied entries that a leader keeps in memory for servers which lack them; others are read from the log. */
 #define LIMIT_ENTRY_CACHE_BYTES (64u << 20)
+/* What each takes besides its bytes: its place in the ring, and its part of the message that proposed it. */
+#define LIMIT_ENTRY_OVERHEAD_BYTES 128u
 
 /* Rows that wait for the state file's next transaction; above it the transaction does not wait for its time. Some
  * pages of the file are written for each row, and fewer the more rows go together. */

@@ -443,7 +443,8 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 		.append_bytes = LIMIT_APPEND_BYTES,
 		.large_bytes = LIMIT_LARGE_ENTRY_BYTES,
 		.window_bytes = (uint32_t)n->config.budget.window_bytes,
-		.cache_bytes = n->config.budget.cache_bytes };
+		.cache_bytes = n->config.budget.cache_bytes,
+		.overhead_bytes = LIMIT_ENTRY_OVERHEAD_BYTES };
 	memcpy(config.ensemble_id, n->ensemble_id, sizeof config.ensemble_id);
 	struct raft_recovered recovered = { .hard_state = ev->hs,
 		.damaged = ev->damaged,
@@ -964,6 +965,7 @@ void node_status(const struct node *n, struct node_status *ret)
 		.committed = raft.leader_committed,
 		.applied = n->applied,
 		.bytes_in_flight = raft.bytes + n->forward.bytes,
+		.cached_bytes = raft.cached_bytes,
 		.expired_sessions = n->expired_sessions,
 		.grace_expired_sessions = n->grace_expired_sessions,
 		.stalled_ms = n->clock.stalled_ms,

@@ -349,6 +349,7 @@ struct node_status {
 	uint64_t applied;
 	uint64_t bytes_in_flight;
 	uint64_t foreign_bytes; /* of those, what its own clients have not sent */
+	uint64_t cached_bytes;  /* of applied entries */
 	uint64_t expired_sessions; /* since the start */
 	uint64_t grace_expired_sessions; /* of those, at the end of a grace period */
 	int64_t stalled_ms;        /* of this server, since the start */

@@ -25,6 +25,7 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_recove
 		r->life = rt_rand_u64(&r->rand);
 	rt_buf_init(&r->out, OUT_MAX);
 	log_init(&r->log, recovered->log_index, recovered->log_term);
+	r->log.overhead_bytes = config->overhead_bytes;
 	if (recovered->members.p != NULL) {
 		members_reset(r, recovered->members_index, recovered->members);
 	} else {
@@ -372,7 +373,7 @@ void raft_applied(struct raft *r, uint64_t index)
 	ASSERT(index >= l->applied);
 	ASSERT(index <= r->committed); /* R1 */
 	while (l->applied < index)
-		l->applied_bytes += log_at(l, ++l->applied)->payload.len;
+		log_apply_next(l);
 	release(r);
 	raft_check(r);
 }
@@ -409,7 +410,7 @@ void raft_status(const struct raft *r, struct raft_status *ret)
 								       : r->committed,
 		.durable = r->log.durable,
 		.members_index = members_now(r)->index,
-		.bytes = r->log.bytes - r->log.applied_bytes,
+		.bytes = r->log.bytes,
 		.cached_bytes = r->log.applied_bytes,
 		.election_ms = r->timing.election_ms,
 		.sync_ms = r->timing.sync_ms,

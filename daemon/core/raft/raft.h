@@ -93,6 +93,7 @@ struct raft_config {
 	uint32_t window_bytes; /* of entries on their way to one server */
 	uint64_t
 		cache_bytes; /* of applied entries that a leader keeps in memory for who lacks them */
+	uint32_t overhead_bytes; /* that each of those takes besides its payload and its attached reads */
 };
 
 /* What the disk said at the start. */
@@ -344,7 +345,7 @@ struct raft_status {
 	uint64_t durable;
 	uint64_t members_index;  /* of the entry that says who they are */
 	uint64_t bytes;          /* of payload not applied yet */
-	uint64_t cached_bytes;   /* of payload that is */
+	uint64_t cached_bytes;   /* the memory of the entries that are */
 	int64_t election_ms;     /* the shortest election timeout in force */
 	int64_t sync_ms;         /* that a write takes: the median of the latest few */
 	uint64_t sync_count;     /* writes that were timed for it */

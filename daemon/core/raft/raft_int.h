@@ -51,8 +51,9 @@ struct raft_log {
 	uint64_t last;
 	struct raft_entry *ring;
 	uint64_t ring_mask;
-	uint64_t bytes;         /* of payload in memory */
-	uint64_t applied_bytes; /* of those, applied */
+	uint64_t bytes;          /* of the payload that is not applied yet */
+	uint64_t applied_bytes;  /* the memory of the other entries */
+	uint32_t overhead_bytes; /* as in raft_config */
 	uint64_t applied;
 	uint64_t appended_bytes; /* of payload, since the start */
 
@@ -89,6 +90,8 @@ void log_truncate(struct raft_log *l, uint64_t from);
 void log_reset(struct raft_log *l, uint64_t index, uint64_t term);
 /* While reading back: an entry on the disk whose payload nobody needs. */
 void log_note(struct raft_log *l, uint64_t index, uint64_t term);
+/* Counts the next entry as applied. */
+void log_apply_next(struct raft_log *l);
 /* Lets go of the first entry in memory. */
 void log_release_first(struct raft_log *l);
 /* A new write, of everything that was not given out yet: its number. */

@@ -31,14 +31,21 @@ static void drop(struct raft_log *l, struct raft_chunk *chunk)
 	l->drops[l->drop_count++] = (struct raft_drop){ chunk, l->issued };
 }
 
+/* The reads that were attached to a write stay in its chunk, and can be far longer than the write. */
+static uint64_t cached_bytes(const struct raft_log *l, const struct raft_entry *e)
+{
+	return (uint64_t)e->payload.len + e->origin.reads_bytes + l->overhead_bytes;
+}
+
 /* Entries from that index on leave the memory; the log thread may have been told to write some of them. */
 static void drop_from(struct raft_log *l, uint64_t from)
 {
 	for (uint64_t i = from > l->first ? from : l->first; i <= l->last; i++) {
 		struct raft_entry *e = &l->ring[i & l->ring_mask];
-		l->bytes -= e->payload.len;
 		if (i <= l->applied)
-			l->applied_bytes -= e->payload.len;
+			l->applied_bytes -= cached_bytes(l, e);
+		else
+			l->bytes -= e->payload.len;
 		if (i > l->durable && i <= l->persisting)
 			drop(l, e->chunk);
 		else
@@ -158,13 +165,19 @@ void log_reset(struct raft_log *l, uint64_t index, uint64_t term)
 		l->write_last[w & l->write_mask] = 0;
 }
 
+void log_apply_next(struct raft_log *l)
+{
+	const struct raft_entry *e = log_at(l, ++l->applied);
+	l->bytes -= e->payload.len;
+	l->applied_bytes += cached_bytes(l, e);
+}
+
 void log_release_first(struct raft_log *l)
 {
 	struct raft_entry *e = &l->ring[l->first & l->ring_mask];
 	ASSERT(l->first <= l->applied);
 	ASSERT(l->first <= l->durable); /* L2 */
-	l->bytes -= e->payload.len;
-	l->applied_bytes -= e->payload.len;
+	l->applied_bytes -= cached_bytes(l, e);
 	raft_chunk_unref(e->chunk);
 	e->chunk = NULL;
 	l->first++;
