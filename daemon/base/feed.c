@@ -4,6 +4,7 @@
 
 #define CHUNK_BYTES (64u << 10)
 #define KEEP_RECORDS 1024u /* of changes and of results, from one use to the next */
+#define CHANGE_BYTES 512u  /* with its past, and the block of a small node that it keeps alive */
 
 struct feed_chunk {
 	struct feed_chunk *next;
@@ -74,6 +75,11 @@ void feed_clear(struct feed_batch *b)
 bool feed_is_full(const struct feed_batch *b)
 {
 	return b->change_count > LIMIT_APPLY_CHANGES || b->expanded_bytes > LIMIT_APPLY_BYTES;
+}
+
+uint64_t feed_bytes(const struct feed_batch *b)
+{
+	return (uint64_t)b->change_count * CHANGE_BYTES + b->expanded_bytes;
 }
 
 void feed_done(struct feed_batch *b)

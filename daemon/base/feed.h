@@ -287,7 +287,8 @@ struct feed_batch {
 	uint32_t change_cap;
 	/* Set before the first entry is applied: fill entries, and change_node.past. feed_clear resets it. */
 	bool provenance;
-	/* Unless it is 0: once the batch has so many changes, deletions get no change_node.past, to save memory. */
+	/* Unless it is 0: once the batch has so many changes, the deletions of ephemeral nodes get no change_node.past,
+	 * to save memory. Nobody could undo them anyway. */
 	uint32_t max_pasts;
 	struct feed_entry *entries;
 	uint32_t entry_count;
@@ -305,6 +306,8 @@ void feed_done(struct feed_batch *b);
 void feed_clear(struct feed_batch *b);
 /* Whether it has reached LIMIT_APPLY_CHANGES or LIMIT_APPLY_BYTES, and should be consumed before more is applied. */
 bool feed_is_full(const struct feed_batch *b);
+/* About how much memory its contents take. */
+uint64_t feed_bytes(const struct feed_batch *b);
 
 /* A new change at the end, its fields for the caller to fill. Valid until the next feed_change. */
 struct change *feed_change(struct feed_batch *b);

@@ -78,7 +78,8 @@ struct replica {
 	uint64_t cleared;
 	int64_t contact_check_ms;
 	atomic_ullong tail;
-	atomic_bool is_full; /* apply waits for a shard */
+	atomic_ullong feed_bytes; /* of the ring */
+	atomic_bool is_full;      /* apply waits for a shard */
 
 	/* The core's part of srv_conditions. */
 	atomic_llong contact_ms, election_ms, session_floor_ms;

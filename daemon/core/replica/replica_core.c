@@ -17,16 +17,17 @@ static bool reclaim_batches(struct replica *r)
 	ASSERT(tail - r->cleared <= LIMIT_FEED_BATCHES); /* R2 */
 	for (; r->cleared < seen; r->cleared++) {
 		struct feed_batch *b = &r->batches[r->cleared % LIMIT_FEED_BATCHES];
+		atomic_fetch_sub(&r->feed_bytes, feed_bytes(b));
 		feed_clear(b);
 		r->spares[r->spare_count++] = *b;
 	}
-	return tail - seen < LIMIT_FEED_BATCHES;
+	return tail - seen < LIMIT_FEED_BATCHES && atomic_load(&r->feed_bytes) < LIMIT_FEED_BYTES;
 }
 
 /* R3. The other shards see the batch when they next run, but none may sleep until the feed is full. */
 static void wake_concerned(struct replica *r, const struct feed_batch *b, uint64_t tail)
 {
-	bool concerns_all = false;
+	bool concerns_all = atomic_load(&r->feed_bytes) > LIMIT_FEED_BYTES / 2;
 	for (uint32_t i = 0; i < b->change_count && !concerns_all; i++)
 		concerns_all = b->changes[i].kind == CHANGE_SESSION_ATTACHED ||
 			       b->changes[i].kind == CHANGE_SESSION_CLOSED ||
@@ -81,6 +82,7 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 		add_to_caches(r, b);
 	/* Before any shard sees the batch, so that whoever comes after the last allowed session is refused. */
 	atomic_store(&r->sessions, counts_of(r).sessions);
+	atomic_fetch_add(&r->feed_bytes, feed_bytes(b));
 	atomic_store(&r->tail, tail + 1); /* R1 */
 	r->hooks.end_batch(r->arg, b);
 	wake_concerned(r, b, tail + 1);

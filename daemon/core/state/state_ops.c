@@ -346,7 +346,7 @@ void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice
 	uint32_t parent = n->parent;
 	struct kids *k = tree_kids(s, parent);
 	struct change_past *past = NULL;
-	if (c->fb->max_pasts == 0 || c->fb->change_count < c->fb->max_pasts)
+	if (!znode_is_ephemeral(n) || c->fb->max_pasts == 0 || c->fb->change_count < c->fb->max_pasts)
 		past = provenance_parent(c, parent, provenance_past(c, handle));
 	if (c->undo)
 		undo_keep_parent(undo_push(s, UNDO_DELETE, handle), k);

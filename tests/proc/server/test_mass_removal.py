@@ -36,6 +36,7 @@ def confined(t, with_etcd=False):
         server.start()
         t.ok(metric(server, "zk_znode_count") <= nodes, "the nodes stay removed")
         print(f"# peak MiB: {peak >> 20}, and {pandotest.peak_bytes(server) >> 20} at the restart")
+        t.ok(max(peak, pandotest.peak_bytes(server)) < 0.9 * (t.options.mib << 20), "a tenth of the memory is left")
         t.eq((server.terminate(PATIENCE), group.kills()), (0, 0), "the exit status, and processes killed for memory")
 
 

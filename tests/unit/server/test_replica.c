@@ -61,3 +61,25 @@ TEST(test_a_request_that_is_larger_than_the_pool_is_served)
 	ck_assert_ptr_nonnull(strstr(zk_told(c), "1 OK"));
 	zk_free(c);
 }
+
+TEST(test_apply_waits_for_a_shard_that_lags_by_a_large_removal)
+{
+	struct zk_client *owner = zk_session(p, 0), *writer = zk_session(p, 0);
+	for (int i = 1; i <= 40000; i++) {
+		zk_create(owner, "/e", "", 3);
+		if (i % 1000 == 0) {
+			inproc_settle(p);
+			(void)zk_told(owner);
+		}
+	}
+	zk_close(owner);
+	while (inproc_io(p, 0) || inproc_core(p) || inproc_sync(p))
+		continue;
+	write_root(writer);
+	ck_told(writer, "");
+	ck_assert(p->io[1].woken);
+	inproc_settle(p);
+	ck_told(writer, "1 OK\n");
+	zk_free(owner);
+	zk_free(writer);
+}

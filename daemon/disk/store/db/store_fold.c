@@ -6,13 +6,13 @@
  *
  * New nodes come with ids that follow each other, and to most of them nothing else happens before the cut. They need
  * neither the set nor a row: each id has a birth, of a sixth of a row's size, and gets a row only when that cannot say
- * it all.
+ * it all. A deleted node that has neither needs only its id, and is never looked up, since ids are not used again.
  *
  * Invariants:
  *  I1  A row is in the set once, or has one birth, or is free; then it is deleted. Rows that are not deleted, and
  *      births that have a name, hold one reference to their data.
  *  I2  A row that is fresh is not deleted: a delete of it frees it instead.
- *  I3  rows and bytes count births that have a name as the rows that they stand for. */
+ *  I3  rows and bytes count deleted ids, and births that have a name, as the rows that they stand for. */
 #include "daemon/disk/store/db/store_fold.h"
 
 #include "daemon/disk/store/db/store_pile.h"
@@ -44,6 +44,7 @@ struct row_pool {
 	struct store_row *free;
 	struct rt_set parts[PARTS]; /* of the fold only */
 	struct store_pile births;   /* by id */
+	struct store_pile deleted;  /* of int64_t: nodes */
 	struct {
 		int64_t id, czxid, ctime_ms;
 	} first;     /* of them */
@@ -56,6 +57,7 @@ struct row_pool {
 static const struct row_pool empty_pool = {
 	.all = { .item_bytes = sizeof(struct store_row), .at_random = true },
 	.births = { .item_bytes = sizeof(struct birth) },
+	.deleted = { .item_bytes = sizeof(int64_t) },
 };
 
 struct store_fold {
@@ -293,6 +295,12 @@ static void fold_delete(struct store_fold *fold, enum store_table table, int64_t
 {
 	struct row_pool *p = &fold->pool;
 	struct store_row *r = row_find(fold, table, id);
+	if (r == NULL && table == STORE_TABLE_NODES) {
+		*(int64_t *)store_pile_push(&p->deleted) = id;
+		p->rows++;
+		p->bytes += ROW_BYTES; /* I3 */
+		return;
+	}
 	if (r == NULL) {
 		r = row_add(fold, table, id);
 		p->bytes += row_bytes(r);
@@ -575,6 +583,7 @@ struct ref {
 	uint32_t table;
 	uint32_t place;
 };
+#define DELETED_PLACE UINT32_MAX /* of an id without a row */
 
 #define DIGIT_BITS 8u
 #define DIGITS (1u << DIGIT_BITS)
@@ -621,9 +630,15 @@ static struct ref *sorted(struct ref *refs, size_t count)
 	return refs;
 }
 
+static const struct store_row *row_at(const struct row_pool *p, struct ref ref, const struct store_row *deleted)
+{
+	return ref.place != DELETED_PLACE ? store_pile_at(&p->all, ref.place) : deleted;
+}
+
 static int each_in_set(const struct row_pool *p, store_row_fn *fn, void *arg)
 {
-	struct ref *refs = rt_alloc(p->all.count * sizeof *refs);
+	struct ref *refs = rt_alloc((p->all.count + p->deleted.count) * sizeof *refs);
+	struct store_row deleted = { .table = STORE_TABLE_NODES, .deleted = true };
 	size_t count = 0;
 	int rc = 0;
 	ASSERT(p->all.count <= UINT32_MAX);
@@ -634,13 +649,17 @@ static int each_in_set(const struct row_pool *p, store_row_fn *fn, void *arg)
 		if (r->in_set)
 			refs[count++] = (struct ref){ r->id, r->table, i };
 	}
+	for (size_t i = 0; i < p->deleted.count; i++)
+		refs[count++] = (struct ref){ *(const int64_t *)store_pile_at(&p->deleted, i), STORE_TABLE_NODES,
+			DELETED_PLACE };
 	refs = sorted(refs, count);
 	for (size_t i = 0; rc == 0 && i < count; i++) {
 		if (i + AHEAD < count) {
-			row_expect(store_pile_at(&p->all, refs[i + AHEAD].place));
-			data_expect(store_pile_at(&p->all, refs[i + AHEAD / 2].place));
+			row_expect(row_at(p, refs[i + AHEAD], &deleted));
+			data_expect(row_at(p, refs[i + AHEAD / 2], &deleted));
 		}
-		rc = fn(arg, store_pile_at(&p->all, refs[i].place));
+		deleted.id = refs[i].id;
+		rc = fn(arg, row_at(p, refs[i], &deleted));
 	}
 	rt_free(refs);
 	return rc;
@@ -686,8 +705,11 @@ static bool pool_drop(struct row_pool *p, size_t rows)
 		row_drop(store_pile_at(&p->all, p->all.count - 1));
 		store_pile_pop(&p->all);
 	}
-	if (p->births.count > 0 || p->all.count > 0)
+	for (; rows > 0 && p->deleted.count > 0; rows--)
+		store_pile_pop(&p->deleted);
+	if (p->births.count > 0 || p->all.count > 0 || p->deleted.count > 0)
 		return false;
+	store_pile_done(&p->deleted);
 	store_pile_done(&p->births);
 	store_pile_done(&p->all);
 	for (size_t i = 0; i < PARTS; i++)
