@@ -20,6 +20,7 @@ struct admin_counters {
 	uint64_t disk_full, disk_free_bytes, disk_reserve_bytes;
 	uint64_t entry_bytes, entry_bytes_min, entry_bytes_max;
 	uint64_t connections_refused;
+	uint64_t feed_bytes, dirty_set_bytes, http_state_bytes;
 	uint64_t client_bytes, client_limit_bytes, memory_waits, session_limit;
 	uint64_t backup_age_ms, backup_command_failed, backup_key_id;
 	uint64_t history_gap_age_ms, setup_revision;

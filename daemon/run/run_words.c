@@ -41,6 +41,9 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 	ret->has_backup = backup_ms != 0;
 	ret->backup_age_ms = now_ms > backup_ms ? (uint64_t)(now_ms - backup_ms) : 0;
 	ret->client_bytes = pool_used_bytes(&r->replica.pool);
+	ret->http_state_bytes = pool_state_bytes(&r->replica.pool);
+	ret->feed_bytes = atomic_load(&r->replica.feed_bytes);
+	ret->dirty_set_bytes = atomic_load(&r->data.gauges.fold_bytes) + atomic_load(&r->data.gauges.cut_bytes);
 	ret->memory_waits = pool_waits(&r->replica.pool);
 	pthread_mutex_lock(&r->clients.gate_mutex);
 	ret->connections_refused = r->clients.gate.refused;

@@ -52,6 +52,9 @@ static const struct admin_counters counters = {
 	.client_limit_bytes = 152,
 	.memory_waits = 199,
 	.session_limit = 153,
+	.feed_bytes = 191,
+	.dirty_set_bytes = 192,
+	.http_state_bytes = 193,
 };
 static const struct srv_stats stats = {
 	.received = 201,
