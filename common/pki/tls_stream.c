@@ -36,6 +36,7 @@ struct tls_stream {
 
 	size_t unsent_bytes; /* of the write that OpenSSL expects to be repeated */
 	bool more_follows;   /* another record comes at once, and can share the packet */
+	bool is_shut_down;
 
 	/* The rest are used only by a queued stream. */
 	BIO *backlog; /* owned by ssl */
@@ -419,12 +420,19 @@ const struct tls_status *tls_stream_status(const struct tls_stream *stream)
 
 void *tls_stream_owner(const struct tls_stream *stream) { return stream->owner; }
 
-void tls_stream_shutdown(struct tls_stream *stream)
+/* Once the alert is out, another SSL_shutdown would read, to wait for the peer's. */
+bool tls_stream_shutdown(struct tls_stream *stream)
 {
 	if (stream == NULL || !stream->status.established || stream->status.error != 0)
-		return;
-	stream->budget = 0;
-	(void)SSL_shutdown(stream->ssl);
-	ERR_clear_error();
+		return true;
+	if (!stream->is_shut_down) {
+		stream->budget = 0;
+		forget_errors();
+		int result = SSL_shutdown(stream->ssl);
+		stream->is_shut_down = result >= 0 ||
+				       SSL_get_error(stream->ssl, result) != SSL_ERROR_WANT_WRITE;
+		ERR_clear_error();
+	}
 	tls_flush(stream);
+	return stream->is_shut_down && !tls_has_backlog(stream);
 }

@@ -27,8 +27,9 @@ enum tls_output {
  * NULL. Otherwise tls_stream_free will call release(owner). */
 struct tls_stream *tls_stream_new(
 	SSL *ssl, int fd, enum tls_output output, void *owner, void (*release)(void *owner));
-/* Sends close_notify if the socket has room for it. Call it before closing the socket. NULL is fine. */
-void tls_stream_shutdown(struct tls_stream *stream);
+/* Sends close_notify if the socket has room for it. Call it before closing the socket. NULL is fine.
+ * False if it had none, in which case the call may be repeated once the socket is writable. */
+bool tls_stream_shutdown(struct tls_stream *stream);
 /* Does not touch the socket. */
 void tls_stream_free(struct tls_stream *stream);
 
