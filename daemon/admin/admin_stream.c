@@ -37,7 +37,7 @@ void shared_reply_release(struct shared_reply *reply)
 	if (--reply->refs > 0) {
 		ASSERT(!rt_list_empty(&reply->readers));
 		http_set_kept_bytes(rt_list_entry(reply->readers.next, struct reader, link)->req,
-			layout_bytes(&reply->layout), 0);
+			layout_bytes(&reply->layout), 0, 0);
 		return;
 	}
 	layout_done(&reply->layout);
@@ -71,10 +71,29 @@ static void on_drain(struct http_request *req, void *arg)
 	}
 }
 
+/* The reply's length, or else some number above HTTP_MEASURED_BYTES. */
+static size_t measure(const struct layout *layout)
+{
+	struct layout_cursor at = { 0 };
+	struct rt_buf piece;
+	rt_buf_init(&piece, SIZE_MAX);
+	size_t bytes = 0;
+	for (bool is_last = false; !is_last && bytes <= HTTP_MEASURED_BYTES; bytes += piece.len) {
+		rt_buf_clear(&piece);
+		is_last = layout_read(layout, &at, PIECE_BYTES, &piece);
+	}
+	rt_buf_done(&piece);
+	return bytes;
+}
+
 static void begin_stream(const struct reader *begun, struct rt_slice piece)
 {
 	struct shared_reply *reply = begun->reply;
-	http_stream_begin_finite(begun->req, reply->status, reply->content_type);
+	size_t length = http_wants_length(begun->req) ? measure(&reply->layout) : SIZE_MAX;
+	if (length <= HTTP_MEASURED_BYTES)
+		http_stream_begin_sized(begun->req, reply->status, reply->content_type, length);
+	else
+		http_stream_begin_finite(begun->req, reply->status, reply->content_type);
 	if (!http_stream_write(begun->req, piece)) {
 		http_stream_end(begun->req);
 		return;

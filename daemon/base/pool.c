@@ -9,7 +9,12 @@
  * M5  The pool's sums have each branch's bytes rounded down to GRAIN_BYTES. So small requests rarely write to shared
  *     memory, and an idle branch holds nobody up.
  * M6  A claim skips the queue as long as it stays within a fair share of the last quarter. That is at most a third of
- *     what the holders have on average, so a herd does not qualify, and its bystanders do. */
+ *     what the holders have on average, so a herd does not qualify, and its bystanders do. Nor does a slice: it
+ *     would outgrow its share and wait half done, and so would any number of others.
+ * M7  Modest work has a queue of its own, and is also admitted while such work holds less than a quarter of the limit.
+ *     M2 ignores that quarter, and for more than that the two classes go in order. So neither can starve the other.
+ * M8  No admission bounds what each connection holds before it waits, above all in its socket. So where a full pool
+ *     brings the process close to its real limit, the largest claims are evicted. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -23,6 +28,13 @@
 #define CHECK_MS 250
 /* A longer gap between two checks is the server's own delay, and is not held against its clients. */
 #define CHECK_GAP_MS 600
+/* How often M8 measures the process, and what that may grow by meanwhile. */
+#define MEASURE_MS 10
+#define MARGIN_BYTES (16u << 20)
+/* TCP backs off for many seconds on a congested path, which then looks like a broken one. After so long, only a buffer
+ * up to that size gets the benefit of the doubt. */
+#define DOUBT_MS 10000
+#define DOUBT_BYTES (128u << 10)
 
 #define LOAD(place) __atomic_load_n(&(place), __ATOMIC_RELAXED)
 #define STORE(place, value) __atomic_store_n(&(place), value, __ATOMIC_RELAXED)
@@ -51,6 +63,14 @@ void pool_resize(struct pool *pool, struct pool_size size)
 		STORE(pool->size.min_bytes, rounded(size.min_bytes));
 	if (LOAD(pool->size.max_bytes) != size.max_bytes)
 		STORE(pool->size.max_bytes, size.max_bytes);
+}
+
+void pool_protect(struct pool *pool, struct pool_process process) { pool->process = process; }
+
+/* The default budget leaves this eighth to the kernel. */
+uint64_t pool_receive_buffer_bytes(const struct pool *pool)
+{
+	return pool->process.measure != NULL ? pool->process.limit_bytes / 8 : UINT64_MAX;
 }
 
 uint64_t pool_limit_bytes(const struct pool *pool)
@@ -87,6 +107,11 @@ enum pool_level pool_level(const struct pool *pool)
 	return less(used, held) > limit ? POOL_OVERDRAWN : POOL_FULL;
 }
 
+bool pool_is_contended(const struct pool *pool)
+{
+	return sum(pool->bytes) >= pool_limit_bytes(pool) / 2;
+}
+
 void pool_add_state(struct pool *pool, uint64_t bytes) { ADD(pool->state_bytes, bytes); }
 
 uint64_t pool_state_bytes(const struct pool *pool) { return LOAD(pool->state_bytes); }
@@ -120,7 +145,8 @@ struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks,
 	branch->hooks = hooks;
 	branch->arg = arg;
 	rt_list_init(&branch->claims);
-	rt_list_init(&branch->queue);
+	rt_list_init(&branch->queues[POOL_LARGE]);
+	rt_list_init(&branch->queues[POOL_MODEST]);
 	return branch;
 }
 
@@ -131,13 +157,39 @@ static bool is_holder(const struct pool_claim *claim)
 	return claim->usage.bytes[POOL_ACTIVE] > LITTLE_BYTES;
 }
 
+/* Small work does not count, for the same reason as in M5. */
+static uint64_t modest_bytes(
+	const struct pool_claim *claim, enum pool_class class, enum pool_use use)
+{
+	uint64_t bytes = claim->usage.bytes[use];
+	bool is_work = use == POOL_ACTIVE || use == POOL_FORWARDED;
+	return class == POOL_MODEST && is_work && bytes > POOL_SMALL_BYTES ? bytes : 0;
+}
+
+static void recount_modest(struct pool_claim *claim, enum pool_use use, uint64_t before_bytes)
+{
+	uint64_t bytes = modest_bytes(claim, claim->class, use);
+	if (bytes != before_bytes)
+		ADD(claim->branch->pool->modest_bytes[use], bytes - before_bytes);
+}
+
+void pool_classify(struct pool_claim *claim, enum pool_class class)
+{
+	enum pool_class before = claim->class;
+	claim->class = class;
+	for (enum pool_use use = 0; class != before && use < POOL_USES; use++)
+		recount_modest(claim, use, modest_bytes(claim, before, use));
+}
+
 /* The amount is modulo 2^64. */
 static void charge(struct pool_claim *claim, enum pool_use use, uint64_t bytes)
 {
 	struct pool_branch *branch = claim->branch;
 	uint64_t before = branch->bytes[use];
 	bool was_holder = is_holder(claim);
+	uint64_t modest = modest_bytes(claim, claim->class, use);
 	claim->usage.bytes[use] += bytes;
+	recount_modest(claim, use, modest);
 	if (is_holder(claim) != was_holder)
 		ADD(branch->pool->holders, was_holder ? UINT64_MAX : 1);
 	STORE(branch->bytes[use], before + bytes);
@@ -171,6 +223,10 @@ void pool_set(struct pool_claim *claim, const struct pool_usage *usage)
 		if (bytes != claim->usage.bytes[use])
 			charge(claim, use, bytes - claim->usage.bytes[use]);
 	}
+	if (usage->socket_bytes != claim->usage.socket_bytes)
+		ADD(claim->branch->pool->socket_bytes,
+			usage->socket_bytes - claim->usage.socket_bytes);
+	claim->usage.socket_bytes = usage->socket_bytes;
 	claim->usage.awaits_client = usage->awaits_client;
 	if (!usage->awaits_client)
 		claim->moved_bytes = claim->slow_ms = claim->stalled_ms = 0;
@@ -182,6 +238,12 @@ void pool_progress(struct pool_claim *claim, uint64_t bytes)
 		claim->moved_bytes = claim->slow_ms = claim->stalled_ms = 0;
 	else
 		claim->moved_bytes += (uint32_t)bytes;
+}
+
+void pool_excuse(struct pool_claim *claim, uint64_t buffer_bytes, uint32_t silence_ms)
+{
+	if (silence_ms < DOUBT_MS || buffer_bytes <= DOUBT_BYTES)
+		claim->stalled_ms = 0;
 }
 
 /* ---- Admission ---- */
@@ -204,25 +266,43 @@ static bool awaits_shards(const struct pool_branch *branch)
 	       LOAD(branch->pool->bytes[POOL_FORWARDED]) > pool_limit_bytes(branch->pool) / 2;
 }
 
-static void publish_rank(struct pool_branch *branch)
+/* M7. As in M4, what was forwarded must not keep the shards from answering. */
+static bool modest_has_room(const struct pool_branch *branch)
+{
+	const struct pool *pool = branch->pool;
+	uint64_t forwarded = branch->hooks->forwards ? LOAD(pool->modest_bytes[POOL_FORWARDED]) : 0;
+	return LOAD(pool->modest_bytes[POOL_ACTIVE]) + forwarded < pool_limit_bytes(pool) / 4;
+}
+
+/* Whether its waiters need a shard to finish some work first. */
+static bool stands_aside(const struct pool_branch *branch, enum pool_class class)
+{
+	if (class == POOL_LARGE)
+		return awaits_shards(branch);
+	return branch->hooks->forwards && LOAD(branch->pool->modest_bytes[POOL_FORWARDED]) > 0;
+}
+
+static void publish_rank(struct pool_branch *branch, enum pool_class class)
 {
 	struct pool *pool = branch->pool;
 	unsigned number = (unsigned)(branch - pool->branches);
-	if (pool_has_waiters(branch) && !awaits_shards(branch)) {
-		STORE(pool->ranks[number], waiter_of(branch->queue.next)->rank);
-		__atomic_fetch_or(&pool->waiting, 1u << number, __ATOMIC_RELAXED);
+	if (!rt_list_empty(&branch->queues[class]) && !stands_aside(branch, class)) {
+		STORE(pool->ranks[class][number], waiter_of(branch->queues[class].next)->rank);
+		__atomic_fetch_or(&pool->waiting[class], 1u << number, __ATOMIC_RELAXED);
 	} else {
-		__atomic_fetch_and(&pool->waiting, ~(1u << number), __ATOMIC_RELAXED);
+		__atomic_fetch_and(&pool->waiting[class], ~(1u << number), __ATOMIC_RELAXED);
 	}
 }
 
-static bool is_next(const struct pool_branch *branch, int64_t rank)
+/* Whether no waiter of that class comes before that rank. */
+static bool is_next(const struct pool_branch *branch, enum pool_class class, int64_t rank)
 {
-	if (pool_has_waiters(branch) && waiter_of(branch->queue.next)->rank < rank)
+	const struct rt_list *queue = &branch->queues[class];
+	if (!rt_list_empty(queue) && waiter_of(queue->next)->rank < rank)
 		return false;
-	uint32_t waiting = LOAD(branch->pool->waiting);
+	uint32_t waiting = LOAD(branch->pool->waiting[class]);
 	for (unsigned i = 0; waiting >> i != 0; i++)
-		if ((waiting >> i & 1) && LOAD(branch->pool->ranks[i]) + RANK_SLACK < rank)
+		if ((waiting >> i & 1) && LOAD(branch->pool->ranks[class][i]) + RANK_SLACK < rank)
 			return false;
 	return true;
 }
@@ -235,18 +315,27 @@ static bool has_room(const struct pool_branch *branch, int64_t rank, uint64_t as
 	uint64_t limit = pool_limit_bytes(pool), used = less(sum(pool->bytes), asked_bytes);
 	if (used < limit / 2) /* there is enough for the waiters too */
 		return true;
-	uint64_t active = less(LOAD(pool->bytes[POOL_ACTIVE]), asked_bytes + invested_bytes);
+	uint64_t modest = min_u64(LOAD(pool->modest_bytes[POOL_ACTIVE]), limit / 4); /* M7 */
+	uint64_t active =
+		less(LOAD(pool->bytes[POOL_ACTIVE]), asked_bytes + invested_bytes + modest);
 	return (used < limit / 4 * 3 || active <= limit / 8) && /* M1, M2 */
-	       !awaits_shards(branch) && is_next(branch, rank);
+	       !awaits_shards(branch) && is_next(branch, POOL_LARGE, rank) &&
+	       is_next(branch, POOL_MODEST, rank);
 }
 
-/* Looks again after charging, so that two threads cannot both take the last of the room. */
-static bool take(struct pool_claim *claim, int64_t rank, uint64_t bytes, uint64_t invested_bytes)
+static bool take(struct pool_claim *claim, enum pool_class class, int64_t rank, uint64_t bytes,
+	uint64_t invested_bytes)
 {
-	if (!has_room(claim->branch, rank, 0, invested_bytes))
+	const struct pool_branch *branch = claim->branch;
+	bool is_reserved = class == POOL_MODEST && modest_has_room(branch) &&
+			   is_next(branch, class, rank);
+	if (!is_reserved && !has_room(branch, rank, 0, invested_bytes))
 		return false;
+
+	/* Looks again after charging, so that two threads cannot both take the last of the room. */
+	pool_classify(claim, class);
 	charge(claim, POOL_ACTIVE, bytes);
-	if (has_room(claim->branch, rank, bytes + GRAIN_BYTES, invested_bytes))
+	if (is_reserved || has_room(branch, rank, bytes + GRAIN_BYTES, invested_bytes))
 		return true;
 	charge(claim, POOL_ACTIVE, 0 - bytes);
 	return false;
@@ -260,8 +349,10 @@ static bool take_share(struct pool_claim *claim, struct pool_request request)
 	uint64_t share = min_u64(limit / 4, active / 3) / (LOAD(pool->holders) + 1);
 	uint64_t held = max_u64(
 		request.invested_bytes, less(claim->usage.bytes[POOL_ACTIVE], LITTLE_BYTES));
-	if (held + request.bytes > share || active > limit || awaits_shards(claim->branch))
+	if (request.is_slice || held + request.bytes > share || active > limit ||
+		awaits_shards(claim->branch))
 		return false;
+	pool_classify(claim, request.class);
 	charge(claim, POOL_ACTIVE, request.bytes);
 	return true;
 }
@@ -271,9 +362,11 @@ bool pool_try(struct pool_claim *claim, struct pool_request request)
 	if (claim->branch == NULL || pool_is_waiting(claim))
 		return false;
 	if (claim->granted_bytes == 0)
-		return take(claim, rank_of(request), request.bytes, request.invested_bytes) ||
+		return take(claim, request.class, rank_of(request), request.bytes,
+			       request.invested_bytes) ||
 		       take_share(claim, request);
 	claim->granted_bytes = 0;
+	pool_classify(claim, request.class);
 	return true;
 }
 
@@ -285,12 +378,14 @@ void pool_wait(struct pool_claim *claim, struct pool_request request)
 	ASSERT(request.bytes > 0 && claim->granted_bytes == 0);
 	claim->rank = rank_of(request);
 	claim->wanted_bytes = request.bytes;
-	struct rt_list *before = request.invested_bytes > 0 ? branch->queue.next : &branch->queue;
-	while (before != &branch->queue && waiter_of(before)->rank < claim->rank)
+	claim->wanted_class = request.class;
+	struct rt_list *queue = &branch->queues[request.class];
+	struct rt_list *before = request.invested_bytes > 0 ? queue->next : queue;
+	while (before != queue && waiter_of(before)->rank < claim->rank)
 		before = before->next;
 	rt_list_append(before, &claim->waiting);
 	ADD(branch->pool->waits, 1);
-	publish_rank(branch);
+	publish_rank(branch, request.class);
 }
 
 void pool_cancel(struct pool_claim *claim)
@@ -302,22 +397,29 @@ void pool_cancel(struct pool_claim *claim)
 		return;
 	claim->wanted_bytes = 0;
 	rt_list_remove(&claim->waiting);
-	publish_rank(claim->branch);
+	publish_rank(claim->branch, claim->wanted_class);
+}
+
+static bool resume_first(struct pool_branch *branch, enum pool_class class)
+{
+	if (rt_list_empty(&branch->queues[class]))
+		return false;
+	struct pool_claim *claim = waiter_of(branch->queues[class].next);
+	uint64_t bytes = claim->wanted_bytes;
+	if (!take(claim, class, claim->rank, bytes, 0)) {
+		publish_rank(branch, class); /* M4 may have begun or ended */
+		return false;
+	}
+	pool_cancel(claim);
+	claim->granted_bytes = bytes;
+	branch->hooks->resume(branch->arg, claim);
+	return true;
 }
 
 void pool_resume(struct pool_branch *branch)
 {
-	while (pool_has_waiters(branch)) {
-		struct pool_claim *claim = waiter_of(branch->queue.next);
-		uint64_t bytes = claim->wanted_bytes;
-		if (!take(claim, claim->rank, bytes, 0)) {
-			publish_rank(branch); /* M4 may have begun or ended */
-			return;
-		}
-		pool_cancel(claim);
-		claim->granted_bytes = bytes;
-		branch->hooks->resume(branch->arg, claim);
-	}
+	while (resume_first(branch, POOL_MODEST) || resume_first(branch, POOL_LARGE))
+		continue;
 }
 
 /* ---- Eviction ---- */
@@ -328,16 +430,71 @@ static void evict(struct pool_branch *branch, struct pool_claim *claim, enum poo
 	pool_close(claim);
 }
 
+static uint64_t buffer_bytes(const uint64_t bytes[POOL_USES])
+{
+	return less(sum(bytes), LOAD(bytes[POOL_WATCHES]));
+}
+
+/* A backlog that its client is taking will soon be free anyway, so a slow one's weighs more. */
+static uint64_t weight_of(const struct pool_claim *claim, enum pool_reason reason)
+{
+	const uint64_t *bytes = claim->usage.bytes;
+	if (reason == POOL_MOST_BACKLOG)
+		return bytes[POOL_BACKLOG] * (CHECK_GAP_MS + claim->slow_ms);
+	return reason == POOL_MOST_WATCHES ? bytes[POOL_WATCHES] : buffer_bytes(bytes);
+}
+
+static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
+{
+	struct pool_claim *found = NULL;
+	rt_list_each (&branch->claims, link, next) {
+		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
+		if (found == NULL || weight_of(claim, reason) > weight_of(found, reason))
+			found = claim;
+	}
+	ASSERT(found != NULL);
+	evict(branch, found, reason);
+}
+
+/* A thread can close only its own connections, so a branch that has nothing but bystanders must leave that to others.
+ * Some branch always has more than half of the average. */
+static bool has_large_part(const struct pool_branch *branch)
+{
+	const struct pool *pool = branch->pool;
+	return buffer_bytes(branch->bytes) * 2 * LOAD(pool->branch_count) >
+	       buffer_bytes(pool->bytes);
+}
+
+/* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
+static void protect_process(struct pool_branch *branch, int64_t now_ms)
+{
+	const struct pool *pool = branch->pool;
+	if (pool->process.measure == NULL || now_ms - branch->measured_ms < MEASURE_MS ||
+		pool_level(pool) < POOL_FULL)
+		return;
+	branch->measured_ms = now_ms;
+	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, MARGIN_BYTES);
+	uint64_t excess = less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
+	uint64_t kept = less(buffer_bytes(branch->bytes), excess / 2);
+	while (buffer_bytes(branch->bytes) > kept && pool_level(pool) >= POOL_FULL &&
+		has_large_part(branch))
+		evict_largest(branch, POOL_MOST_BUFFERS);
+}
+
 void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
-	if (!pool_may_evict(branch) || now_ms - branch->checked_ms < CHECK_MS)
+	if (!pool_may_evict(branch))
+		return;
+	protect_process(branch, now_ms);
+	if (now_ms - branch->checked_ms < CHECK_MS)
 		return;
 	uint32_t elapsed_ms =
 		(uint32_t)min_u64((uint64_t)(now_ms - branch->checked_ms), CHECK_GAP_MS);
 	branch->checked_ms = now_ms;
-	bool others_wait = LOAD(pool->waiting) != 0 || pool_has_waiters(branch) ||
-			   pool_level(pool) == POOL_OVERDRAWN;
+	bool others_wait = (LOAD(pool->waiting[POOL_LARGE]) | LOAD(pool->waiting[POOL_MODEST])) !=
+				   0 ||
+			   pool_has_waiters(branch) || pool_level(pool) == POOL_OVERDRAWN;
 	if (!others_wait && branch->bytes[POOL_BACKLOG] < GRAIN_BYTES)
 		return;
 	rt_list_each (&branch->claims, link, next) {
@@ -366,24 +523,6 @@ static bool must_evict(const struct pool_branch *branch, enum pool_use use, uint
 	return branch->bytes[use] * holders > limit_bytes;
 }
 
-/* A backlog that its client is taking will soon be free anyway, so a slow one's weighs more. */
-static uint64_t weight_of(const struct pool_claim *claim, enum pool_use use)
-{
-	return claim->usage.bytes[use] * (use == POOL_BACKLOG ? CHECK_GAP_MS + claim->slow_ms : 1);
-}
-
-static struct pool_claim *largest(const struct pool_branch *branch, enum pool_use use)
-{
-	struct pool_claim *found = NULL;
-	rt_list_each (&branch->claims, link, next) {
-		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
-		if (found == NULL || weight_of(claim, use) > weight_of(found, use))
-			found = claim;
-	}
-	ASSERT(found != NULL);
-	return found;
-}
-
 /* Admitted work makes way only by and by, so it cannot push the backlogs below half of what the watches leave. */
 static uint64_t backlog_limit_bytes(const struct pool *pool)
 {
@@ -394,8 +533,7 @@ static uint64_t backlog_limit_bytes(const struct pool *pool)
 
 bool pool_may_evict(const struct pool_branch *branch)
 {
-	const uint64_t *bytes = branch->bytes;
-	return bytes[POOL_WATCHES] + bytes[POOL_BACKLOG] + bytes[POOL_ACTIVE] >= GRAIN_BYTES;
+	return pool_branch_bytes(branch) >= GRAIN_BYTES;
 }
 
 void pool_evict(struct pool_branch *branch)
@@ -404,7 +542,7 @@ void pool_evict(struct pool_branch *branch)
 	if (!pool_may_evict(branch))
 		return;
 	while (must_evict(branch, POOL_WATCHES, pool_limit_bytes(pool)))
-		evict(branch, largest(branch, POOL_WATCHES), POOL_MOST_WATCHES);
+		evict_largest(branch, POOL_MOST_WATCHES);
 	while (must_evict(branch, POOL_BACKLOG, backlog_limit_bytes(pool)))
-		evict(branch, largest(branch, POOL_BACKLOG), POOL_MOST_BACKLOG);
+		evict_largest(branch, POOL_MOST_BACKLOG);
 }

@@ -13,6 +13,8 @@
 
 /* A request or reply up to this size needs no admission. */
 #define POOL_SMALL_BYTES (16u << 10)
+/* One up to this size is modest, and never waits behind a larger one. It is 64 KiB, and room for a path and headers. */
+#define POOL_MODEST_BYTES (68u << 10)
 /* The minimum rate: while others wait, a client must send or take so many bytes within that time. */
 #define POOL_STEP_BYTES (32u << 10)
 #define POOL_STEP_MS 4000
@@ -30,13 +32,16 @@ enum pool_use {
 	POOL_ACTIVE,
 	/* Requests that an HTTP port has passed on to a shard. */
 	POOL_FORWARDED,
-	/* What the server itself holds back. Nobody is disconnected for it. */
+	/* What the server itself holds back. Nobody is disconnected for it, except to save the process. */
 	POOL_HELD,
 	POOL_USES
 };
 
+enum pool_class { POOL_LARGE, POOL_MODEST, POOL_CLASSES };
+
 struct pool_usage {
 	uint64_t bytes[POOL_USES];
+	uint64_t socket_bytes; /* the part of those that the kernel holds */
 	/* Only the client can move things on, so the minimum rate applies. */
 	bool awaits_client;
 };
@@ -46,7 +51,9 @@ struct pool_claim {
 	struct pool_branch *branch;
 	struct rt_list link, waiting;
 	struct pool_usage usage;
-	/* While it waits: its place, lowest first, and what it has asked for. */
+	enum pool_class class; /* of the work that it holds memory for */
+	/* While it waits: its queue, its place there, lowest first, and what it has asked for. */
+	enum pool_class wanted_class;
 	int64_t rank;
 	uint64_t wanted_bytes;
 	/* Set aside by pool_resume for its next pool_try, and included in POOL_ACTIVE. */
@@ -55,7 +62,7 @@ struct pool_claim {
 	uint32_t moved_bytes, slow_ms, stalled_ms;
 };
 
-enum pool_reason { POOL_TOO_SLOW, POOL_MOST_WATCHES, POOL_MOST_BACKLOG };
+enum pool_reason { POOL_TOO_SLOW, POOL_MOST_WATCHES, POOL_MOST_BACKLOG, POOL_MOST_BUFFERS };
 
 struct pool_hooks {
 	/* The claim's next pool_try will succeed. */
@@ -70,8 +77,8 @@ struct pool_branch {
 	struct pool *pool;
 	const struct pool_hooks *hooks;
 	void *arg;
-	struct rt_list claims, queue;
-	int64_t checked_ms;
+	struct rt_list claims, queues[POOL_CLASSES];
+	int64_t checked_ms, measured_ms;
 	uint64_t bytes[POOL_USES];
 	/* Keeps the branches on different cache lines. */
 	char padding[64];
@@ -84,14 +91,22 @@ struct pool_size {
 	uint64_t min_bytes, max_bytes;
 };
 
+/* The memory at which the kernel would kill this process, and how to find out what it takes, without its sockets. */
+struct pool_process {
+	uint64_t limit_bytes;
+	uint64_t (*measure)(void);
+};
+
 /* Starts as zeros, needs pool_resize before any use, and has nothing to free. Its members are private. */
 struct pool {
 	struct pool_size size;
 	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
 	uint64_t holders; /* claims whose work is not small */
+	uint64_t modest_bytes[POOL_USES], socket_bytes;
+	struct pool_process process;
 	/* A bit for each branch whose first waiter competes for memory, and that waiter's rank. */
-	uint32_t waiting;
-	int64_t ranks[POOL_BRANCHES];
+	uint32_t waiting[POOL_CLASSES];
+	int64_t ranks[POOL_CLASSES][POOL_BRANCHES];
 	uint32_t branch_count;
 	struct pool_branch branches[POOL_BRANCHES];
 };
@@ -100,6 +115,10 @@ struct pool {
 
 /* Takes effect with the next admission or eviction. */
 void pool_resize(struct pool *pool, struct pool_size size);
+/* Has the pool keep the process alive. Call it before any other thread uses the pool. */
+void pool_protect(struct pool *pool, struct pool_process process);
+/* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */
+uint64_t pool_receive_buffer_bytes(const struct pool *pool);
 /* What buffers and watches may take, and what they take. */
 uint64_t pool_limit_bytes(const struct pool *pool);
 uint64_t pool_used_bytes(const struct pool *pool);
@@ -120,6 +139,8 @@ enum pool_level {
 	POOL_OVERDRAWN
 };
 enum pool_level pool_level(const struct pool *pool);
+/* False if there is enough for everybody, so that any work is admitted at once. */
+bool pool_is_contended(const struct pool *pool);
 
 /* The state of HTTP connections (TLS, HTTP/2): counts it, returns it, and says how much there may be. The limit for
  * new connections is a little lower than that at which old ones must go. */
@@ -140,14 +161,16 @@ struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks,
 uint64_t pool_branch_bytes(const struct pool_branch *branch);
 static inline bool pool_has_waiters(const struct pool_branch *branch)
 {
-	return !rt_list_empty(&branch->queue);
+	return !rt_list_empty(&branch->queues[POOL_LARGE]) ||
+	       !rt_list_empty(&branch->queues[POOL_MODEST]);
 }
 /* Resumes its waiters in order, as far as there is memory. */
 void pool_resume(struct pool_branch *branch);
 /* Evicts claims until watches and backlogs fit. Call it after they have grown, and regularly while pool_may_evict. */
 void pool_evict(struct pool_branch *branch);
-/* Evicts those below the minimum rate. Call it twice a second or more while pool_may_evict, but only once for each
- * poll of the sockets: then a client has had several chances to move, however slow the server is. */
+/* Evicts those below the minimum rate, and the largest if the process is in danger. Call it twice a second or more
+ * while pool_may_evict, but only once for each poll of the sockets: then a client has had several chances to move,
+ * however slow the server is. */
 void pool_evict_slow(struct pool_branch *branch, int64_t now_ms);
 bool pool_may_evict(const struct pool_branch *branch);
 
@@ -161,8 +184,14 @@ void pool_close(struct pool_claim *claim);
 void pool_set(struct pool_claim *claim, const struct pool_usage *usage);
 /* Notes that the client has sent or taken so many bytes. */
 void pool_progress(struct pool_claim *claim, uint64_t bytes);
-/* Notes that the network is what holds it up. TCP backs off for many seconds on a congested path. */
-static inline void pool_excuse(struct pool_claim *claim) { claim->stalled_ms = 0; }
+/* Notes that the network holds up a buffer of that size, and has carried no acknowledgement for so long. */
+void pool_excuse(struct pool_claim *claim, uint64_t buffer_bytes, uint32_t silence_ms);
+/* Says what it holds memory for, where another claim has had that work admitted. */
+void pool_classify(struct pool_claim *claim, enum pool_class class);
+static inline enum pool_class pool_class_of(uint64_t bytes)
+{
+	return bytes <= POOL_MODEST_BYTES ? POOL_MODEST : POOL_LARGE;
+}
 
 struct pool_request {
 	uint64_t bytes;
@@ -170,6 +199,8 @@ struct pool_request {
 	 * POOL_HELD while the claim waits. */
 	uint64_t invested_bytes;
 	int64_t now_ms;
+	enum pool_class class;
+	bool is_slice; /* of work that will ask for more */
 };
 /* Whether the work may begin. If so, its bytes count as POOL_ACTIVE until the next pool_set. */
 bool pool_try(struct pool_claim *claim, struct pool_request request);

@@ -9,6 +9,8 @@
 #define UNSENT_BYTES (32 << 10)
 /* Input has no such option, so only a near client gets a fixed window. */
 #define NEAR_RTT_US 1000
+/* TCP's handshake has promised 64 KiB. That size exactly would be mistaken for the kernel's default, which grows. */
+#define CROWDED_WINDOW_BYTES (65u << 10)
 /* A path that has carried no acknowledgement for so long is broken rather than congested. */
 #define UNREACHABLE_MS 60000
 /* Where Linux 5.4 has put tcpi_snd_wnd and tcpi_notsent_bytes, which glibc's struct tcp_info lacks, in words. */
@@ -28,7 +30,7 @@ static void set_option(int fd, int level, int name, int value)
 	(void)setsockopt(fd, level, name, &value, sizeof value);
 }
 
-void os_socket_limit_buffers(int fd)
+void os_socket_limit_buffers(int fd, uint64_t all_bytes)
 {
 	set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES);
 	struct tcp_info info = { 0 };
@@ -36,7 +38,10 @@ void os_socket_limit_buffers(int fd)
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0 || info.tcpi_rtt == 0 ||
 		info.tcpi_rtt > NEAR_RTT_US)
 		return;
-	set_option(fd, SOL_SOCKET, SO_RCVBUF, OS_SOCKET_WINDOW_BYTES);
+	/* A new descriptor is the lowest free one, so it counts the sockets of all ports and threads. */
+	bool is_crowded = (uint64_t)fd * 2 * OS_SOCKET_WINDOW_BYTES > all_bytes;
+	set_option(fd, SOL_SOCKET, SO_RCVBUF,
+		is_crowded ? CROWDED_WINDOW_BYTES : OS_SOCKET_WINDOW_BYTES);
 	/* With a fixed buffer, the kernel no longer raises the initial limit by itself. */
 	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, OS_SOCKET_WINDOW_BYTES);
 }
@@ -47,7 +52,7 @@ bool os_socket_is_narrow(int fd)
 	socklen_t len = sizeof bytes;
 	/* The kernel doubles what was set. */
 	return getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len) == 0 &&
-	       bytes == 2 * OS_SOCKET_WINDOW_BYTES;
+	       (bytes == 2 * OS_SOCKET_WINDOW_BYTES || bytes == 2 * CROWDED_WINDOW_BYTES);
 }
 
 /* SO_RCVBUF stops at net.core.rmem_max, which is often 208 KiB. But a buffer that is not fixed grows to hold
@@ -89,6 +94,7 @@ struct os_socket_peer os_socket_peer(int fd)
 	return (struct os_socket_peer){ .has_closed = info.tcp.tcpi_state != TCP_ESTABLISHED,
 		.is_congested = is_pending && info.words[TCP_INFO_SND_WND] > 0 &&
 				info.tcp.tcpi_last_ack_recv < UNREACHABLE_MS,
+		.unacknowledged_ms = info.tcp.tcpi_last_ack_recv,
 		.silence_ms = info.tcp.tcpi_last_data_recv };
 }
 

@@ -6,12 +6,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Keeps the buffers of a newly accepted TCP socket small, but for what is in flight to or from a distant client. */
-void os_socket_limit_buffers(int fd);
+/* Keeps the buffers of a newly accepted TCP socket small, but for what is in flight to or from a distant client.
+ * Once the receive buffers of all sockets could exceed all_bytes, a near client gets half the usual one. */
+void os_socket_limit_buffers(int fd, uint64_t all_bytes);
 
 /* The window that a near client gets at first. A larger request takes several round trips. */
 #define OS_SOCKET_WINDOW_BYTES (128u << 10)
-/* Whether the socket has that window. */
+/* Whether the socket still has the window of a near client. */
 bool os_socket_is_narrow(int fd);
 /* Gives such a socket a larger one, which is fixed too. */
 void os_socket_widen(int fd, int window_bytes);
@@ -28,7 +29,8 @@ struct os_socket_peer {
 	bool has_closed;
 	/* It has room for the output and has lately been reachable, but what was sent has not been acknowledged. */
 	bool is_congested;
-	uint32_t silence_ms; /* since data last arrived */
+	uint32_t unacknowledged_ms; /* since an acknowledgement last arrived */
+	uint32_t silence_ms;        /* since data last arrived */
 };
 struct os_socket_peer os_socket_peer(int fd);
 

@@ -159,8 +159,8 @@ bool srv_is_shed(const struct srv_conn *c);
 /* What the kernel holds for a connection counts among its buffers. */
 void srv_set_kernel_bytes(
 	struct srv *s, struct srv_conn *c, size_t input_bytes, size_t output_bytes);
-/* Says that its output waits for the network, which is no stall of the client's. */
-void srv_note_congestion(struct srv_conn *c);
+/* Says that its output waits for the network, which is no stall of the client's. See pool_excuse. */
+void srv_note_congestion(struct srv_conn *c, uint32_t silence_ms);
 /* The size of the frame at the head of its input, if that is known and part of it is missing; else 0. */
 size_t srv_partial_frame_bytes(const struct srv_conn *c);
 

@@ -37,6 +37,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->listings);
 	rt_list_init(&s->borrowers);
 	rt_list_init(&s->deferred.due);
+	rt_list_init(&s->deferred.sliced);
 	rt_list_init(&s->deferred.syncing);
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
@@ -63,7 +64,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	history_conn_done(c);
 	rt_blob_unref(c->command.marker);
 	listing_drop(s, c);
-	defer_discard(c);
+	defer_discard(s, c);
 	fair_conn_done(s, c);
 	if (c->keys != NULL)
 		srv_keys_conn_done(s, c);
@@ -298,6 +299,8 @@ static bool frame_waits(const struct srv_conn *c)
 	return need != 0 && need <= input_waiting(c);
 }
 
+static bool request_waits(const struct srv_conn *c) { return frame_waits(c) || conn_has_deferred(c); }
+
 size_t srv_partial_frame_bytes(const struct srv_conn *c)
 {
 	return frame_waits(c) ? 0 : frame_bytes(c);
@@ -346,7 +349,7 @@ void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
 	}
 	if (c == s->carrier.conn)
 		carrier_asked(s);
-	else if (conn_has_deferred(c) || (frame_waits(c) && !c->memory.has_waited))
+	else if (request_waits(c) && !c->memory.has_waited)
 		srv_heard(s, c);
 	struct node_touch t = { .session_id = session_id,
 		.generation = generation,
@@ -385,7 +388,7 @@ void conn_finish(struct srv *s, struct srv_conn *c)
 	pool_cancel(&c->memory.claim);
 	rt_list_remove(&c->ready);
 	listing_drop(s, c);
-	defer_discard(c);
+	defer_discard(s, c);
 	conn_mark_dirty(s, c);
 }
 
@@ -427,7 +430,7 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	bool paused = conn_awaits_reader(s, c);
 	/* Some clients do not ping while replies arrive, so taking them is their only sign of life. */
-	if (paused && bytes > 0 && (frame_waits(c) || !srv_reading(c)))
+	if (paused && bytes > 0)
 		c->heard_ms = s->now_ms;
 	out_consume(s, c, bytes);
 	pool_progress(&c->memory.claim, bytes);
@@ -538,6 +541,14 @@ static bool next_frame(struct srv *s, struct srv_conn *c, struct rt_slice *ret)
 	return true;
 }
 
+/* Some clients do not ping while replies arrive, however slowly their requests get memory. */
+void conn_end_wait(struct srv *s, struct srv_conn *c)
+{
+	if (c->memory.has_waited && conn_is_plain(c) && request_waits(c))
+		srv_heard(s, c);
+	c->memory.has_waited = false;
+}
+
 static void frame_done(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	c->in_at += bytes;
@@ -545,10 +556,7 @@ static void frame_done(struct srv *s, struct srv_conn *c, size_t bytes)
 	c->waited = c->limits.charged = c->deferred.is_too_costly = false;
 	c->limits.scanned_bytes -= bytes < c->limits.scanned_bytes ? bytes : c->limits.scanned_bytes;
 	ASSERT(c->in_at <= c->in.len);
-	/* Some clients do not ping while replies arrive, however slowly their requests get memory. */
-	if (c->memory.has_waited && conn_is_plain(c) && frame_waits(c))
-		srv_heard(s, c);
-	c->memory.has_waited = false;
+	conn_end_wait(s, c);
 	if (c->in_at == c->in.len) {
 		c->in_at = 0;
 		c->in.len = 0;
@@ -586,12 +594,12 @@ static uint32_t look_ahead(const struct srv_conn *c, const struct state *view)
 	return frames;
 }
 
-/* Whether it has so much output that its next request must wait. srv_output_sent makes it ready again. */
-static bool must_drain(struct srv *s, struct srv_conn *c)
+bool conn_must_drain(struct srv *s, struct srv_conn *c)
 {
 	if (conn_output_bytes(c) > s->config.unread_bytes)
 		conn_note_wait(c, &s->stats.unread_waits);
-	c->memory.awaits_drain = conn_output_bytes(c) > POOL_SMALL_BYTES && input_waiting(c) > 0 &&
+	c->memory.awaits_drain = conn_output_bytes(c) > POOL_SMALL_BYTES &&
+				 (input_waiting(c) > 0 || conn_has_deferred(c)) &&
 				 pool_level(s->config.pool) >= POOL_SHORT;
 	return conn_awaits_reader(s, c);
 }
@@ -604,12 +612,12 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 	/* The shard's conditions may be older than the stub. */
 	if (view != NULL && state_is_stub(view))
 		conn_cut(s, c);
-	while (c->phase != CONN_FINISHED && !pool_is_waiting(&c->memory.claim)) {
+	while (c->phase != CONN_FINISHED && !pool_is_waiting(&c->memory.claim) && !c->deferred.is_stalled) {
 		if (view != NULL && turn_is_full(s)) {
 			rt_list_append(&s->want_view, &c->ready);
 			return;
 		}
-		if (must_drain(s, c))
+		if (conn_must_drain(s, c))
 			return;
 		if (c->phase == CONN_NEW && input_waiting(c) >= 4 &&
 			word_begin(s, c, rt_slice_of(c->in.p + c->in_at, 4)))
@@ -678,7 +686,7 @@ void srv_work(struct srv *s, const struct state *view)
 		carrier_work(s);
 	s->turn_bytes = 0; /* what the feed had to say before is no read's doing */
 	fair_work(s, view); /* before anybody else can take the room */
-	if (view != NULL && !rt_list_empty(&s->deferred.due)) {
+	if (view != NULL) {
 		s->turn_bytes = s->turn_reads = 0;
 		defer_work(s, view);
 	}
@@ -721,7 +729,7 @@ bool srv_wants_view(const struct srv *s)
 {
 	/* Limits also bind clients that never read. */
 	return !rt_list_empty(&s->want_view) || !rt_list_empty(&s->want_slice) ||
-	       !rt_list_empty(&s->deferred.due) || s->fair.wants_view ||
+	       !rt_list_empty(&s->deferred.due) || !rt_list_empty(&s->deferred.sliced) || s->fair.wants_view ||
 	       (!s->policy_known && s->config.tenants != NULL) ||
 	       (s->keys != NULL && srv_keys_wants_view(s));
 }

@@ -7,7 +7,9 @@
  * setting its watch at that moment is exactly what it would have done with the tree at z - 1.
  *
  * A read need not wait for z. Once the writes before it are answered, the tree will do: a shard that holds it has
- * drained the feed, and would have answered the read already if z had been applied.
+ * drained the feed, and would have answered the read already if z had been applied. If its reply has grown
+ * meanwhile, it stalls like a request in the input: it waits for memory, or goes on in slices. Only a capture cannot
+ * wait, since apply would.
  *
  * Pings, syncs and requests about watches keep their place in the same way, with an empty capture. A sync is over when
  * its barrier passes, or at z: that entry was proposed after the sync came, so all that was committed then precedes it.
@@ -15,7 +17,9 @@
  * D1  the queue has the `reads` of each write in flight, in order, and then `unattached` more
  * D2  while it has any, the connection serves nothing but writes, and defers or holds back the rest
  * D3  a connection whose first request follows no write in flight is in deferred.due, or for a sync in
- *     deferred.syncing, or has output to send first */
+ *     deferred.syncing, or has output to send first, or is stalled
+ * D4  a stalled connection serves nothing else, so its claim's turn and its listing are the first read's. It waits for
+ *     memory, its reader or listings_answer, or else is in deferred.sliced */
 #include "daemon/core/server/srv_int.h"
 
 #include "daemon/base/minmax.h"
@@ -56,9 +60,14 @@ static bool awaits_barrier(const struct srv *s, const struct srv_conn *c)
 void defer_schedule(struct srv *s, struct srv_conn *c)
 {
 	rt_list_remove(&c->deferred.link);
-	if (conn_has_deferred(c) && *foremost_of(c) > 0)
+	if (!conn_has_deferred(c) || *foremost_of(c) == 0)
+		return;
+	bool is_listed = c->listing != NULL && listing_is_complete(c);
+	if (!c->deferred.is_stalled)
 		rt_list_append(awaits_barrier(s, c) ? &s->deferred.syncing : &s->deferred.due,
 			&c->deferred.link);
+	else if (!conn_awaits_memory(c) && !is_listed) /* D4 */
+		rt_list_append(&s->deferred.sliced, &c->deferred.link);
 }
 
 void defer_barrier_passed(struct srv *s)
@@ -82,13 +91,16 @@ static bool can_defer(const struct srv *s, struct srv_conn *c, int32_t op, struc
 	return op == WIRE_OP_SYNC || op_def(op)->route == OP_ROUTE_WATCH || state_can_capture(op);
 }
 
-/* A name is shorter than the write that creates it, so a connection's own writes cannot make a capture fail. */
+/* A name is shorter than the write that creates it, so a connection's own writes cannot make a capture fail.
+ * Captures are taken and answered ahead of everybody else, so in a busy shard a connection gets only what one turn at
+ * the tree would give it. */
 static bool has_room(const struct srv *s, const struct srv_conn *c, struct deferred_load more)
 {
 	const struct deferred_load *load = &c->deferred.load;
 	uint64_t bytes = load->bytes + more.bytes;
 	return load->nodes + more.nodes <= LIMIT_DEFERRED_NODES && bytes <= LIMIT_DEFERRED_BYTES &&
 	       load->growth_bytes + more.growth_bytes <= CAPTURE_BYTES_MAX / 2 &&
+	       (bytes <= LIMIT_TURN_REPLY_BYTES || s->deferred.bytes < LIMIT_DEFERRED_BYTES_ALL) &&
 	       (bytes <= POOL_SMALL_BYTES || pool_level(s->config.pool) == POOL_AMPLE);
 }
 
@@ -105,6 +117,7 @@ static void enqueue(struct srv *s, struct srv_conn *c, const struct wire_request
 	memcpy(read->body, body.p, body.len);
 	rt_list_append(&c->deferred.queue, &read->link);
 
+	s->deferred.bytes += load.bytes;
 	c->deferred.load.nodes += load.nodes;
 	c->deferred.load.bytes += load.bytes;
 	c->deferred.load.growth_bytes += load.growth_bytes;
@@ -172,23 +185,23 @@ uint32_t defer_attach(struct srv *s, struct srv_conn *c, size_t proposal_at)
 
 /* ---- Answering ---- */
 
-static struct deferred_read *dequeue(struct srv_conn *c)
+static void drop_read(struct srv *s, struct srv_conn *c, struct deferred_read *read)
 {
-	struct deferred_read *read = read_of(c->deferred.queue.next);
 	rt_list_remove(&read->link);
+	s->deferred.bytes -= read->load.bytes;
 	c->deferred.load.nodes -= read->load.nodes;
 	c->deferred.load.bytes -= read->load.bytes;
 	c->deferred.load.growth_bytes -= read->load.growth_bytes;
-	return read;
+	if (read != c->deferred.answering)
+		rt_free(read);
 }
 
-void defer_discard(struct srv_conn *c)
+void defer_discard(struct srv *s, struct srv_conn *c)
 {
 	rt_list_each (&c->deferred.queue, link, next)
-		rt_free(read_of(link));
-	rt_list_init(&c->deferred.queue);
+		drop_read(s, c, read_of(link));
 	rt_list_remove(&c->deferred.link);
-	c->deferred.load = (struct deferred_load){ 0 };
+	c->deferred.is_stalled = false;
 	c->deferred.unattached = 0;
 }
 
@@ -202,16 +215,17 @@ bool defer_current_request(const struct srv_conn *c, int32_t *ret_op, struct rt_
 	return true;
 }
 
-/* This may finish the connection, which empties the queue. */
-static void answer_first(struct srv *s, struct srv_conn *c, struct read_source source)
+/* False if that has finished the connection, which empties the queue. */
+static bool serve_first(
+	struct srv *s, struct srv_conn *c, struct read_source source, size_t admitted_bytes)
 {
-	--*foremost_of(c);
-	struct deferred_read *read = dequeue(c);
+	struct deferred_read *read = read_of(c->deferred.queue.next);
 	struct rt_reader body = rt_reader_of(read->body, read->body_bytes);
 	enum op_route route = op_def(read->header.op)->route;
-	size_t expected_len = c->out.len + read->load.bytes;
 
 	c->deferred.answering = read;
+	c->deferred.admitted_bytes = admitted_bytes;
+	c->awaits_index = false;
 	if (route == OP_ROUTE_READ)
 		read_serve(s, c, &read->header, &body, &source);
 	else if (route == OP_ROUTE_PING)
@@ -219,15 +233,55 @@ static void answer_first(struct srv *s, struct srv_conn *c, struct read_source s
 	else
 		watch_serve(s, c, &read->header, &body);
 	c->deferred.answering = NULL;
+	c->deferred.admitted_bytes = 0;
 	c->audited = 0;
+
+	if (c->phase != CONN_FINISHED)
+		return true;
+	rt_free(read);
+	return false;
+}
+
+static void note_latency(struct srv *s, struct srv_conn *c)
+{
+	const struct deferred_read *read = read_of(c->deferred.queue.next);
+	conn_note_latency(s, c, read->since_ms);
+	latency_note(&s->latency, read->header.op, read->input_us);
+}
+
+static void drop_first(struct srv *s, struct srv_conn *c)
+{
+	--*foremost_of(c);
+	drop_read(s, c, read_of(c->deferred.queue.next));
+	if (!c->deferred.is_stalled)
+		return;
+	c->deferred.is_stalled = false;
+	pool_cancel(&c->memory.claim); /* D4 */
+	conn_end_wait(s, c);
+	conn_mark_ready(s, c);
+}
+
+void defer_listed(struct srv *s, struct srv_conn *c)
+{
+	drop_first(s, c);
+	defer_schedule(s, c);
+}
+
+static void answer_captured(struct srv *s, struct srv_conn *c, const struct capture *capture)
+{
+	size_t expected_len = c->out.len + read_of(c->deferred.queue.next)->load.bytes;
+	listing_drop(s, c);
+	if (!serve_first(s, c, (struct read_source){ .capture = capture }, SIZE_MAX))
+		return;
+	note_latency(s, c);
+	drop_first(s, c);
 
 	/* What others' writes have added was never admitted, and cannot wait: like events. */
 	size_t excess = c->out.len > expected_len ? c->out.len - expected_len : 0;
 	c->memory.event_bytes += excess;
 	s->told_bytes += excess;
-	conn_note_latency(s, c, read->since_ms);
-	latency_note(&s->latency, read->header.op, read->input_us);
-	rt_free(read);
+	if (excess > 0)
+		conn_weigh(s, c);
 }
 
 bool defer_result(struct srv *s, struct srv_conn *c, const struct result *r)
@@ -253,29 +307,64 @@ bool defer_result(struct srv *s, struct srv_conn *c, const struct result *r)
 			s->told_bytes = 0;
 			return false;
 		}
-		answer_first(s, c, (struct read_source){ .capture = capture });
+		answer_captured(s, c, capture);
 	}
 	rt_list_remove(&c->deferred.link);
 	return true;
 }
 
+/* As limits_answer_pings does in the input. A ping that a write has taken along is answered with that write. */
+static void answer_pings(struct srv *s, struct srv_conn *c)
+{
+	const struct rt_list *link = c->deferred.queue.prev;
+	for (uint32_t left = c->deferred.unattached; left > 0 && c->phase == CONN_OPEN; left--) {
+		struct deferred_read *read = read_of(link);
+		link = link->prev;
+		if (read->header.op != WIRE_OP_PING || read->header.xid != WIRE_XID_PING)
+			continue;
+		drop_read(s, c, read);
+		c->deferred.unattached--;
+		reply_begin(s, c, WIRE_XID_PING, s->zxid, ZK_OK, 0);
+	}
+}
+
+/* Gives the first read of the list's first connection its turn at the tree. */
+static void answer_next(struct srv *s, struct rt_list *list, const struct state *view)
+{
+	struct srv_conn *c = rt_list_entry(list->next, struct srv_conn, deferred.link);
+	rt_list_remove(&c->deferred.link);
+	if (state_is_stub(view)) {
+		conn_cut(s, c);
+		return;
+	}
+	if (conn_must_drain(s, c))
+		return;
+
+	uint64_t sent = c->stats.sent;
+	s->turn_reads++;
+	if (!serve_first(s, c, (struct read_source){ .view = view },
+		    read_of(c->deferred.queue.next)->load.bytes))
+		return;
+	if (c->stats.sent != sent) {
+		note_latency(s, c);
+		drop_first(s, c);
+	} else {
+		ASSERT(conn_awaits_memory(c) || c->listing != NULL || c->awaits_index);
+		c->deferred.is_stalled = true;
+		if (pool_is_waiting(&c->memory.claim) && conn_is_plain(c))
+			answer_pings(s, c);
+	}
+
+	conn_weigh(s, c);
+	defer_schedule(s, c);
+	if (c->phase == CONN_OPEN && c->in.len > c->in_at)
+		conn_mark_ready(s, c);
+}
+
 void defer_work(struct srv *s, const struct state *view)
 {
-	while (!rt_list_empty(&s->deferred.due) && !turn_is_full(s)) {
-		struct srv_conn *c =
-			rt_list_entry(s->deferred.due.next, struct srv_conn, deferred.link);
-		if (state_is_stub(view)) {
-			conn_cut(s, c);
-			continue;
-		}
-		if (conn_awaits_reader(s, c) && conn_output_bytes(c) > 0) {
-			rt_list_remove(&c->deferred.link); /* until srv_output_sent */
-			continue;
-		}
-		answer_first(s, c, (struct read_source){ .view = view });
-		s->turn_reads++;
-		defer_schedule(s, c);
-		if (c->phase == CONN_OPEN && c->in.len > c->in_at)
-			conn_mark_ready(s, c);
-	}
+	while (!rt_list_empty(&s->deferred.due) && !turn_is_full(s))
+		answer_next(s, &s->deferred.due, view);
+	if (!rt_list_empty(&s->deferred.sliced))
+		answer_next(s, &s->deferred.sliced, view);
 }

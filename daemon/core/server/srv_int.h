@@ -201,7 +201,9 @@ struct srv_conn {
 		struct deferred_load load;
 		uint32_t unattached;
 		bool is_too_costly; /* the request at the head of the input, which is not priced again */
+		bool is_stalled;    /* the first waits for memory, or goes on in slices */
 		const struct deferred_read *answering;
+		size_t admitted_bytes; /* that its reply may have without asking; SIZE_MAX for a capture */
 	} deferred;
 	struct { /* srv_auth.c */
 		struct wire_request_header header; /* of the request that waits in CONN_AUTH */
@@ -342,7 +344,8 @@ struct srv {
 	uint64_t barrier_passed;
 	bool needs_barrier;
 	struct {
-		struct rt_list due, syncing;
+		struct rt_list due, sliced, syncing;
+		uint64_t bytes;
 	} deferred;
 	struct rt_list dirty;
 	struct rt_list dirty_internal;
@@ -445,8 +448,6 @@ static inline bool conn_is_plain(const struct srv_conn *c) { return !c->extended
 static inline bool conn_has_deferred(const struct srv_conn *c) { return !rt_list_empty(&c->deferred.queue); }
 /* Whether a reply to the request at the head of its input would overtake another. */
 static inline bool conn_owes_replies(const struct srv_conn *c) { return c->writes.count > 0 || conn_has_deferred(c); }
-/* False while a deferred read is being answered, which is done at once, whatever it takes. */
-static inline bool conn_can_wait(const struct srv_conn *c) { return c->deferred.answering == NULL; }
 
 static inline bool turn_is_full(const struct srv *s)
 {
@@ -477,7 +478,8 @@ bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes);
 /* The same for its reply. */
 static inline bool conn_admit_reply(struct srv *s, struct srv_conn *c, size_t bytes)
 {
-	return bytes + c->memory.caller_bytes <= POOL_SMALL_BYTES || !conn_can_wait(c) || conn_admit(s, c, bytes);
+	return bytes + c->memory.caller_bytes <= POOL_SMALL_BYTES || bytes <= c->deferred.admitted_bytes ||
+	       conn_admit(s, c, bytes);
 }
 /* The same for one that copies and lends so much. A loan takes only what the socket holds of it. */
 #define STREAMED_BYTES (128u << 10)
@@ -486,6 +488,8 @@ static inline bool conn_admit_lending(struct srv *s, struct srv_conn *c, size_t 
 	size_t most = c->internal ? 0 : STREAMED_BYTES; /* see srv_may_take_output */
 	return conn_admit_reply(s, c, copied + (lent < most ? lent : most));
 }
+/* The same for so many slices of a long read. */
+bool conn_admit_slices(struct srv *s, struct srv_conn *c, size_t count);
 /* The same for a reply whose size cannot be known beforehand, and is usually small. */
 bool conn_admit_unsized(struct srv *s, struct srv_conn *c);
 /* After the connection has run: makes room for the rest of a large frame, or has it wait for that, and weighs it. */
@@ -494,8 +498,6 @@ static inline bool conn_awaits_memory(const struct srv_conn *c)
 {
 	return c->memory.awaits_drain || pool_is_waiting(&c->memory.claim);
 }
-/* What a slice of a long read asks for. */
-#define SLICE_BYTES (64u << 10)
 
 /* srv_reply.c: frames out. room: bytes of the body; returns a writer over exactly that, or one that is full
  * when the connection was ended because its replies pass every bound. */
@@ -556,6 +558,10 @@ enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_r
 uint32_t defer_attach(struct srv *s, struct srv_conn *c, size_t proposal_at);
 /* srv_conn.c: whether further replies wait until the client has taken some. */
 bool conn_awaits_reader(const struct srv *s, const struct srv_conn *c);
+/* Decides that for its next request. srv_output_sent lets it go on. */
+bool conn_must_drain(struct srv *s, struct srv_conn *c);
+/* A request that may have waited for memory has been served. */
+void conn_end_wait(struct srv *s, struct srv_conn *c);
 /* Answer reads from a RESULT_READS, and a turn's worth from the tree. The first returns false if output has to be
  * sent before it is called again. */
 bool defer_result(struct srv *s, struct srv_conn *c, const struct result *r);
@@ -564,7 +570,9 @@ void defer_work(struct srv *s, const struct state *view);
 void defer_schedule(struct srv *s, struct srv_conn *c);
 void defer_barrier_passed(struct srv *s);
 /* Drops the reads of a connection that ends. */
-void defer_discard(struct srv_conn *c);
+void defer_discard(struct srv *s, struct srv_conn *c);
+/* The first was a long listing, and has been answered. */
+void defer_listed(struct srv *s, struct srv_conn *c);
 /* The one that is being answered; false if there is none. */
 bool defer_current_request(const struct srv_conn *c, int32_t *ret_op, struct rt_reader *ret_body);
 
@@ -856,8 +864,8 @@ const struct node_image *read_masked(const struct srv *s, const struct srv_conn 
 	struct rt_slice path, const struct node_image *n, struct node_image *room);
 /* The ACL with "x" for the hash of each digest id, in `room`. */
 struct rt_vec read_mask_acl(struct srv *s, struct rt_vec acl, struct rt_buf *room);
-/* Bytes of the names of all children, encoded; counts no further than a reply may be long. */
-size_t read_names_bytes(const struct srv *s, const struct state *view, const struct node_image *n);
+/* Bytes of the names of all children, encoded; counts only until they exceed max_bytes. */
+size_t read_names_bytes(const struct state *view, const struct node_image *n, size_t max_bytes);
 /* Appends a node's data and Stat to the reply that was begun last, whose room is without reply_lent_bytes. */
 void read_put_node(struct srv *s, struct srv_conn *c, int32_t xid, struct wire_get_data_response node,
 	struct rt_writer *w);

@@ -258,7 +258,9 @@ void listings_answer(struct srv *s)
 		listing_answer(s, c, l);
 		conn_note_latency(s, c, l->since_ms);
 		latency_note(&s->latency, l->request.op, c->input_us);
-		if (c->phase != CONN_FINISHED)
+		if (c->deferred.is_stalled)
+			defer_listed(s, c);
+		else if (c->phase != CONN_FINISHED)
 			conn_served(s, c, &l->request);
 		listing_free(l);
 	}

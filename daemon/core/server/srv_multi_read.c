@@ -65,7 +65,8 @@ static enum cost_limit measure(struct multi_read *m, struct part *part)
 		m->children += part->node->stat.children;
 		if (m->children > LIMIT_MULTI_READ_CHILDREN)
 			return COST_LISTED_CHILDREN;
-		m->reply_bytes += 4 + read_names_bytes(m->s, m->source->view, part->node);
+		m->reply_bytes +=
+			4 + read_names_bytes(m->source->view, part->node, m->s->config.reply_bytes);
 	}
 	/* The HTTP API would refuse more, but only after it has been copied there. */
 	size_t for_api = (size_t)WIRE_TXN_BYTES_MAX + m->s->config.frame_bytes;

@@ -44,11 +44,7 @@ static bool open_children(struct page *p, const struct node_image *parent)
 		p->children->examined = 0;
 		return true;
 	}
-	while (!state_children_open(
-		p->source->view, parent->node, &p->range, p->limit, p->children))
-		if (conn_can_wait(p->conn))
-			return false;
-	return true;
+	return state_children_open(p->source->view, parent->node, &p->range, p->limit, p->children);
 }
 
 static bool next_child(struct page *p, struct rt_slice *ret_name)

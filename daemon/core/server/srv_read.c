@@ -170,13 +170,13 @@ static void read_data(const struct reading *q)
 	read_put_node(q->s, q->c, q->h->xid, a, &w);
 }
 
-size_t read_names_bytes(const struct srv *s, const struct state *view, const struct node_image *n)
+size_t read_names_bytes(const struct state *view, const struct node_image *n, size_t max_bytes)
 {
 	if (n->node == NULL)
 		return n->names.len;
 	size_t names = 0;
 	for (const struct znode *child = state_first_child(view, n->node);
-		child != NULL && names <= s->config.reply_bytes;
+		child != NULL && names <= max_bytes;
 		child = state_next_sibling(view, child))
 		names += rt_slice_size(state_node_name(child));
 	return names;
@@ -200,9 +200,9 @@ void read_put_names(
 static void read_many_children(
 	const struct reading *q, const struct node_image *n, struct rt_slice path, bool watch)
 {
-	/* At first it asks for about all that it will take, or it would pass for small work. */
+	/* At first it asks for about all that it will take. */
 	size_t slices = q->c->listing != NULL ? 1 : n->stat.children / LIMIT_SLICE_CHILDREN;
-	if (!conn_admit(q->s, q->c, slices * SLICE_BYTES))
+	if (!conn_admit_slices(q->s, q->c, slices))
 		return;
 	switch (listing_slice(q->s, q->c, q->h, q->source->view, n)) {
 	case LISTED_PART:
@@ -221,6 +221,15 @@ static void read_many_children(
 	}
 }
 
+/* Slices wait behind large work, so where that matters, a modest reply with many short names is made at once. */
+static bool needs_slices(const struct reading *q, const struct node_image *n)
+{
+	if (n->stat.children <= LIMIT_SLICE_CHILDREN || q->source->capture != NULL)
+		return false;
+	return !pool_is_contended(q->s->config.pool) || n->stat.children > POOL_MODEST_BYTES / 4 ||
+	       read_names_bytes(q->source->view, n, POOL_MODEST_BYTES) > POOL_MODEST_BYTES;
+}
+
 static void read_children(const struct reading *q)
 {
 	struct wire_path_watch_request r;
@@ -229,12 +238,13 @@ static void read_children(const struct reading *q)
 		listing_drop(q->s, q->c);
 		return;
 	}
-	if (q->c->listing != NULL || (n->stat.children > LIMIT_SLICE_CHILDREN && conn_can_wait(q->c))) {
+	if (q->c->listing != NULL || needs_slices(q, n)) {
 		read_many_children(q, n, r.path, r.watch);
 		return;
 	}
 	bool with_stat = q->h->op == WIRE_OP_GET_CHILDREN2;
-	size_t room = 4 + read_names_bytes(q->s, q->source->view, n) + (with_stat ? WIRE_STAT_BYTES : 0);
+	size_t room = 4 + read_names_bytes(q->source->view, n, q->s->config.reply_bytes) +
+		      (with_stat ? WIRE_STAT_BYTES : 0);
 	if (room > q->s->config.reply_bytes) {
 		q->c->watches.too_large |= r.watch;
 		reply_too_long(q->s, q->c, q->h, room);

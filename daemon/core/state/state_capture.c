@@ -3,10 +3,16 @@
 
 #include "daemon/base/minmax.h"
 #include "daemon/core/state/state_int.h"
+#include "schema/runtime/rt_hash.h"
 
 #define PAGE_FLAGS (PAGE_DETAIL_FLAGS | WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE)
 /* Adding a child to an index counts as copying so much. */
 #define INDEXED_CHILD_BYTES UINT64_C(32)
+
+struct listed {
+	const struct znode *node;
+	struct rt_slice names;
+};
 
 struct walk {
 	const struct state *state;
@@ -15,6 +21,7 @@ struct walk {
 	uint32_t max_children;
 	bool has_failed;
 	struct capture_cost cost;
+	struct rt_set listed; /* of struct listed */
 
 	/* Of the current request. */
 	struct rt_buf nodes, names;
@@ -135,6 +142,30 @@ static void end_names(struct walk *w, struct node_image *parent)
 		parent->names = feed_copy(w->batch, rt_slice_of(w->names.p, w->names.len));
 }
 
+static uint32_t hash_of_listed(const struct znode *n)
+{
+	return (uint32_t)rt_hash_u64((uint64_t)state_node_id(n), 0);
+}
+
+/* The threads of a service often list the same directory. False if no earlier request has. */
+static bool share_names(const struct walk *w, const struct znode *n, struct node_image *image)
+{
+	uint32_t hash = hash_of_listed(n), at;
+	const struct listed *earlier = rt_set_first(&w->listed, hash, &at);
+	while (earlier != NULL && earlier->node != n)
+		earlier = rt_set_next(&w->listed, hash, &at);
+	if (earlier != NULL)
+		image->names = earlier->names;
+	return earlier != NULL;
+}
+
+static void remember_names(struct walk *w, const struct znode *n, const struct node_image *image)
+{
+	struct listed *listed = feed_calloc(w->batch, sizeof *listed, _Alignof(struct listed));
+	*listed = (struct listed){ n, image->names };
+	rt_set_add(&w->listed, hash_of_listed(n), listed);
+}
+
 static void walk_path(struct walk *w, int32_t op, struct rt_slice path)
 {
 	const struct znode *n = read_find(w->state, path);
@@ -142,13 +173,16 @@ static void walk_path(struct walk *w, int32_t op, struct rt_slice path)
 	w->cost.nodes++;
 	if (n != NULL && op == WIRE_OP_GET_ACL)
 		w->cost.shared_bytes += state_node_acl(w->state, n).bytes;
-	if (op_def(op)->cost != OP_COST_CHILDREN || !begin_names(w, n))
+	if (op_def(op)->cost != OP_COST_CHILDREN || !begin_names(w, n) ||
+		(image != NULL && share_names(w, n, image)))
 		return;
 
 	const struct znode *child = state_first_child(w->state, n);
 	while (child != NULL && add_name(w, child))
 		child = state_next_sibling(w->state, child);
 	end_names(w, image);
+	if (image != NULL)
+		remember_names(w, n, image);
 }
 
 /* Goes at least as far as srv_page.c, which looks one child past the page. */
@@ -245,6 +279,7 @@ void state_capture(const struct state *s, struct rt_slice requests, struct feed_
 	rt_buf_init(&w.nodes, SIZE_MAX);
 	rt_buf_borrow(&w.nodes, storage, sizeof storage);
 	rt_buf_init(&w.names, SIZE_MAX);
+	rt_set_init(&w.listed);
 
 	struct result *result = feed_result(fb, origin, RESULT_READS, s->zxid);
 	const struct capture **end = &result->captures;
@@ -262,4 +297,5 @@ void state_capture(const struct state *s, struct rt_slice requests, struct feed_
 	fb->expanded_bytes += w.cost.copied_bytes;
 	rt_buf_done(&w.nodes);
 	rt_buf_done(&w.names);
+	rt_set_done(&w.listed);
 }

@@ -242,6 +242,7 @@ static void charge(struct session *session)
 			.admitted_bytes = session->large_bytes,
 			.forwarded_bytes = forwarded,
 			.reply_bytes = streams->reply_bytes,
+			.unsent_bytes = streams->unsent_bytes,
 			.pinned_bytes = streams->pinned_bytes,
 			.blocks_input = session->unconsumed > 0 });
 }

@@ -21,6 +21,7 @@
 /* The memory of a stream, or of all of a session's. */
 struct stream_weight {
 	size_t call_bytes, unasked_bytes, reply_bytes, pinned_bytes; /* as in struct http_kept */
+	uint64_t unsent_bytes;                                       /* likewise */
 	size_t backlog;                                              /* for G3 */
 };
 

@@ -25,6 +25,7 @@ static void set_weight(struct stream *stream, struct stream_weight weight)
 	all->unasked_bytes += weight.unasked_bytes - stream->weight.unasked_bytes;
 	all->reply_bytes += weight.reply_bytes - stream->weight.reply_bytes;
 	all->pinned_bytes += weight.pinned_bytes - stream->weight.pinned_bytes;
+	all->unsent_bytes += weight.unsent_bytes - stream->weight.unsent_bytes;
 	all->backlog += weight.backlog - stream->weight.backlog;
 	stream->weight = weight;
 }
@@ -41,6 +42,7 @@ static void weigh(struct stream *stream)
 					 bridge_bytes(stream->bridge),
 			.reply_bytes = out.text_bytes + out.refs_bytes,
 			.pinned_bytes = out.pinned_bytes,
+			.unsent_bytes = port_body_bytes(&stream->call.out),
 			.backlog = out.text_bytes +
 				   (out.refs_bytes < refs_max ? out.refs_bytes : refs_max) });
 }

@@ -355,7 +355,60 @@ void port_body_charge(const struct port_body *body, struct http_request *req)
 {
 	struct port_memory memory = port_body_memory(body);
 	http_set_kept_bytes(req, memory.text_bytes + memory.refs_bytes,
-		memory.pinned_bytes + memory.unready_bytes);
+		memory.pinned_bytes + memory.unready_bytes, port_body_bytes(body));
+}
+
+/* Empties the scratch body, and returns what it had. */
+static uint64_t take_length(struct port_body *scratch)
+{
+	uint64_t bytes = scratch->text.len;
+	rt_buf_clear(&scratch->text);
+	return bytes;
+}
+
+/* The length of what is left of the part, or else some number above max_bytes. */
+static uint64_t measure_part(
+	const struct port_part *part, uint64_t max_bytes, struct port_body *scratch)
+{
+	uint64_t bytes = 0;
+	if (part->format_record != NULL) {
+		struct rt_reader records = rt_reader_of(part->left.p, part->left.len);
+		while (rt_left(&records) > 0 && bytes <= max_bytes) {
+			part->format_record(part->body->arg, &records, scratch);
+			bytes += take_length(scratch) +
+				 (rt_left(&records) > 0 ? strlen(part->between) : 0);
+		}
+	} else if (part->loan != NULL) {
+		for (struct port_part rest = *part;
+			rest.expanded < rest.loan->count && bytes <= max_bytes;) {
+			format_next(scratch, &rest);
+			bytes += take_length(scratch);
+		}
+	} else {
+		encode(&scratch->text, part->left, part->encoding);
+		bytes = take_length(scratch);
+	}
+	return bytes;
+}
+
+/* False if the body is too long to be measured. */
+static bool measure(const struct port_body *body, uint64_t *ret_bytes)
+{
+	if (port_body_bytes(body) > HTTP_MEASURED_BYTES)
+		return false;
+	struct port_body scratch;
+	port_body_init(&scratch, NULL, NULL, body->arg);
+	uint64_t bytes = body->text.len;
+	for (struct rt_list *link = body->parts.next;
+		link != &body->parts && bytes <= HTTP_MEASURED_BYTES; link = link->next)
+		bytes += measure_part(rt_list_entry(link, struct port_part, link),
+			HTTP_MEASURED_BYTES - bytes, &scratch);
+	ASSERT(rt_list_empty(&scratch.parts));
+	port_body_done(&scratch);
+	if (bytes > HTTP_MEASURED_BYTES)
+		return false;
+	*ret_bytes = bytes;
+	return true;
 }
 
 bool port_body_reply(
@@ -367,7 +420,11 @@ bool port_body_reply(
 		http_reply(req, status, content_type, first);
 		return true;
 	}
-	http_stream_begin_finite(req, status, content_type);
+	uint64_t rest;
+	if (http_wants_length(req) && measure(body, &rest))
+		http_stream_begin_sized(req, status, content_type, first.len + (size_t)rest);
+	else
+		http_stream_begin_finite(req, status, content_type);
 	(void)http_stream_write(req, first); /* or the handler's on_close follows */
 	return false;
 }

@@ -41,7 +41,7 @@ void port_body_init(
 /* Empties the body, which can then be used again. */
 void port_body_done(struct port_body *body);
 
-/* Appends one item to `out`. arg is the body's. */
+/* Appends one item to `out`, the same each time it is called for it. arg is the body's. */
 typedef void port_format_fn(void *arg, const struct key_item *item, struct port_body *out);
 /* Appends the items of a loan, which it takes over, with static text between them. */
 void port_body_add_loan(

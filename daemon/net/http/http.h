@@ -116,8 +116,9 @@ struct rt_slice http_body(struct http_request *req);
  * collects in steps. False, and no change, above http_reserve_limit or if handlers hold the whole pool. */
 bool http_reserve(struct http_request *req, size_t bytes);
 /* Says how much it holds of a reply that the client has not taken, and of old values that only this reply keeps alive.
- * That is charged to the connection, which may be closed for it. */
-void http_set_kept_bytes(struct http_request *req, size_t reply_bytes, size_t pinned_bytes);
+ * That is charged to the connection, which may be closed for it. unsent_bytes is about the length of the rest. */
+void http_set_kept_bytes(
+	struct http_request *req, size_t reply_bytes, size_t pinned_bytes, uint64_t unsent_bytes);
 
 /* Sets a header of the reply. The defaults, which this replaces, are Cache-Control: no-store and a
  * Content-Security-Policy that allows nothing. False, and no change, if the value has a control
@@ -160,7 +161,11 @@ void http_stream_begin(struct http_request *req, int status, const char *content
 /* The same for a body that is known already, and only too long for one piece. It goes on if the client closes its own
  * side, and every client can tell if it is cut off. */
 void http_stream_begin_finite(struct http_request *req, int status, const char *content_type);
-/* The same for a body of exactly that length. */
+/* Whether such a body would end only with the connection. A proxy may then take half of it for the whole, so it is
+ * worth finding the length by encoding the body twice, if it is no longer than HTTP_MEASURED_BYTES. */
+bool http_wants_length(const struct http_request *req);
+#define HTTP_MEASURED_BYTES (8u << 20)
+/* As http_stream_begin_finite, for a body of exactly that length. */
 void http_stream_begin_sized(
 	struct http_request *req, int status, const char *content_type, size_t length);
 /* As http_stream_begin, for a handler that decides where chunks end, and so writes their framing itself, except for

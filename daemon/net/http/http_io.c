@@ -256,7 +256,9 @@ void http_io_send_ahead(struct http_server *server)
 static void on_sent(struct http_conn *conn)
 {
 	struct http_request *req = conn->request;
-	if (conn->close_when_sent) {
+	if (conn->close_when_sent && conn->state == CONN_IDLE && !tls_stream_shutdown(conn->tls)) {
+		await_room(conn); /* without close_notify, the reply would look cut off */
+	} else if (conn->close_when_sent) {
 		http_conn_set_reset(conn, false);
 		conn->linger |= waiting_bytes(conn) > 0;
 		http_conn_close_later(conn);

@@ -50,6 +50,7 @@ static void add_state(struct http_conn *conn, uint64_t bytes)
 void http_memory_open(struct http_conn *conn)
 {
 	pool_open(&conn->claim, conn->server->branch);
+	pool_classify(&conn->claim, POOL_MODEST);
 	add_state(conn, conn->state_bytes);
 }
 
@@ -108,8 +109,10 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 	} else if (req == NULL) {
 		usage->bytes[POOL_HELD] += conn->in.len;
 	} else if (pool_is_waiting(&conn->claim)) {
-		usage->bytes[POOL_HELD] += bytes + min_u64(http_message_body_max(&req->message),
-							   OS_SOCKET_WINDOW_BYTES);
+		uint64_t unread =
+			min_u64(http_message_body_max(&req->message), OS_SOCKET_WINDOW_BYTES);
+		usage->bytes[POOL_HELD] += bytes + unread;
+		usage->socket_bytes += unread;
 	} else if (conn->state == CONN_HEAD && bytes > POOL_SMALL_BYTES) {
 		head_bytes += bytes;
 		usage->awaits_client = true;
@@ -133,6 +136,17 @@ static void add_output(const struct http_conn *conn, uint64_t bytes, struct pool
 	usage->awaits_client |= is_unread;
 }
 
+/* A shard has admitted the reply. A large one stays large to its end, or its last part would pass for modest work.
+ * JSON makes a modest one longer. */
+static void classify(struct http_conn *conn)
+{
+	const uint64_t *bytes = conn->claim.usage.bytes;
+	if (http_conn_backlog(conn) + conn->kept.unsent_bytes > POOL_MODEST_BYTES / 2 * 3)
+		pool_classify(&conn->claim, POOL_LARGE);
+	else if (bytes[POOL_ACTIVE] + bytes[POOL_FORWARDED] + conn->kept.unsent_bytes == 0)
+		pool_classify(&conn->claim, POOL_MODEST);
+}
+
 void http_conn_account(struct http_conn *conn)
 {
 	if (conn->claim.branch == NULL)
@@ -150,6 +164,7 @@ void http_conn_account(struct http_conn *conn)
 	struct pool_usage usage = { .bytes = { [POOL_WATCHES] = kept->call_bytes,
 					    [POOL_BACKLOG] = kept->pinned_bytes,
 					    [POOL_FORWARDED] = kept->forwarded_bytes },
+		.socket_bytes = (uint64_t)conn->kernel_bytes,
 		.awaits_client = kept->admitted_bytes > 0 && !kept->blocks_input };
 	usage.bytes[kept->blocks_input ? POOL_FORWARDED : POOL_ACTIVE] += kept->admitted_bytes;
 	add_unasked(&usage, kept->unasked_bytes, OS_SOCKET_WINDOW_BYTES);
@@ -157,6 +172,7 @@ void http_conn_account(struct http_conn *conn)
 	add_output(conn, output_bytes, &usage);
 	bool has_grown = usage.bytes[POOL_BACKLOG] > conn->claim.usage.bytes[POOL_BACKLOG];
 	pool_set(&conn->claim, &usage);
+	classify(conn);
 	keep_checking(server);
 	if (has_grown)
 		pool_evict(server->branch);
@@ -168,10 +184,12 @@ void http_conn_set_kept(struct http_conn *conn, const struct http_kept *kept)
 	http_conn_account(conn);
 }
 
-void http_set_kept_bytes(struct http_request *req, size_t reply_bytes, size_t pinned_bytes)
+void http_set_kept_bytes(
+	struct http_request *req, size_t reply_bytes, size_t pinned_bytes, uint64_t unsent_bytes)
 {
 	if (req->conn != NULL)
 		http_conn_set_kept(req->conn, &(struct http_kept){ .reply_bytes = reply_bytes,
+						      .unsent_bytes = unsent_bytes,
 						      .pinned_bytes = pinned_bytes });
 }
 
@@ -209,9 +227,10 @@ bool http_conn_lacks_memory(const struct http_conn *conn)
 
 bool http_conn_admit(struct http_conn *conn, size_t bytes)
 {
-	struct pool_request request = {
-		.bytes = conn->session != NULL ? bytes : BODY_COPIES * bytes, .now_ms = run_now_ms()
-	};
+	struct pool_request request = { .bytes = conn->session != NULL ? bytes
+								       : BODY_COPIES * bytes,
+		.now_ms = run_now_ms(),
+		.class = pool_class_of(bytes) };
 	if (!pool_try(&conn->claim, request)) {
 		pool_wait(&conn->claim, request);
 		start_timer(&conn->server->poll, POOL_POLL_MS);
@@ -278,9 +297,12 @@ static void excuse_congested(struct http_server *server)
 {
 	rt_list_each (&server->conns, link, next) {
 		struct http_conn *conn = rt_list_entry(link, struct http_conn, link);
-		if (conn->claim.stalled_ms > POOL_STEP_MS / 2 &&
-			os_socket_peer(conn->fd).is_congested)
-			pool_excuse(&conn->claim);
+		if (conn->claim.stalled_ms <= POOL_STEP_MS / 2)
+			continue;
+		struct os_socket_peer peer = os_socket_peer(conn->fd);
+		if (peer.is_congested)
+			pool_excuse(&conn->claim, http_conn_backlog(conn) + conn->kept.reply_bytes,
+				peer.unacknowledged_ms);
 	}
 }
 

@@ -173,7 +173,7 @@ static bool accept_one(struct http_port *port)
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){ KEEP_ALIVE_S }, sizeof(int));
 	(void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){ 1 }, sizeof(int));
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
-	os_socket_limit_buffers(fd);
+	os_socket_limit_buffers(fd, pool_receive_buffer_bytes(port->server->options.pool));
 	struct http_conn *conn = http_conn_new(port->server, port, fd);
 	name_caller(&conn->caller, (struct sockaddr *)&from, len);
 	if (!admit(conn) || conn->close_pending) {

@@ -36,7 +36,7 @@ static void release(struct http_request *req)
 		req->conn->state = CONN_SENDING;
 	}
 	(void)http_reserve(req, 0);
-	http_set_kept_bytes(req, 0, 0);
+	http_set_kept_bytes(req, 0, 0, 0);
 	req->server->orphans -= req->conn == NULL;
 	rt_free(req);
 }
@@ -363,6 +363,11 @@ void http_stream_begin_finite(struct http_request *req, int status, const char *
 	http_stream_begin(req, status, content_type);
 	if (!http_closed(req))
 		http_conn_set_reset(req->conn, req->message.is_1_0); /* until all is sent */
+}
+
+bool http_wants_length(const struct http_request *req)
+{
+	return req->message.is_1_0 && !http_closed(req);
 }
 
 void http_stream_begin_sized(

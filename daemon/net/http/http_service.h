@@ -46,8 +46,9 @@ struct http_kept {
 	size_t admitted_bytes;  /* large requests that are arriving */
 	size_t forwarded_bytes; /* requests that the shard has */
 	size_t reply_bytes;
-	size_t pinned_bytes; /* old values that only its replies keep alive */
-	bool blocks_input;   /* its flow control keeps the client from sending */
+	uint64_t unsent_bytes; /* of its replies, which need not be in memory yet */
+	size_t pinned_bytes;   /* old values that only its replies keep alive */
+	bool blocks_input;     /* its flow control keeps the client from sending */
 };
 /* The connection may be closed for it: see daemon/base/pool.h. */
 void http_conn_set_kept(struct http_conn *conn, const struct http_kept *kept);

@@ -56,6 +56,7 @@ struct tr_conn {
 	bool is_wide;        /* it has one of the pool's windows */
 	bool reading;
 	bool writing;
+	bool owes_close_notify;
 	bool finishing; /* its deadline is that of its last replies */
 	int64_t deadline_ms; /* of the handshake, of the last replies, or of lingering; INT64_MAX for none */
 	struct event read_event;
@@ -209,7 +210,6 @@ static void linger(struct tr_conn *c)
 	struct tr_loop *l = c->loop;
 	srv_closed(l->shard, c->srv);
 	c->srv = NULL;
-	tls_stream_shutdown(c->tls);
 	tls_stream_free(c->tls);
 	c->tls = NULL;
 	if (shutdown(c->fd, SHUT_WR) != 0) {
@@ -274,14 +274,17 @@ static void conn_sent(const struct sending *w)
 		srv_output_sent(c->loop->shard, c->srv, (size_t)w->sent);
 	struct rt_slice out = srv_output(c->srv);
 	if (out.len == 0 && srv_finished(c->srv)) {
-		if ((c->writing && !w->had_output) ||
-			srv_is_shed(c->srv)) /* the shard has discarded the rest */
-			conn_close(c);
-		else
+		if ((c->writing && !w->had_output && !c->owes_close_notify) || srv_is_shed(c->srv)) {
+			conn_close(c); /* the shard has discarded the rest */
+			return;
+		}
+		c->owes_close_notify = !tls_stream_shutdown(c->tls);
+		if (!c->owes_close_notify) {
 			linger(c);
-		return;
+			return;
+		}
 	}
-	if ((out.len > 0) != c->writing)
+	if ((out.len > 0) != c->writing || (c->reading && !srv_reading(c->srv)))
 		measure_socket(c);
 	widen_window(c);
 	/* one that is to be closed and does not read its last replies is not waited for without an end */
@@ -290,7 +293,7 @@ static void conn_sent(const struct sending *w)
 		c->deadline_ms = run_now_ms() + c->loop->options.close_timeout_ms +
 				 (srv_is_for_word(c->srv) ? PAGER_MS : 0);
 	}
-	want_write(c, out.len > 0);
+	want_write(c, out.len > 0 || c->owes_close_notify);
 	want_read(c, srv_reading(c->srv));
 }
 
@@ -483,7 +486,7 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 		int got = accept4(fd, (struct sockaddr *)&from, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
 		if (got >= 0) {
 			struct srv_peer peer;
-			os_socket_limit_buffers(got);
+			os_socket_limit_buffers(got, pool_receive_buffer_bytes(srv_pool(l->shard)));
 			peer_of(&from, &peer);
 			peer.secure = listener->secure;
 			l->hooks.accepted(l->hooks.arg, got, &peer);
@@ -505,6 +508,13 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 /* Each write is an edge: the counter need not be read, and has room for centuries. */
 static void on_wake(evutil_socket_t fd, short what, void *arg) {}
 
+static void excuse_congestion(struct tr_conn *c)
+{
+	struct os_socket_peer peer = os_socket_peer(c->fd);
+	if (peer.is_congested)
+		srv_note_congestion(c->srv, peer.unacknowledged_ms);
+}
+
 /* Closes those that never made a session, and those that linger too long. Measures the busy sockets. */
 static void on_sweep(evutil_socket_t fd, short what, void *arg)
 {
@@ -520,8 +530,8 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 		struct tr_conn *c = rt_list_entry(link2, struct tr_conn, link);
 		if (c->kernel_bytes > MEASURE_BYTES || !c->reading)
 			measure_socket(c);
-		if (c->kernel_bytes > MEASURE_BYTES && os_socket_peer(c->fd).is_congested)
-			srv_note_congestion(c->srv);
+		if (c->kernel_bytes > MEASURE_BYTES)
+			excuse_congestion(c);
 		if (c->deadline_ms > now)
 			continue;
 		if (!c->finishing && srv_has_session(c->srv)) {

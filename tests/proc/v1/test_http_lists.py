@@ -29,6 +29,21 @@ def create(http, path, session=None, data=""):
     return reply.json
 
 
+def sized_body(http, method, path, headers=None):
+    """Over HTTP/1.0. It is empty unless the reply has announced exactly its length."""
+    lines = "".join(f"{name}: {value}\r\n" for name, value in (headers or {}).items())
+    with http.socket() as sock:
+        sock.sendall(f"{method} {path} HTTP/1.0\r\n{lines}\r\n".encode())
+        head, _, body = web.read_all(sock).partition(b"\r\n\r\n")
+    return body if b"Content-Length: %d" % len(body) in head.split(b"\r\n") else b""
+
+
+def large_values(t, http):
+    for name, data in ("text", '\u00e4"\1'.encode() * 100000), ("binary", b"\xff" * 400000):
+        create(http, "/" + name, data=data)
+        t.ok(sized_body(http, "GET", "/v1/nodes/" + name) == http.get("/v1/nodes/" + name).body, name)
+
+
 def long_reply(t, http, path, method="GET", headers=None):
     """Another client leaves in the middle of the same reply."""
     leaving = http.connection()
@@ -38,6 +53,8 @@ def long_reply(t, http, path, method="GET", headers=None):
     leaving.close()
     reply = http.request(method, "/v1/" + path, headers)
     t.ok(reply.status == 200 and len(reply.body) > BUFFER_BYTES, f"{path}: {reply.body[:200]}")
+    if "?children" not in path:
+        t.ok(sized_body(http, method, "/v1/" + path, headers).endswith(b"}\n"), path + " has a length for HTTP/1.0")
     return reply.json
 
 
@@ -109,6 +126,7 @@ def listing(t, http, command):
             text = reply.read(None if connection is connections[-1] else 1).decode()
     t.eq((reply.status, reply.chunked), (200, True), command + " is streamed")
     t.ok(text == as_zookeeper_prints(json.loads(text)) + "\n", command + " has ZooKeeper's layout")
+    t.ok(sized_body(http, "GET", "/commands/" + command), command + " has a length for HTTP/1.0")
     return json.loads(text)
 
 
@@ -144,7 +162,7 @@ def main():
                            "history.exclude": "/r/secret", "4lw.commands.whitelist": "*"}) as server:
         pandotest.wait_until(lambda: http.status("/readyz") == 200, "the start")
         t.run("commands", commands, http, server)
-        for case in names, history, locks, incomplete_restore, configuration:
+        for case in large_values, names, history, locks, incomplete_restore, configuration:
             t.run(case.__name__, case, http)
     t.finish()
 

@@ -18,6 +18,7 @@ import pandotest  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
 from pandotest import wait_until  # noqa: E402
+from slow_links import preloaded  # noqa: E402
 
 FRIEND = "https://console.example.org"
 LIVEZ = b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -249,6 +250,25 @@ def slow_readers(t):
                 t.ok(wait_until(lambda port=port: read_slowly(port), "a whole reply"), "a steady reader gets all")
 
 
+def closing_alert(t):
+    """A reply that ends with its connection needs TLS's close_notify, even if the socket is full just then."""
+    with tempfile.TemporaryDirectory() as folder:
+        ca = pki.CA(folder)
+        context = ca.context(ca.client("app"))
+        context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+        http, words = web.Port(context=context), web.Port(context=context)
+        with t.server({**ca.settings(ca.member("server")), "httpsAddress": http.address,
+                       "secureClientPort": words.number, "secureClientPortAddress": words.host}, start=False) as server:
+            plain = server.command
+            server.command = lambda: preloaded(os.environ["PANDO_FULL_SOCKET"]) + plain()
+            server.start()
+            for port, request in (http, b"GET /metrics HTTP/1.0\r\n\r\n"), (words, b"srvr"):
+                with port.socket() as sock:
+                    sock.suppress_ragged_eofs = False
+                    sock.sendall(request)
+                    t.ok(web.read_all(sock).endswith(b"\n"), "the whole reply, and no error at its end")
+
+
 def time_limits(t):
     """A slow machine may also time out the requests that should work, so those are repeated."""
     port = web.Port()
@@ -328,7 +348,7 @@ def https(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     shared(runner)
-    for case in (configuration, connection_limit, slow_readers, time_limits, https):
+    for case in (configuration, connection_limit, slow_readers, closing_alert, time_limits, https):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

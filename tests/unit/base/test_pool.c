@@ -43,14 +43,25 @@ static void hold(int who, enum pool_use use, uint64_t mib)
 	pool_set(&claims[who], &usage);
 }
 
-static bool ask(int who, uint64_t mib, uint64_t invested_mib)
+static bool ask_for(int who, struct pool_request request)
 {
-	now_ms += 100;
-	struct pool_request request = { mib * MIB, invested_mib * MIB, now_ms };
+	request.now_ms = now_ms += 100;
 	if (pool_try(&claims[who], request))
 		return true;
 	pool_wait(&claims[who], request);
 	return false;
+}
+
+static bool ask(int who, uint64_t mib, uint64_t invested_mib)
+{
+	return ask_for(who,
+		(struct pool_request){ .bytes = mib * MIB, .invested_bytes = invested_mib * MIB });
+}
+
+/* One claim stands for many clients. */
+static bool ask_modestly(int who, uint64_t mib)
+{
+	return ask_for(who, (struct pool_request){ .bytes = mib * MIB, .class = POOL_MODEST });
 }
 
 static void run(int64_t ms)
@@ -141,16 +152,74 @@ TEST(test_a_fair_share_skips_the_queue)
 	ck_assert(!ask(C, 30, 0) && ask(D, 4, 0) && !ask(D, 4, 0));
 }
 
-TEST(test_a_congested_path_is_no_stall)
+TEST(test_a_congested_path_is_no_stall, .to = 2)
 {
 	begin();
 	hold(A, POOL_ACTIVE, 70);
 	ck_assert(!ask(D, 20, 0));
 	for (int i = 0; i < 20; i++) {
-		pool_excuse(&claims[A]);
+		pool_excuse(&claims[A], _i == 0 ? 70 * MIB : 100000, _i == 0 ? 9000 : 50000);
 		run(POOL_STEP_MS / 2);
 	}
 	ck_assert_str_eq(calls, "");
+}
+
+TEST(test_a_silent_path_excuses_no_large_buffer)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 70);
+	ck_assert(!ask(D, 20, 0));
+	for (int i = 0; i < 3; i++) {
+		pool_excuse(&claims[A], 70 * MIB, 11000);
+		run(POOL_STEP_MS / 2);
+	}
+	ck_assert_str_eq(calls, "Ad");
+}
+
+TEST(test_a_slice_gets_no_fair_share)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 70);
+	ck_assert(!ask_for(B, (struct pool_request){ .bytes = MIB, .is_slice = true }) &&
+		  ask(C, 1, 0));
+}
+
+TEST(test_modest_work_waits_only_for_its_like)
+{
+	begin();
+	hold(A, POOL_ACTIVE, 100);
+	ck_assert(!ask(B, 1, 0) && ask_modestly(C, 20) && !ask_modestly(D, 1));
+	hold(C, POOL_ACTIVE, 0);
+	run(1);
+	ck_assert_str_eq(calls, "d");
+}
+
+/* Watches keep the pool short, so only M2 can admit the large request. */
+TEST(test_modest_work_does_not_starve_large_work)
+{
+	begin();
+	hold(A, POOL_WATCHES, 60);
+	ck_assert(ask_modestly(B, 19) && ask_modestly(C, 19) && !ask(D, 30, 0));
+	hold(C, POOL_ACTIVE, 0);
+	ck_assert(ask_modestly(C, 2) && !ask_modestly(E, 5));
+	run(1);
+	ck_assert_str_eq(calls, "d");
+}
+
+static uint64_t measure_process(void) { return 100 * MIB; }
+
+TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 2)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ (_i ? 256 : 1024) * MIB, measure_process });
+	const uint64_t mib[] = { [A] = 60, [B] = 90, [C] = 0, [D] = 1 };
+	for (int who = A; who <= D; who++)
+		pool_set(&claims[who], &(struct pool_usage){ .bytes[POOL_HELD] = mib[who] * MIB,
+					       .socket_bytes = mib[who] * MIB });
+	now_ms += 100;
+	pool_evict_slow(branches[1], now_ms);
+	run(1000);
+	ck_assert_str_eq(calls, _i ? "B" : "");
 }
 
 TEST(test_the_slowest_reader_of_old_values_goes_first)

@@ -129,7 +129,7 @@ TEST(test_huge_reads_hold_up_the_writes_behind_them, .to = 4)
 }
 
 /* The names are in the log, but not in the tree yet, when the listings are deferred. */
-TEST(test_a_directory_that_grows_meanwhile_is_listed_up_to_a_bound, .to = 3)
+TEST(test_a_directory_that_grows_meanwhile_is_listed, .to = 3)
 {
 	enum { NAME_BYTES = 200000, LISTINGS = CAPTURE_BYTES_MAX / NAME_BYTES + 1 };
 	static char path[NAME_BYTES + 4] = "/n/";
@@ -150,7 +150,132 @@ TEST(test_a_directory_that_grows_meanwhile_is_listed_up_to_a_bound, .to = 3)
 	inproc_settle(p);
 	for (struct zk_reply reply; zk_next(a, &reply);)
 		listed += reply.op == WIRE_OP_GET_CHILDREN && reply.body.len > NAME_BYTES;
-	ck_assert_int_eq(listed, _i == 1 ? 0 : listings);
-	ck_assert((a->link->conn == NULL) == (_i == 1));
+	ck_assert_int_eq(listed, listings);
+	finish();
+}
+
+/* Has b's children of /n enter the log, but not the tree. */
+static void grow(uint32_t count, size_t name_bytes)
+{
+	struct rt_buf path;
+	rt_buf_init(&path, SIZE_MAX);
+	rt_buf_fmt(&path, "/n/%s", big(name_bytes));
+	rt_buf_char(&path, '\0');
+	for (uint32_t i = 0; i < count; i++)
+		zk_create(b, (const char *)path.p, "", 2);
+	rt_buf_done(&path);
+	while (inproc_io(p, 1))
+		continue;
+}
+
+static int count_listings(struct zk_client *c, uint32_t children)
+{
+	int count = 0;
+	for (struct zk_reply reply; zk_next(c, &reply);)
+		count += reply.op == WIRE_OP_GET_CHILDREN && rt_load32(reply.body.p) == children;
+	return count;
+}
+
+/* Together they take many times the pool. In the second case they have also outgrown one slice. */
+TEST(test_listings_that_have_grown_wait_for_memory, .to = 2)
+{
+	enum { CLIENTS = 60 };
+	struct zk_client *listers[CLIENTS];
+	const uint32_t old_children = _i ? LIMIT_SLICE_CHILDREN : 0;
+	begin_with_node();
+	grow(old_children, 1);
+	for (int i = 0; i < CLIENTS; i++)
+		listers[i] = zk_session(p, 0);
+	p->budget.client_bytes = 8 << 20;
+	grow(4, 100000);
+	for (int i = 0; i < CLIENTS; i++) {
+		listers[i]->link->reads = false;
+		listers[i]->link->window_bytes = 1000;
+		zk_set(listers[i], "/", "");
+		zk_children(listers[i], "/n", false);
+		zk_ping(listers[i]);
+	}
+	run_without_sync();
+	inproc_settle(p);
+	ck_assert_uint_le(srv_client_bytes(p->shards[0]), p->budget.client_bytes * 5 / 4);
+	int pinged = 0;
+	for (int i = 0; i < CLIENTS; i++)
+		for (struct zk_reply reply; zk_next(listers[i], &reply);)
+			pinged += reply.xid == WIRE_XID_PING;
+	ck_assert_int_gt(pinged, 0);
+
+	for (int i = 0; i < CLIENTS; i++)
+		listers[i]->link->reads = true;
+	inproc_live(p, 2000);
+	for (int i = 0; i < CLIENTS; i++) {
+		ck_assert_int_eq(count_listings(listers[i], old_children + 4), 1);
+		zk_free(listers[i]);
+	}
+	finish();
+}
+
+TEST(test_a_capture_answers_a_listing_that_is_half_done)
+{
+	begin_with_node();
+	grow(LIMIT_SLICE_CHILDREN, 1);
+	inproc_settle(p);
+	grow(1, 1);
+	zk_set(a, "/", "");
+	zk_children(a, "/n", false);
+	run_without_sync();
+	zk_create(a, "/n/later", "", 0);
+	ck_assert(inproc_io(p, 0));
+	ck_assert(inproc_sync(p));
+	inproc_io(p, 0);
+	ck_assert_int_eq(count_listings(a, LIMIT_SLICE_CHILDREN + 1), 0);
+
+	ck_assert(inproc_core(p) && inproc_sync(p));
+	inproc_settle(p);
+	ck_assert_int_eq(count_listings(a, LIMIT_SLICE_CHILDREN + 1), 1);
+	ck_assert_uint_eq(srv_client_bytes(p->shards[0]), 0);
+	finish();
+}
+
+/* kazoo sends no ping while replies arrive. */
+TEST(test_taking_deferred_replies_keeps_a_session)
+{
+	enum { GETS = 390 };
+	begin_with_node();
+	zk_set(b, "/n", big(10000));
+	inproc_settle(p);
+	a->link->reads = false;
+	zk_create(a, "/e", "", 1);
+	for (int i = 0; i < GETS; i++)
+		zk_get(a, "/n", false);
+	run_without_sync();
+	for (int second = 0; second < 100; second++) {
+		a->link->window_bytes = 20000;
+		inproc_live(p, 1000);
+		ck_assert_ptr_nonnull(a->link->conn);
+	}
+	finish();
+}
+
+TEST(test_many_heavy_readers_do_not_all_go_ahead_of_the_others)
+{
+	enum { CLIENTS = 10 };
+	struct zk_client *readers[CLIENTS];
+	begin_with_node();
+	zk_set(b, "/n", big(10000));
+	for (int i = 0; i < CLIENTS; i++)
+		readers[i] = zk_session(p, 0);
+	for (int i = 0; i <= CLIENTS; i++) {
+		struct zk_client *c = i < CLIENTS ? readers[i] : a;
+		zk_set(c, "/", "");
+		for (int gets = 0; gets < (c == a ? 10 : 300); gets++)
+			zk_get(c, "/n", false);
+		zk_set(c, "/", "");
+		run_without_sync();
+	}
+	/* The second writes are those of the first two readers, and of the light one. */
+	ck_assert_uint_eq(writes_in_flight(), CLIENTS + 1 + 3);
+	inproc_settle(p);
+	for (int i = 0; i < CLIENTS; i++)
+		zk_free(readers[i]);
 	finish();
 }

@@ -1,8 +1,11 @@
 /* What connections hold of the pool (daemon/base/pool.h), and how their work waits for it. A request that waits stays
- * at the head of its connection's input, so nothing is reordered. */
+ * at the head of its connection's input or deferred reads, so nothing is reordered. */
 #include "daemon/core/server/srv_int.h"
 
 #include "daemon/base/minmax.h"
+
+/* What a slice of a long read asks for. */
+#define SLICE_BYTES (64u << 10)
 
 static struct srv_conn *conn_of(struct pool_claim *claim)
 {
@@ -71,9 +74,10 @@ void conn_weigh(struct srv *s, struct srv_conn *c)
 						     srv_reading(c) };
 	usage.bytes[POOL_WATCHES] = c->watches.bytes + renew_bytes(c) + keys.watch_bytes;
 	usage.bytes[POOL_BACKLOG] = c->loans.pinned_bytes;
-	usage.bytes[POOL_ACTIVE] = c->deferred.load.bytes;
+	usage.socket_bytes = c->memory.kernel_input_bytes + c->memory.kernel_output_bytes;
 	usage.bytes[POOL_HELD] = c->memory.kernel_input_bytes;
 	usage.bytes[is_held ? POOL_HELD : POOL_ACTIVE] += invested_bytes(c, &keys);
+	usage.bytes[is_held && c->deferred.is_stalled ? POOL_HELD : POOL_ACTIVE] += c->deferred.load.bytes;
 	if (!has_large_frame(c))
 		usage.bytes[usage.awaits_client ? POOL_ACTIVE : POOL_HELD] += own_input_bytes(c);
 	add_output(c, is_held, &usage);
@@ -93,7 +97,7 @@ void srv_set_kernel_bytes(
 	conn_weigh(s, c);
 }
 
-void srv_note_congestion(struct srv_conn *c) { pool_excuse(&c->memory.claim); }
+void srv_note_congestion(struct srv_conn *c, uint32_t silence_ms) { pool_excuse(&c->memory.claim, c->out.cap + c->deferred.load.bytes, silence_ms); }
 
 void srv_set_caller_bytes(struct srv *s, struct srv_conn *c, size_t bytes)
 {
@@ -111,15 +115,16 @@ static struct pool_request request_of(const struct srv *s, const struct srv_conn
 {
 	struct keys_usage keys = keys_usage(c);
 	uint64_t invested = invested_bytes(c, &keys);
-	return (struct pool_request){ bytes, invested > POOL_SMALL_BYTES ? invested : 0,
-		s->now_ms };
+	/* Work is modest only if what it has gathered is too, and the replies that its client has yet to take. */
+	uint64_t gathered = c->memory.caller_bytes + keys.read_bytes + conn_output_bytes(c);
+	return (struct pool_request){ .bytes = bytes, .invested_bytes = invested > POOL_SMALL_BYTES ? invested : 0,
+		.now_ms = s->now_ms, .class = pool_class_of(max_u64(bytes, gathered)) };
 }
 
-bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes)
+static bool admit(struct srv_conn *c, struct pool_request request)
 {
-	bool expands = c->for_caller && c->keys == NULL;
-	struct pool_request request =
-		request_of(s, c, (uint64_t)bytes * (expands ? SRV_CALLER_EXPANSION : 1));
+	if (c->for_caller && c->keys == NULL)
+		request.bytes *= SRV_CALLER_EXPANSION;
 	if (pool_try(&c->memory.claim, request))
 		return true;
 	c->memory.has_waited = true;
@@ -129,6 +134,16 @@ bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes)
 	else
 		pool_wait(&c->memory.claim, request);
 	return false;
+}
+
+bool conn_admit(struct srv *s, struct srv_conn *c, size_t bytes) { return admit(c, request_of(s, c, bytes)); }
+
+bool conn_admit_slices(struct srv *s, struct srv_conn *c, size_t count)
+{
+	struct pool_request request = request_of(s, c, count * SLICE_BYTES);
+	request.class = POOL_LARGE;
+	request.is_slice = true;
+	return admit(c, request);
 }
 
 bool conn_admit_unsized(struct srv *s, struct srv_conn *c)
@@ -155,14 +170,14 @@ static void admit_input(struct srv *s, struct srv_conn *c)
 void memory_after_run(struct srv *s, struct srv_conn *c)
 {
 	struct pool_claim *claim = &c->memory.claim;
-	if (c->in.len > 0 && !pool_is_waiting(claim)) {
+	if (c->in.len > 0 && !pool_is_waiting(claim) && !c->deferred.is_stalled) {
 		c->memory.reads_little = pool_level(s->config.pool) >= POOL_FULL;
 		admit_input(s, c);
 	}
 	if (pool_is_waiting(claim) && c->phase == CONN_OPEN)
 		limits_answer_pings(s, c);
 	/* The request may not have needed its grant after all. A caller's may still be for srv_may_take_output. */
-	if (claim->granted_bytes != 0 && rt_list_empty(&c->ready) &&
+	if (claim->granted_bytes != 0 && rt_list_empty(&c->ready) && !c->deferred.is_stalled &&
 		!(c->for_caller && conn_output_bytes(c) > 0))
 		pool_cancel(claim);
 	conn_weigh(s, c);
@@ -181,7 +196,7 @@ bool srv_may_take_output(struct srv *s, struct srv_conn *c)
 			pool_cancel(claim);
 		return true;
 	}
-	struct pool_request request = request_of(s, c, is_lent ? STREAMED_BYTES : POOL_SMALL_BYTES);
+	struct pool_request request = request_of(s, c, is_lent ? min_u64(c->loans.bytes, STREAMED_BYTES) : POOL_SMALL_BYTES);
 	bool is_admitted = pool_try(claim, request);
 	if (!is_admitted)
 		pool_wait(claim, request);
@@ -195,6 +210,8 @@ static void on_resume(void *arg, struct pool_claim *claim)
 	struct srv_conn *c = conn_of(claim);
 	ASSERT(c->phase != CONN_FINISHED);
 	conn_weigh(s, c);
+	if (c->deferred.is_stalled)
+		defer_schedule(s, c);
 	conn_mark_ready(s, c);
 	conn_mark_dirty(s, c);
 }
@@ -221,7 +238,7 @@ static void on_evict(void *arg, struct pool_claim *claim, enum pool_reason reaso
 		reason == POOL_TOO_SLOW
 			? "connection closed: maxClientBytes reached and this client has stalled; bytes"
 			: "connection closed: maxClientBytes reached and this client uses the most memory; bytes",
-		(int64_t)(bytes[POOL_WATCHES] + bytes[POOL_BACKLOG] + bytes[POOL_ACTIVE]),
+		(int64_t)(bytes[POOL_WATCHES] + bytes[POOL_BACKLOG] + bytes[POOL_ACTIVE] + bytes[POOL_HELD]),
 		NOTICE_WARN);
 	c->refused_by = "maxClientBytes";
 	if (reason == POOL_MOST_WATCHES && c->phase != CONN_FINISHED &&

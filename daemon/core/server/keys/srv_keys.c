@@ -92,7 +92,7 @@ static bool has_memory(struct srv *s, struct srv_conn *c, int32_t op)
 {
 	if (c->keys == NULL || (op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES))
 		return true;
-	return srv_keys_usage(c).read_bytes > POOL_SMALL_BYTES ? conn_admit(s, c, SLICE_BYTES)
+	return srv_keys_usage(c).read_bytes > POOL_SMALL_BYTES ? conn_admit_slices(s, c, 1)
 							       : conn_admit_unsized(s, c);
 }
 
