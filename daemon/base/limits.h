@@ -229,7 +229,8 @@
 
 /* Applied entries that a leader keeps in memory for servers which lack them; others are read from the log. */
 #define LIMIT_ENTRY_CACHE_BYTES (64u << 20)
-/* What each takes besides its bytes: its place in the ring, and its part of the message that proposed it. */
+/* What each takes besides its bytes: its place in the ring, and its part of the message that proposed it. The
+ * headers of a message to a follower count as much against the window. */
 #define LIMIT_ENTRY_OVERHEAD_BYTES 128u
 
 /* Rows that wait for the state file's next transaction; above it the transaction does not wait for its time. Some

@@ -93,7 +93,7 @@ struct raft_config {
 	uint32_t window_bytes; /* of entries on their way to one server */
 	uint64_t
 		cache_bytes; /* of applied entries that a leader keeps in memory for who lacks them */
-	uint32_t overhead_bytes; /* that each of those takes besides its payload and its attached reads */
+	uint32_t overhead_bytes; /* that each of those entries takes, and each message in the window */
 };
 
 /* What the disk said at the start. */

@@ -213,6 +213,21 @@ static void put_entry(struct raft *r, const struct raft_entry *e, bool by_refere
 	message_share(r, e);
 }
 
+/* Small messages share a flight, so the window is full before the ring is. A limit on their number would hold back a
+ * follower whose syncs are slow. */
+static void add_flight(const struct raft *r, struct peer *p, uint32_t bytes)
+{
+	struct flight *newest = &p->flights[(p->flight_first + p->flight_count - 1) % FLIGHTS_MAX];
+	if (p->flight_count == 0 || newest->bytes > r->config.window_bytes / FLIGHTS_MAX) {
+		ASSERT(p->flight_count < FLIGHTS_MAX);
+		newest = &p->flights[(p->flight_first + p->flight_count++) % FLIGHTS_MAX];
+		newest->bytes = 0;
+	}
+	newest->last = p->next - 1;
+	newest->bytes += bytes;
+	p->flight_bytes += bytes;
+}
+
 /* What stands behind next, as one message: count entries of the list, or with NULL out of memory as many as go
  * into one. */
 static void send_append(
@@ -255,17 +270,14 @@ static void send_append(
 	if (sent == 0 || p->progress != RAFT_STREAMING)
 		return;
 	p->next += sent;
-	ASSERT(p->flight_count < FLIGHTS_MAX);
-	p->flights[(p->flight_first + p->flight_count++) % FLIGHTS_MAX] =
-		(struct flight){ p->next - 1, bytes };
-	p->flight_bytes += bytes;
+	add_flight(r, p, bytes + r->config.overhead_bytes);
 	note_pace(r, p, bytes);
 }
 
 static bool may_send(const struct raft *r, const struct peer *p)
 {
-	return !p->paused && p->progress != RAFT_NEEDS_STATE && p->next <= r->log.last &&
-	       p->flight_count < FLIGHTS_MAX && p->flight_bytes < r->config.window_bytes;
+	return !p->paused && p->progress != RAFT_NEEDS_STATE &&
+	       p->next <= r->log.last && p->flight_bytes < r->config.window_bytes;
 }
 
 void send_last(struct raft *r, struct peer *p)

@@ -647,6 +647,19 @@ TEST(test_a_window_streams_and_after_a_loss_one_probe_at_a_time, .to = 3)
 	ck_assert(SENT(APPEND) == 5 && second().flight_bytes == WINDOW);
 }
 
+TEST(test_only_the_window_bounds_small_messages)
+{
+	start_leading();
+	r->config.overhead_bytes = 100;
+	r->config.window_bytes = 1000 * 200;
+	for (int i = 0; i <= 1000; i++) {
+		propose(1);
+		ck_assert_int_eq(SENT(APPEND), i < 1000);
+	}
+	acknowledge(2, 501);
+	ck_assert_uint_lt(second().flight_bytes, r->config.window_bytes * 51 / 100);
+}
+
 TEST(test_a_member_that_resyncs_counts_for_nothing)
 {
 	start_leading();
