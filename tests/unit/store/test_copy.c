@@ -1,4 +1,4 @@
-/* The state on its way from one server to another: what is copied is one checkpoint's state, whatever is written
+/* The state on its way from one server to another: what is copied is one transaction's state, whatever is written
  * meanwhile; what arrives is checked, made the recipient's own, and survives a crash at any point. test_start has the
  * log's part. */
 #include <errno.h>
@@ -140,6 +140,72 @@ TEST(test_a_state_arrives, .to = 8)
 	OK(store_db_open(PATH, &b.options, &b.db, &b.meta, &err)); /* whose it is, is compared */
 	ck_assert_uint_eq(b.meta.meta.applied_index, index);
 	ck_assert_uint_eq(digest_of(b.db, &b.meta), digest);
+	down(&a);
+	down(&b);
+}
+
+struct opener {
+	struct server *server;
+	struct rt_rand rnd;
+	struct store_copy *copy;
+	uint64_t digest;
+	bool is_checkpointing;
+};
+
+static uint32_t open_or_interrupt(void *arg, uint64_t bytes)
+{
+	struct opener *o = arg;
+	struct server *s = o->server;
+	if (o->copy == NULL && s->db != NULL && store_copy_is_instant(s->db) &&
+		rt_rand_below(&o->rnd, 100) == 0) {
+		OK(store_copy_new(s->db, &s->fs, FOLDER, &o->copy, &err));
+		o->digest = store_db_written_meta(s->db)->digest;
+	}
+	return !o->is_checkpointing || rt_rand_below(&o->rnd, 30) != 0;
+}
+
+TEST(test_a_copy_begins_in_any_transaction_or_checkpoint, .to = 100)
+{
+	struct server a, b;
+	struct opener o = { .server = &a };
+	rt_rand_seed(&o.rnd, (uint64_t)_i);
+	up(&a, 1);
+	up(&b, 2);
+	store_db_close(a.db);
+	a.db = NULL;
+	a.options.pace = open_or_interrupt;
+	a.options.pace_arg = &o;
+	a.options.slice_bytes = 8192;
+	OK(store_db_open(PATH, &a.options, &a.db, &a.meta, &err));
+
+	struct store_take *take;
+	struct store_copy_status st = { .bytes = 1 };
+	OK(store_take_new(&b.fs, FOLDER, &take, &err));
+	for (uint64_t at = 0; at < st.bytes;) {
+		o.is_checkpointing = rt_rand_below(&o.rnd, 2) == 0;
+		int rc = o.is_checkpointing ? store_db_checkpoint(a.db, _i % 2, &err) : 0;
+		ck_assert(rc == 0 || rc == PANDO_EAGAIN);
+		if (!o.is_checkpointing)
+			write_some(&a, 30);
+		if (o.copy != NULL) {
+			store_copy_status(o.copy, &st);
+			ck_assert(send(o.copy, take, &o.rnd, &at));
+		}
+	}
+	struct store_db_options options;
+	struct store_db *db;
+	OK(store_take_open(take, incoming(&b, &options), &db, &b.meta, &err));
+	ck_assert_uint_eq(digest_of(db, &b.meta), o.digest);
+	store_db_close(db);
+	store_take_free(take);
+	store_copy_free(o.copy);
+
+	/* Nor do the interrupted checkpoints harm the file itself. */
+	store_db_close(a.db);
+	sim_disk_crash(&a.disk, &(struct sim_crash){ .keep = SIM_KEEP_NONE });
+	a.options.pace = NULL;
+	OK(store_db_open(PATH, &a.options, &a.db, &a.meta, &err));
+	ck_assert_uint_eq(digest_of(a.db, &a.meta), a.model.mark.digest);
 	down(&a);
 	down(&b);
 }

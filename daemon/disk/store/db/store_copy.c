@@ -1,5 +1,8 @@
-/* The state file as it stood behind one checkpoint. Only checkpoints write to it, and as a rule to a small part. So it
+/* The state file as it stood behind one transaction. Only checkpoints write to it, and as a rule to a small part. So it
  * is read where it is, and a page is put aside just before it is written over.
+ *
+ * A checkpoint may take a minute, so a copy waits for none, and reads the newer pages from the WAL. Committed frames do
+ * not change until the WAL starts over. By then each of those pages is in the file, or has been put aside.
  *
  * The file is read through SQLite's own handle: closing another one of the same file would end the lock on it. */
 #include "daemon/disk/store/db/store_copy.h"
@@ -10,6 +13,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define PAGE ((uint64_t)STORE_DB_PAGE_BYTES)
+#define FRAME_HEADER_BYTES (STORE_DB_FRAME_BYTES - STORE_DB_PAGE_BYTES)
 #define SYNC_PAGES (DISK_SLICE_BYTES / STORE_DB_PAGE_BYTES)
 
 struct store_copy {
@@ -19,6 +23,8 @@ struct store_copy {
 	int file;         /* with the pages that were put aside, in that order */
 	uint32_t aside;   /* how many */
 	uint32_t *places; /* by page: which of them it is, from 1; 0: it stands in the state file */
+	uint32_t *frames; /* by page: its frame in the WAL, from 1, or 0; NULL if the copy needs none */
+	uint64_t transactions; /* of the db, when the copy began */
 	struct store_copy_status status;
 	struct rt_err err;
 };
@@ -32,6 +38,7 @@ static void copy_end(struct store_copy *c)
 	c->db = NULL;
 	c->fs.ops->close(c->fs.ctx, c->file);
 	rt_free(c->places);
+	rt_free(c->frames);
 }
 
 static int copy_file(struct store_copy *c, const char *folder)
@@ -49,11 +56,49 @@ static int copy_file(struct store_copy *c, const char *folder)
 	return c->file < 0 ? c->file : 0;
 }
 
+static sqlite3_int64 frame_offset(uint32_t frame)
+{
+	return STORE_DB_WAL_HEADER_BYTES + (sqlite3_int64)(frame - 1) * STORE_DB_FRAME_BYTES;
+}
+
+/* A frame's header begins with the number of its page, from 1. Returns a code of SQLite's. */
+static int map_frames(struct store_copy *c, const struct store_db *db)
+{
+	if (db->wal_frames == 0 || db->vfs->wal_has_restarted)
+		return SQLITE_OK;
+	sqlite3_file *wal = store_db_vfs_wal(db->vfs);
+	c->frames = rt_calloc(c->status.bytes / PAGE + 1, sizeof *c->frames);
+	for (uint32_t frame = 1; frame <= db->wal_frames; frame++) {
+		uint8_t header[FRAME_HEADER_BYTES];
+		int rc = wal->pMethods->xRead(wal, header, sizeof header, frame_offset(frame));
+		if (rc != SQLITE_OK)
+			return rc;
+		uint32_t page = rt_load32(header) - 1;
+		if (page < c->status.bytes / PAGE) /* or a later transaction has cut it off */
+			c->frames[page] = frame;
+	}
+	return SQLITE_OK;
+}
+
+void store_copy_forget_wal(struct store_copy *copies)
+{
+	for (struct store_copy *c = copies; c != NULL; c = c->next) {
+		rt_free(c->frames);
+		c->frames = NULL;
+	}
+}
+
+/* Until the first checkpoint after an open, only SQLite knows where the WAL ends. */
+bool store_copy_is_instant(const struct store_db *db)
+{
+	return db->err.code == 0 && !db->staged && db->status.checkpointed_index != 0;
+}
+
 int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *folder,
 	struct store_copy **ret, struct rt_err *ret_err)
 {
 	int rc = store_db_merge_all(db, ret_err);
-	if (rc == 0)
+	if (rc == 0 && !store_copy_is_instant(db))
 		rc = store_db_checkpoint(db, false, ret_err);
 	if (rc != 0)
 		return rc;
@@ -62,15 +107,8 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 			ret_err, PANDO_ENOENT, "%s: there is no state file yet", db->path);
 	struct store_copy *c = rt_calloc(1, sizeof *c);
 	*c = (struct store_copy){ .fs = *fs,
-		.status = { .index = db->meta.applied_index, .term = db->meta.applied_term } };
-	sqlite3_file *file = store_db_vfs_main(db->vfs);
-	sqlite3_int64 bytes = 0;
-	rc = file->pMethods->xFileSize(file, &bytes);
-	if (rc != SQLITE_OK) {
-		rt_free(c);
-		return store_db_fail(db, rc, "copy", ret_err);
-	}
-	c->status.bytes = (uint64_t)bytes;
+		.transactions = db->status.transactions,
+		.status = { db->meta.applied_index, db->meta.applied_term, db->status.file_bytes } };
 	rc = copy_file(c, folder);
 	if (rc != 0) {
 		rt_free(c);
@@ -81,6 +119,11 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 	c->db = db;
 	c->next = db->vfs->copies;
 	db->vfs->copies = c;
+	rc = map_frames(c, db);
+	if (rc != SQLITE_OK) {
+		store_copy_free(c);
+		return store_db_fail(db, rc, "copy", ret_err);
+	}
 	*ret = c;
 	return 0;
 }
@@ -102,9 +145,12 @@ static bool read_page(struct store_copy *c, uint64_t page, uint8_t *ret)
 			fail_aside(c, got < 0 ? (int)got : -EIO, "read");
 		return c->db != NULL;
 	}
-	sqlite3_file *file = store_db_vfs_main(c->db->vfs);
-	int rc = file->pMethods->xRead(file, ret, (int)PAGE, (sqlite3_int64)(page * PAGE));
-	if (rc == SQLITE_OK || (rc == SQLITE_IOERR_SHORT_READ && page == c->status.bytes / PAGE))
+	uint32_t frame = c->frames != NULL ? c->frames[page] : 0;
+	sqlite3_file *file = frame != 0 ? store_db_vfs_wal(c->db->vfs) : store_db_vfs_main(c->db->vfs);
+	int rc = file->pMethods->xRead(file, ret, (int)PAGE,
+		frame != 0 ? frame_offset(frame) + FRAME_HEADER_BYTES : (sqlite3_int64)(page * PAGE));
+	/* SQLite never writes its lock page, or a new page that it frees at once, so the file may not reach those yet. */
+	if (rc == SQLITE_OK || (rc == SQLITE_IOERR_SHORT_READ && c->frames != NULL && frame == 0))
 		return true;
 	if (c->db->vfs->changed_file != NULL)
 		(void)store_db_fail(c->db, rc, "copy", &c->err); /* for good */
@@ -134,6 +180,8 @@ void store_copy_keep(struct store_copy *copies, uint64_t offset, uint64_t end)
 {
 	/* one that fails leaves the list, but keeps its link */
 	for (struct store_copy *c = copies; c != NULL; c = c->next) {
+		if (c->transactions == c->db->status.transactions)
+			continue; /* the checkpoint writes just what the copy has */
 		uint64_t stop = end < c->status.bytes ? end : c->status.bytes;
 		for (uint64_t page = offset / PAGE; c->db != NULL && page * PAGE < stop; page++)
 			if (c->places[page] == 0)

@@ -1,8 +1,8 @@
-/* The state on its way from one server to another: the bytes of the state file, as they stand at one checkpoint.
+/* The state on its way from one server to another: the bytes of the state file, as they stand after one transaction.
  *
  * Who has it, while the server goes on:
  *
- *     store_copy_new(db, fs, folder, &copy, &err)        the file is checkpointed; what changes later is kept as it was
+ *     store_copy_new(db, fs, folder, &copy, &err)        what changes later is kept as it was
  *     store_copy_read(copy, offset, ret, len, &err)      any part, any number of times
  *     store_copy_free(copy)
  *
@@ -34,12 +34,15 @@
 struct store_copy;
 
 /* Merges any staged rows, which an older release could not read.
- * Checkpoints the db, which may have several copies. Each takes room only for what later checkpoints write over. The
+ * A db may have several copies. Each takes room only for what later checkpoints write over. The
  * db may be closed, and the copy has then failed. fs must outlive it. PANDO_ENOENT: there is no state file yet;
  * PANDO_ENOSPC and PANDO_EAGAIN: later; what makes the db fail: see store_db_error. */
 __attribute__((warn_unused_result)) int store_copy_new(struct store_db *db,
 	const struct store_fs *fs, const char *folder, struct store_copy **ret,
 	struct rt_err *ret_err);
+
+/* Whether store_copy_new would only read the db. If so, the db's pace function may call it. */
+bool store_copy_is_instant(const struct store_db *db);
 
 struct store_copy_status {
 	uint64_t index; /* the state is that after this entry */

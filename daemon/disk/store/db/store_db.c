@@ -172,6 +172,7 @@ static int committed(void *arg, sqlite3 *sql, const char *name, int frames)
 {
 	struct store_db *db = arg;
 	db->wal_frames = (uint64_t)frames;
+	db->vfs->wal_has_restarted = false;
 	db->wal_end = STORE_DB_WAL_HEADER_BYTES + db->wal_frames * STORE_DB_FRAME_BYTES;
 	return SQLITE_OK;
 }
@@ -309,6 +310,7 @@ void store_db_status(const struct store_db *db, struct store_db_status *ret)
 	ret->written_index = db->found ? db->meta.applied_index : 0;
 	ret->wal_written_bytes = db->vfs->wal_written_bytes;
 	ret->file_written_bytes = db->vfs->file_written_bytes;
+	ret->file_seeks = db->vfs->file_seeks;
 	ret->syncs = db->vfs->syncs;
 	ret->is_copy_on_write = db->vfs->is_copy_on_write;
 }

@@ -181,6 +181,7 @@ struct store_db_status {
 	uint64_t rows_merged;
 	uint64_t wal_written_bytes;
 	uint64_t file_written_bytes;
+	uint64_t file_seeks;
 	uint64_t syncs;
 };
 void store_db_status(const struct store_db *db, struct store_db_status *ret);

@@ -88,6 +88,8 @@ struct store_db_vfs {
 	uint64_t slice_bytes;
 	uint32_t slices; /* that go together */
 	uint64_t since;  /* written since the last slice's end */
+	uint64_t file_seeks, wal_write_end;
+	bool wal_has_restarted; /* since the last commit */
 	uint32_t seeks;  /* in the file proper, since then */
 	uint64_t write_end; /* of the last write to it */
 	store_db_pace_fn *pace;
@@ -118,6 +120,8 @@ struct store_db_vfs *store_db_vfs_new(const struct store_db_options *options);
 void store_db_vfs_free(struct store_db_vfs *v);
 /* The state file, which has to be open, as SQLite sees it. */
 sqlite3_file *store_db_vfs_main(const struct store_db_vfs *v);
+/* The same for the WAL, which must exist. */
+sqlite3_file *store_db_vfs_wal(const struct store_db_vfs *v);
 /* Size of the open WAL, 0 for none. */
 uint64_t store_db_vfs_wal_bytes(const struct store_db_vfs *v);
 /* The end of a slice; false: give up. */
@@ -207,6 +211,8 @@ int store_db_merge_all(struct store_db *db, struct rt_err *ret_err);
 /* store_copy.c: before these bytes of the file change, and before the db is closed. */
 void store_copy_keep(struct store_copy *copies, uint64_t offset, uint64_t end);
 void store_copy_give_up(struct store_copy *copy);
+/* Before the WAL starts over. */
+void store_copy_forget_wal(struct store_copy *copies);
 
 /* A connection with its settings; checks nothing but that it is a database. create: makes the file,
  * in WAL mode. */

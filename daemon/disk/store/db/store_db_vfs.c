@@ -199,6 +199,10 @@ static void before_change(struct vfs_file *f, uint64_t offset, uint64_t end)
 {
 	if (f->v->copies != NULL && f->v->main == below(f))
 		store_copy_keep(f->v->copies, offset, end);
+	if (f->wal && offset < STORE_DB_WAL_HEADER_BYTES) {
+		f->v->wal_has_restarted = true;
+		store_copy_forget_wal(f->v->copies);
+	}
 }
 
 static int file_write(sqlite3_file *file, const void *bytes, int n, sqlite3_int64 offset)
@@ -221,17 +225,23 @@ static int file_write(sqlite3_file *file, const void *bytes, int n, sqlite3_int6
 		store_db_sums_wrote(&f->sums, bytes, (size_t)n, (uint64_t)offset);
 	if (rc != SQLITE_OK || f->end == NULL)
 		return rc;
+	uint64_t dirtied = (uint64_t)n;
 	if (f->wal) {
+		/* At some commits SQLite rewrites the frames' checksums. Each of those few bytes dirties a page. */
+		if ((uint64_t)offset != v->wal_write_end && offset != 0 && dirtied < STORE_DB_PAGE_BYTES)
+			dirtied = STORE_DB_PAGE_BYTES;
+		v->wal_write_end = (uint64_t)offset + (uint64_t)n;
 		v->wal_written_bytes += (uint64_t)n;
 	} else {
 		v->file_written_bytes += (uint64_t)n;
 		v->seeks += (uint64_t)offset != v->write_end;
+		v->file_seeks += (uint64_t)offset != v->write_end;
 		v->write_end = (uint64_t)offset + (uint64_t)n;
 	}
-	v->since += (uint64_t)n;
+	v->since += dirtied;
 	if (v->since >= v->slice_bytes * v->slices || v->seeks >= DISK_SLICE_SEEKS * v->slices)
 		return slice_end(f);
-	if (v->since % v->slice_bytes < (uint64_t)n)
+	if (v->since % v->slice_bytes < dirtied)
 		begin_writing(f);
 	return SQLITE_OK;
 }
@@ -529,6 +539,12 @@ sqlite3_file *store_db_vfs_main(const struct store_db_vfs *v)
 	return &above(v->main)->file;
 }
 
+sqlite3_file *store_db_vfs_wal(const struct store_db_vfs *v)
+{
+	ASSERT(v->wal != NULL);
+	return &above(v->wal)->file;
+}
+
 /* Frame by frame, as SQLite does. */
 int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
 {
@@ -536,7 +552,7 @@ int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
 	size = bytes < size ? bytes : size;
 	if (size == 0)
 		return SQLITE_OK;
-	sqlite3_file *file = &above(v->wal)->file;
+	sqlite3_file *file = store_db_vfs_wal(v);
 	uint8_t *piece = rt_alloc(PASS_BYTES);
 	int rc = SQLITE_OK;
 	for (uint64_t at = 0, end; rc == SQLITE_OK && at < size; at = end) {
