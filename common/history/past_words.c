@@ -122,7 +122,8 @@ const char *past_gap_name(enum pando_gap_reason reason)
 const char *past_gap_text(enum pando_gap_reason reason)
 {
 	static const char *const texts[] = {
-		[PANDO_GAP_OVERLOAD] = "changes came faster than they could be recorded",
+		[PANDO_GAP_OVERLOAD] =
+			"changes came faster than they could be recorded, or memory was short",
 		[PANDO_GAP_SNAPSHOT] = "the member caught up from a snapshot",
 		[PANDO_GAP_DISK_FULL] = "the disk was nearly full",
 		[PANDO_GAP_OFF] = "history was switched off",

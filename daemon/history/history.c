@@ -29,7 +29,7 @@ static const char *explain(uint8_t reason)
 {
 	switch (reason) {
 	case WIRE_GAP_REASON_OVERLOAD:
-		return "changes came faster than they could be recorded";
+		return "changes came faster than they could be recorded, or memory was short";
 	case WIRE_GAP_REASON_SNAPSHOT:
 		return "this member caught up by a snapshot";
 	case WIRE_GAP_REASON_OFF:

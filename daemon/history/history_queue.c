@@ -366,6 +366,17 @@ static bool may_borrow(const struct history_queue *q, const struct wire_history_
 	       value_bytes_used(q) < q->max_held_bytes;
 }
 
+/* A record with a long path takes more than its node frees. */
+static uint64_t take_headroom(
+	struct history_queue *q, const struct change_node *deleted, uint64_t record_bytes)
+{
+	bool is_ephemeral = deleted->key == NULL && deleted->stat.owner != 0;
+	if (is_ephemeral || q->borrowed_bytes <= q->freed_bytes || record_bytes > q->headroom_bytes)
+		return 0;
+	q->headroom_bytes -= record_bytes;
+	return record_bytes;
+}
+
 /* Moves a new item from the queue's own memory to the borrowed. */
 static void borrow(struct history_queue *q, struct history_item *item)
 {
@@ -406,7 +417,7 @@ static bool queue_record(struct history_queue *q, const struct change *ch, struc
 			      ? q->options.max_bytes
 			      : LIMIT_HISTORY_ENTRY_BYTES;
 	if (borrows)
-		q->freed_bytes += NODE_BYTES + old.len;
+		q->freed_bytes += NODE_BYTES + old.len + take_headroom(q, &ch->node, bytes);
 	else if (q->bytes + bytes > most ||
 		 (is_large && value_bytes_used(q) + value_bytes > q->max_held_bytes))
 		return false;

@@ -98,6 +98,8 @@ struct history_queue {
 	uint64_t command_bytes;        /* likewise */
 	uint64_t borrowed_bytes;       /* likewise: of deletions beyond the queue's own memory */
 	uint64_t freed_bytes; /* in the tree by those deletions, less what it has grown since */
+	/* The driver may set it before a batch: memory that is really free, for deletions that can be undone. */
+	uint64_t headroom_bytes;
 	uint64_t max_held_bytes;
 	bool is_backlogged;   /* before the current entry; if not, see LIMIT_HISTORY_ENTRY_BYTES */
 	int64_t added_ms;     /* when the last batch came */

@@ -7,9 +7,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "daemon/base/minmax.h"
 #include "daemon/history/history.h"
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/os/os_clock.h"
+#include "daemon/os/os_limits.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
 #include "schema/runtime/rt_mem.h"
@@ -102,11 +104,21 @@ bool history_thread_is_behind(const struct history_thread *t)
 	return until_ms != 0 && run_now_ms() < until_ms;
 }
 
+/* A large batch is at its peak by now, so half of what the process leaves of its budget is safe to take. */
+static uint64_t headroom_bytes(const struct history_thread *t, const struct feed_batch *fb)
+{
+	uint64_t budget = t->data->budget.total_bytes;
+	return fb->change_count > LIMIT_APPLY_CHANGES
+		       ? (budget - min_u64(budget, os_anonymous_bytes())) / 2
+		       : 0;
+}
+
 static void tap_consume(void *arg, const struct feed_batch *fb, const struct state *view)
 {
 	struct history_thread *t = arg;
 	t->time_ms = fb->last_zxid != 0 ? fb->last_time_ms : t->time_ms;
 	pthread_mutex_lock(&t->mutex);
+	t->queue.headroom_bytes = headroom_bytes(t, fb);
 	history_queue_add(&t->queue, fb, view, run_now_ms(), spare_memory_bytes(t, view));
 	pace_commands(t, false);
 	bool is_filling = history_queue_is_filling(&t->queue);
