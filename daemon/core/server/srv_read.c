@@ -221,13 +221,17 @@ static void read_many_children(
 	}
 }
 
-/* Slices wait behind large work, so where that matters, a modest reply with many short names is made at once. */
+/* Slices always wait their turn, since their sum is unknown. So where that matters, a listing that may be modest, or
+ * within a fair share, is measured and made at once. */
 static bool needs_slices(const struct reading *q, const struct node_image *n)
 {
+	enum { WHOLE_CHILDREN = POOL_MODEST_BYTES / 4, WHOLE_BYTES = 2 * LIMIT_TURN_REPLY_BYTES };
 	if (n->stat.children <= LIMIT_SLICE_CHILDREN || q->source->capture != NULL)
 		return false;
-	return !pool_is_contended(q->s->config.pool) || n->stat.children > POOL_MODEST_BYTES / 4 ||
-	       read_names_bytes(q->source->view, n, POOL_MODEST_BYTES) > POOL_MODEST_BYTES;
+	if (!pool_is_contended(q->s->config.pool) || n->stat.children > WHOLE_CHILDREN)
+		return true;
+	q->s->turn_bytes += n->stat.children;
+	return read_names_bytes(q->source->view, n, WHOLE_BYTES) > WHOLE_BYTES;
 }
 
 static void read_children(const struct reading *q)

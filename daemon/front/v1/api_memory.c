@@ -23,7 +23,8 @@ bool call_reserve(struct call *call, size_t bytes)
 
 size_t call_held_bytes(const struct call *call)
 {
-	return call->collected + call->held + call->out.body.text.len;
+	return call->collected + call->held + call->out.body.text.len +
+	       call->out.body.parts_memory.text_bytes;
 }
 
 bool call_page_is_full(const struct call *call)

@@ -225,9 +225,18 @@ void call_list_add_node(struct call *call, struct rt_slice path, const struct rt
 	put_node(call, path, data, stat);
 }
 
+/* Only a page that is complete has a length. It stays well short of call_page_is_full. */
+static bool keeps_whole(const struct call *call)
+{
+	const struct http_server *server = call->api->server;
+	return !call->out.is_streaming && http_wants_length(call->req) &&
+	       !http_memory_is_contended(server) &&
+	       call_held_bytes(call) < http_buffer_limit(server) / 8;
+}
+
 bool call_list_flush(struct call *call, call_step_fn *end_page, call_step_fn *then)
 {
-	if (port_body_bytes(&call->out.body) <= POOL_SMALL_BYTES)
+	if (port_body_bytes(&call->out.body) <= POOL_SMALL_BYTES || keeps_whole(call))
 		return false;
 	if (!call->out.is_streaming)
 		http_stream_begin_finite(call->req, 200, JSON_TYPE);

@@ -115,6 +115,8 @@ struct rt_slice http_body(struct http_request *req);
 /* Says how much the handler now holds for the request, such as its parsed body or a reply that it
  * collects in steps. False, and no change, above http_reserve_limit or if handlers hold the whole pool. */
 bool http_reserve(struct http_request *req, size_t bytes);
+/* See pool_is_contended. */
+bool http_memory_is_contended(const struct http_server *server);
 /* Says how much it holds of a reply that the client has not taken, and of old values that only this reply keeps alive.
  * That is charged to the connection, which may be closed for it. unsent_bytes is about the length of the rest. */
 void http_set_kept_bytes(

@@ -218,6 +218,11 @@ void http_memory_progress(struct http_conn *conn, size_t bytes)
 	rt_list_append(&conn->server->conns, &conn->link);
 }
 
+bool http_memory_is_contended(const struct http_server *server)
+{
+	return pool_is_contended(server->options.pool);
+}
+
 bool http_conn_lacks_memory(const struct http_conn *conn)
 {
 	return pool_level(pool_of(conn)) == POOL_OVERDRAWN;
@@ -288,8 +293,9 @@ static void on_poll(evutil_socket_t fd, short what, void *arg)
 static void on_evict(void *server, struct pool_claim *claim, enum pool_reason reason)
 {
 	http_conn_shed(conn_of(claim),
-		reason == POOL_TOO_SLOW
-			? "maxClientBytes reached and this client has stalled"
+		reason == POOL_TOO_SLOW ? "maxClientBytes reached and this client has stalled"
+		: reason == POOL_MOST_BUFFERS
+			? "the server is running out of memory and this client holds the most"
 			: "maxClientBytes reached and this client uses the most memory");
 }
 

@@ -142,6 +142,9 @@ def fair_share(t):
         c.must("create", "/config", bytes(50000))
         t.eq(len(c.must("get", "/config")[0]), 50000, "a read")
         t.eq(len(server.http.get("/v1/nodes/config?raw").body), 50000, "one over HTTP")
+        for first in range(0, 3000, 500):
+            c.must("multi", [("create", f"/config/{first + n:030}") for n in range(500)])
+        t.eq(len(c.must("children", "/config")), 3000, "a listing of 100 kB")
         t.ok(shed(server) < 200, "they have overtaken the queue")
 
 

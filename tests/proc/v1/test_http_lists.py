@@ -40,8 +40,9 @@ def sized_body(http, method, path, headers=None):
 
 def large_values(t, http):
     for name, data in ("text", '\u00e4"\1'.encode() * 100000), ("binary", b"\xff" * 400000):
-        create(http, "/" + name, data=data)
-        t.ok(sized_body(http, "GET", "/v1/nodes/" + name) == http.get("/v1/nodes/" + name).body, name)
+        create(http, f"/v/{name}?parents", data=data)
+        t.ok(sized_body(http, "GET", "/v1/nodes/v/" + name) == http.get("/v1/nodes/v/" + name).body, name)
+    t.ok(sized_body(http, "GET", "/v1/nodes/v?tree").endswith(b"}\n"), "a page of the tree")
 
 
 def long_reply(t, http, path, method="GET", headers=None):

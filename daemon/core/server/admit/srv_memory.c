@@ -97,7 +97,10 @@ void srv_set_kernel_bytes(
 	conn_weigh(s, c);
 }
 
-void srv_note_congestion(struct srv_conn *c, uint32_t silence_ms) { pool_excuse(&c->memory.claim, c->out.cap + c->deferred.load.bytes, silence_ms); }
+void srv_note_congestion(struct srv_conn *c, uint32_t silence_ms)
+{
+	pool_excuse(&c->memory.claim, c->out.cap + c->deferred.load.bytes, silence_ms);
+}
 
 void srv_set_caller_bytes(struct srv *s, struct srv_conn *c, size_t bytes)
 {
@@ -196,7 +199,8 @@ bool srv_may_take_output(struct srv *s, struct srv_conn *c)
 			pool_cancel(claim);
 		return true;
 	}
-	struct pool_request request = request_of(s, c, is_lent ? min_u64(c->loans.bytes, STREAMED_BYTES) : POOL_SMALL_BYTES);
+	struct pool_request request =
+		request_of(s, c, is_lent ? min_u64(c->loans.bytes, STREAMED_BYTES) : POOL_SMALL_BYTES);
 	bool is_admitted = pool_try(claim, request);
 	if (!is_admitted)
 		pool_wait(claim, request);
@@ -237,6 +241,8 @@ static void on_evict(void *arg, struct pool_claim *claim, enum pool_reason reaso
 	conn_notice(s, c,
 		reason == POOL_TOO_SLOW
 			? "connection closed: maxClientBytes reached and this client has stalled; bytes"
+		: reason == POOL_MOST_BUFFERS
+			? "connection closed: the server is running out of memory and this client holds the most; bytes"
 			: "connection closed: maxClientBytes reached and this client uses the most memory; bytes",
 		(int64_t)(bytes[POOL_WATCHES] + bytes[POOL_BACKLOG] + bytes[POOL_ACTIVE] + bytes[POOL_HELD]),
 		NOTICE_WARN);
