@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
-"""Random writes to a large tree on a model of a cloud volume, and three members with slow disks and links.
+"""Sustained writes to large trees on a model of a cloud volume, and three members with slow disks and links.
 
 The volume is a loop device whose writes a cgroup limits, so this needs root. A run takes about twenty minutes.
 """
 
 import argparse
 import contextlib
+import json
 import pathlib
+import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
@@ -28,54 +31,72 @@ CLASSES = {"pando": pandotest.Pandod, "zookeeper": pandotest.ZooKeeper}
 # Writes of this size fill pando's log, which then reuses its segments, as on any server that has run for a while.
 AGEING = ("--root", "/ageing", "--nodes", 1, "--connections", 1, "--in-flight", 4, "--size", 900000, "--values", "json",
           "--count", 1600)
+SYNC_US = 1000
 
 
 class Tree(NamedTuple):
-    nodes: int
-    value_bytes: int
-    busy_rate: int
+    shape: str  # "random", or one of churn.c
+    units: int
 
 
-def on_volume(options: argparse.Namespace, size: Tree, kind: str) -> Round:
-    """All loads on one server, while the other does not run. The limits apply once it has its tree."""
-    def write(seconds: float, *load: object) -> Round:
-        figures.settle([server], 30, 2)
-        volume.limit()
-        before_mb, begun = volume.written_mb(), time.monotonic()
-        found = group.bench("set", *tree, "--kept", "--seconds", seconds, *load)
-        return {**in_ms(found), "mb_per_s": (volume.written_mb() - before_mb) / (time.monotonic() - begun)}
+TREES = {"400,000 nodes of 1 kB, set at random": Tree("random", 400000),
+         "Like ClickHouse: 3 million nodes": Tree("clickhouse", 2000),
+         "Like Pulsar: 4 million nodes": Tree("pulsar", 1000000)}
 
+
+def write(run: figures.Run, group: Group, tree: Tree, seconds: float, *load: object) -> Round:
+    """With 0 seconds, creates the tree."""
+    if tree.shape != "random":
+        words = (run.built("tests/bench/churn"), *tree, seconds, group.servers[0].port)
+        text = subprocess.check_output([str(word) for word in words])
+        return in_ms(json.loads(text)) if seconds else {}
+    load = ("--kept", "--seconds", seconds, *load) if seconds else ("--keep", "--count", 1000)
+    return in_ms(group.bench("set", "--nodes", tree.units, "--size", 1000, "--values", "random", *load))
+
+
+@contextlib.contextmanager
+def on_volume(run: figures.Run, tree: Tree, kind: str) -> Iterator[Group]:
+    """One server. The limits apply once it has its tree."""
     with contextlib.ExitStack() as stack:
         volume = Volume(stack)
+        delay = pathlib.Path(volume.folder, "delay")
+        delay.write_text("0")
+        stack.enter_context(volume.limiting_writeback("**/snapshot.*"))
         server = stack.enter_context(CLASSES[kind]({"maxClientCnxns": 0}, folder=volume.folder, start=False))
         command = server.command
-        server.command = lambda: volume.prefix + command()
-        group = Group(kind, [server.start()], None, None, options.pando)
-        tree = ("--nodes", size.nodes, "--size", size.value_bytes, "--values", "random")
+        server.command = lambda: [*volume.prefix, run.built("tests/bench/slow_syncs"), str(delay), *command()]
+        group = Group(kind, [server.start()], None, None, run.built("tools/pando"))
         if not server.real:
             group.bench("set", *AGEING)
-        group.bench("set", *tree, "--keep", "--count", size.nodes // 10)
-        light = write(5 * options.seconds, "--rate", 500)
-        busy = write(options.seconds, "--rate", size.busy_rate)
-        full = write(options.seconds * 2 / 3, "--in-flight", 1)
+        write(run, group, tree, 0)
+        figures.settle([server], 120, 2)
+        delay.write_text(str(SYNC_US))
+        volume.limit()
+        yield group
+
+
+def measure(run: figures.Run, tree: Tree, kind: str) -> Round:
+    """pando's first seconds are its fastest, so a short period would flatter it."""
+    with on_volume(run, tree, kind) as group:
+        found, server = {}, group.servers[0]
+        if tree.shape == "random":
+            found["steady_p99"] = write(run, group, tree, run.options.seconds, "--rate", 2000)["p99"]
+            figures.settle([server], 120, 2)
+        found |= write(run, group, tree, run.options.seconds, "--in-flight", 1)
         server.kill9()
         begun = time.monotonic()
         if not server.start().probe():
             raise RuntimeError(f"{kind} does not serve after a restart")
-        return {"light": light, "busy": busy, "full": {**full, "restart_s": time.monotonic() - begun}}
+        return {**found, "restart_s": time.monotonic() - begun}
 
 
-def table(run: figures.Run, options: argparse.Namespace, size: Tree) -> list[str]:
-    title = f"{size.nodes:,} nodes of {size.value_bytes:,} B"
-    turns = run.alternate(title, partial(on_volume, options, size), {kind: kind for kind in CLASSES}, rounds=1)
-    light, busy, full = ([[one[load] for one in rounds] for rounds in turns] for load in ("light", "busy", "full"))
-    body = [figures.row(name, unit, *figures.values(sides, key)) for name, unit, sides, key in (
-        ("500 writes/s: p99 latency", "ms", light, "p99"),
-        ("500 writes/s: p99.9 latency", "ms", light, "p99.9"),
-        ("500 writes/s: written to the volume", "MB/s", light, "mb_per_s"),
-        (f"{size.busy_rate:,} writes/s: p99 latency", "ms", busy, "p99"),
-        ("Writes, 64 clients", "/s", full, "per_second"),
-        ("A restart after `kill -9` under that load", "s", full, "restart_s"))]
+def table(run: figures.Run, title: str, tree: Tree) -> list[str]:
+    sides = run.alternate(title, partial(measure, run, tree), {kind: kind for kind in CLASSES}, rounds=1)
+    rows = [("Writes, 64 clients", "/s", "per_second"), ("Their p99 latency", "ms", "p99"),
+            ("The longest", "ms", "max"), ("A restart after `kill -9` under that load", "s", "restart_s")]
+    if tree.shape == "random":
+        rows.append(("2,000 writes/s: p99 latency", "ms", "steady_p99"))
+    body = [figures.row(name, unit, *figures.values(sides, key)) for name, unit, key in rows]
     return figures.markdown([title, "pando", compare_report.zookeeper(), "vs. ZooKeeper"], body)
 
 
@@ -91,21 +112,18 @@ def apart(run: figures.Run, options: argparse.Namespace, kind: str) -> Round:
         e.wait_whole()
         group = Group(kind, e, e, None, options.pando)
         if e.real:
-            group.bench("set", "--warmup", 0, "--seconds", options.seconds / 3)
-        return in_ms(group.bench("set", "--size", 64, "--rate", 500, "--seconds", options.seconds / 6))
+            group.bench("set", "--warmup", 0, "--seconds", options.seconds / 6)
+        return in_ms(group.bench("set", "--size", 64, "--rate", 500, "--seconds", options.seconds / 12))
 
 
 def main() -> None:
-    parser = figures.parser(__doc__, rounds=None, seconds=30)
-    parser.add_argument("--nodes", type=int, default=1000000, help="of 64 B (default: %(default)s)")
-    options = parser.parse_args()
+    options = figures.parser(__doc__, rounds=None, seconds=60).parse_args()
     run = figures.Run(options)
     options.pando = run.built("tools/pando")
     compare_kinds.use_default_java()
     sides = run.alternate("three members", partial(apart, run, options), {kind: kind for kind in CLASSES}, rounds=1)
     members = figures.row("Three members, 500 writes/s: median latency", "ms", *figures.values(sides, "p50"))
-    run.finish([*table(run, options, Tree(options.nodes, 64, 5000)),
-                *table(run, options, Tree(options.nodes * 2 // 5, 1000, 2000)),
+    run.finish([*(line for title, tree in TREES.items() for line in table(run, title, tree)),
                 *figures.markdown(["", "pando", compare_report.zookeeper(), "vs. ZooKeeper"], [members])])
 
 

@@ -19,6 +19,9 @@ executable('peers_speed', 'peers_speed.c', dependencies: [transport_dep, threads
 # The load generator of etcd_api.py.
 executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directories: root_inc)
 
+# A load of cloud_volume.py.
+executable('churn', 'churn.c', dependencies: [rt_dep], include_directories: root_inc)
+
 # The delays of the links and disks in surroundings.py.
 executable('delay_line', 'delay_line.c')
 executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)

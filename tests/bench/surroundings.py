@@ -5,6 +5,7 @@ import itertools
 import os
 import pathlib
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 
@@ -15,6 +16,15 @@ import wires
 REQUESTS_PER_S, BYTES_PER_S = 3000, 125 << 20
 SECTOR_BYTES = 512
 FAR = 1  # the number of the host behind a link
+WRITE_BACK = """
+import contextlib, ctypes, glob, sys, time
+SYNC_FILE_RANGE_WRITE, whole = 2, ctypes.c_int64(0)
+while True:
+    for path in glob.glob(sys.argv[1], recursive=True):
+        with contextlib.suppress(OSError), open(path, "rb") as file:
+            ctypes.CDLL(None).sync_file_range(file.fileno(), whole, whole, SYNC_FILE_RANGE_WRITE)
+    time.sleep(0.05)
+"""
 
 
 class Volume:
@@ -35,6 +45,16 @@ class Volume:
 
     def limit(self) -> None:
         self.cgroup.limit_writes(self.device, REQUESTS_PER_S, BYTES_PER_S)
+
+    @contextlib.contextmanager
+    def limiting_writeback(self, pattern: str) -> Iterator[None]:
+        """cgroup v1 does not limit the kernel's writeback. So meanwhile a process in the cgroup writes back the files
+        that match, which their program never syncs."""
+        with subprocess.Popen([*self.prefix, sys.executable, "-c", WRITE_BACK, pattern], cwd=self.folder) as process:
+            try:
+                yield
+            finally:
+                process.kill()
 
     def written_mb(self) -> float:
         return int(pathlib.Path("/sys/dev/block", self.device, "stat").read_text().split()[6]) * SECTOR_BYTES / 1e6
