@@ -67,6 +67,7 @@ proc_tests = {
   'kill9-long': ['store/test_kill9.py', ['long', 'soak'], ['--rounds', '200']],
   'kill9-state': ['store/test_kill9.py', ['big', 'trials'], busy_state],
   'kill9-state-long': ['store/test_kill9.py', ['long', 'soak'], ['--rounds', '200'] + busy_state],
+  'long-checkpoints': ['store/test_long_checkpoints.py', ['big']],
   'offline-memory': ['store/test_offline_memory.py', ['big', 'slow']],
   'power-cut': ['store/test_power_cut.py', ['big']],
   'power-cut-all': ['store/test_power_cut.py', ['long'], ['--all'], sweep_parts],

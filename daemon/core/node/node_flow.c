@@ -224,6 +224,8 @@ struct flow_verdict flow_judge(
 	v.stop = v.flush_stalled || own_bytes > STOP_FACTOR * c->limits.pending_bytes ||
 		 st->memory.leader_backlogged;
 	ASSERT(v.hold || !v.stop);
+	v.is_urgent = c->hurry || v.flush_stalled || v.changes >= changes_max / 4 * 3 ||
+ v.log_bytes >= c->limits.pending_log_bytes / 4 * 3;
 	if (!v.hold && v.behind <= BEHIND_FULL / 2 && spreads(c, d, now_ms))
 		v.slice_period_us = c->slice_period_us;
 	bool much = v.changes >= changes_max / 2 || v.log_bytes >= c->limits.pending_log_bytes / 2;

@@ -92,6 +92,7 @@ struct flow_verdict {
 	bool backlogged;             /* the state file is too far behind for the memory budget */
 	bool flush_stalled;          /* `stop`, because of this server's own state file */
 	bool nears_limits;           /* at which writes wait for the state file */
+	bool is_urgent;              /* they do, or are about to */
 	bool news;                   /* and that is worth a line in the log, and a count */
 	uint32_t behind;             /* how far the state file is, up to BEHIND_FULL */
 	uint64_t changes, log_bytes; /* that it does not have */

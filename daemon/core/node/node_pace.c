@@ -19,6 +19,19 @@
 /* At this pace a flush takes a small part of any volume, and the store thread has other work too. */
 #define SLICE_PERIOD_MAX_US 20000u
 
+/* The share of the reference volume that a flush takes beside the log. */
+#define SHARED_SEEKS_PER_S 1250u
+#define SHARED_BYTES_PER_S (80u << 20)
+#define SHARED_SEQUENTIAL_SLICES 4u
+#define SHARED_SPEED_MAX 3
+/* A backup waits for two transactions at most, and its client for 20 seconds. */
+#define SHARED_WAL_MAX_BYTES (UINT64_C(6) * VOLUME_BYTES_PER_S)
+/* Volumes allow short bursts, so a measurement takes several times as long as those. */
+#define MEASURED_US 300000
+#define MEASURED_SEEKS_MIN (UINT64_C(4) * DISK_SLICE_SEEKS)
+/* A smaller file is flushed quickly, unless the disk has stalled. */
+#define ABANDONED_FILE_MIN_BYTES (64u << 20)
+
 /* A disk is at its limit if it stalls several times in a window, for an eighth of the time in all. */
 #define WINDOW_US 500000
 #define STALL_US 10000
@@ -84,6 +97,51 @@ int64_t pace_slice_period_us(const struct flush_size *size, int64_t collected_ms
 uint64_t pace_checkpoint_bytes(uint64_t file_bytes)
 {
 	return file_bytes > DEFERRED_FILE_MAX_BYTES ? 1u << 20 : 8u << 20;
+}
+
+static int64_t duration_us(
+	const struct flush_slice *slice, uint64_t seeks_per_s, uint64_t bytes_per_s)
+{
+	return (int64_t)max_u64(
+		slice->seeks * 1000000 / seeks_per_s, slice->bytes * 1000000 / bytes_per_s);
+}
+
+/* A small slice shows only the latency of a sync. A volume that was taken for slower than it is falls behind, is
+ * hurried, and so is measured again. */
+void pace_note_slice(struct flush_pacer *p, const struct flush_slice *slice)
+{
+	if (slice->seeks <=
+		(uint64_t)SHARED_SPEED_MAX * SHARED_SEQUENTIAL_SLICES * DISK_SLICE_SEEKS)
+		return;
+	p->reference_us += duration_us(slice, VOLUME_REQUESTS_PER_S, VOLUME_BYTES_PER_S);
+	p->worked_us += slice->worked_us;
+	if (p->reference_us < MEASURED_US)
+		return;
+	int64_t speed = max_i64(p->reference_us / max_i64(p->worked_us, 1), 1);
+	*p = (struct flush_pacer){ .speed = speed <= SHARED_SPEED_MAX ? (uint32_t)speed : 0 };
+}
+
+/* More rows share more pages, so the next transaction grows at most in proportion. */
+bool pace_shares_volume(const struct flush_pacer *p, const struct flush_backlog *backlog)
+{
+	uint64_t next_bytes = backlog->wal_bytes / max_u64(backlog->rows, 1) * backlog->dirty_rows;
+	uint64_t bytes = min_u64(max_u64(backlog->wal_bytes, next_bytes), backlog->file_bytes);
+	return p->speed != 0 && backlog->dirty_rows > 0 && bytes <= SHARED_WAL_MAX_BYTES;
+}
+
+int64_t pace_shared_period_us(const struct flush_pacer *p, const struct flush_slice *slice)
+{
+	return duration_us(slice, SHARED_SEEKS_PER_S, SHARED_BYTES_PER_S) / p->speed;
+}
+
+uint32_t pace_shared_slices(const struct flush_pacer *p, const struct flush_slice *slice)
+{
+	return p->speed * (slice->seeks < DISK_SLICE_SEEKS / 2 ? SHARED_SEQUENTIAL_SLICES : 1);
+}
+
+bool pace_stop_is_overdue(int64_t waited_ms, uint64_t file_bytes)
+{
+	return waited_ms > DEFERRED_WORK_MAX_MS && file_bytes >= ABANDONED_FILE_MIN_BYTES;
 }
 
 static void end_window(struct sync_pacer *p, int64_t now_us)

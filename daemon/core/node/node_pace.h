@@ -25,6 +25,38 @@ int64_t pace_slice_period_us(const struct flush_size *size, int64_t collected_ms
 /* The bytes in the WAL that call for a checkpoint. */
 uint64_t pace_checkpoint_bytes(uint64_t file_bytes);
 
+/* ---- Flushes that saturate the volume ---- */
+
+/* A flush that hurries takes all of a slow volume, and each sync of the log waits behind it. One that keeps to a share
+ * takes longer, so the next has more rows. Those share more pages, until flushes keep up. Starts as zeros. */
+struct flush_pacer {
+	/* How many times as fast as the reference volume this one is; 0 if it is unknown, or too fast to need pacing. */
+	uint32_t speed;
+	/* Of the slices that have been measured since. */
+	int64_t reference_us, worked_us;
+};
+
+struct flush_slice {
+	uint64_t bytes, seeks;
+	int64_t worked_us;
+};
+
+/* Learns the volume's speed from a slice that has not kept to a share. */
+void pace_note_slice(struct flush_pacer *p, const struct flush_slice *slice);
+
+struct flush_backlog {
+	uint64_t rows, wal_bytes; /* of the last transaction */
+	uint64_t dirty_rows, file_bytes;
+};
+/* Whether a flush that nobody waits for should keep to its share. */
+bool pace_shares_volume(const struct flush_pacer *p, const struct flush_backlog *backlog);
+/* If so: the least time for such a slice, and how many slices may go together up to the next sync. */
+int64_t pace_shared_period_us(const struct flush_pacer *p, const struct flush_slice *slice);
+uint32_t pace_shared_slices(const struct flush_pacer *p, const struct flush_slice *slice);
+
+/* Whether a stop that has waited so long for a file of that size leaves the rest to the next start. */
+bool pace_stop_is_overdue(int64_t waited_ms, uint64_t file_bytes);
+
 /* ---- Syncs of the log ---- */
 
 /* A group commit that syncs as often as it can uses up the disk's requests, and then stalls. When that keeps happening,

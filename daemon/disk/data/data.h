@@ -83,6 +83,8 @@ struct data_gauges {
 	/* How far the state file is behind, up to BEHIND_FULL: then writes wait for it, or soon will. */
 	atomic_uint behind;
 	atomic_llong slice_period_us; /* flow_verdict has it */
+	atomic_bool flush_is_urgent;  /* likewise */
+	atomic_ullong awaited_index;  /* that a backup or a snapshot needs in the state file */
 	/* On a full disk: the state file will reach this entry even if the log takes no more. */
 	atomic_ullong flushable_index;
 	atomic_ullong fold_rows, fold_bytes;

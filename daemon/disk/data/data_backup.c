@@ -195,6 +195,8 @@ void backups_request(struct data_backups *b, struct backup_message *m)
 	}
 }
 
+bool backups_are_wanted(const struct data_backups *b) { return !rt_list_empty(&b->transfers); }
+
 bool backups_are_reading(const struct data_backups *b)
 {
 	rt_list_each (&b->transfers, link, next)
@@ -236,12 +238,23 @@ static void serve(struct data *r, struct transfer *t)
 		fail(r, t, ZK_SYSTEM_ERROR, err.text);
 }
 
+/* At the next checkpoint each copy saves the pages that the WAL overwrites. */
+bool backups_have_room(struct data *r, uint64_t wal_bytes)
+{
+	return store_has_room(r, (BACKUP_CLIENTS_MAX + 1) * wal_bytes);
+}
+
+static bool can_begin_in_flush(struct data *r, const struct transfer *t)
+{
+	return !awaits_flush(r, t) && store_copy_is_instant(r->db) && backups_have_room(r, 0);
+}
+
 bool backups_continue(struct data_backups *b)
 {
 	bool served = false;
 	rt_list_each (&b->transfers, link, next) {
 		struct transfer *t = transfer_of(link);
-		if (t->request != NULL && t->next_part > 0) {
+		if (t->request != NULL && (t->next_part > 0 || can_begin_in_flush(b->data, t))) {
 			serve(b->data, t);
 			served = true;
 		}
@@ -254,8 +267,7 @@ int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_e
 	struct data *r = b->data;
 	if (rt_list_empty(&b->transfers))
 		return 0;
-	/* At the next checkpoint each copy saves the pages that the WAL overwrites. */
-	if (!store_has_room(r, (BACKUP_CLIENTS_MAX + 1) * atomic_load(&r->gauges.wal_pending)))
+	if (!backups_have_room(r, atomic_load(&r->gauges.wal_pending)))
 		backups_release_disk(b);
 	rt_list_each (&b->transfers, link, next) {
 		struct transfer *t = transfer_of(link);

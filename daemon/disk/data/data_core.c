@@ -39,6 +39,7 @@ struct data_core {
 	bool backlogged;              /* as the node knows it */
 	bool flush_stalled;           /* likewise */
 	bool nears_limits;            /* by the last verdict */
+	bool pauses_apply;            /* until the flush ends */
 	uint64_t store_slices;        /* at the last turn */
 	bool delays;                  /* CORE_DURABLE */
 	bool withholds;               /* and does so until the flush ends */
@@ -216,6 +217,7 @@ static void stored(struct data_core *c, const struct store_write *w)
 	store_cut_free(c->releasing); /* hardly ever is there anything left of it */
 	c->releasing = w->cut;
 	atomic_store(&r->gauges.cut_bytes, 0);
+	c->pauses_apply = false;
 	node_pause_apply(r->node, false);
 	atomic_store(&r->gauges.state_index, w->checkpointed_index);
 	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
@@ -413,6 +415,7 @@ void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 		end_batch_early(c);
 		bool overrun = budget_old_versions_overrun(&c->flow.limits.budget,
 			atomic_load(&r->gauges.cut_bytes), store_fold_bytes(r->fold));
+		c->pauses_apply = overrun;
 		node_pause_apply(r->node, overrun);
 		if (overrun)
 			flow_end_spreading(&c->flow);
@@ -595,6 +598,8 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	c->nears_limits = v.nears_limits;
 	atomic_store(&r->gauges.behind, v.behind);
 	atomic_store(&r->gauges.slice_period_us, v.slice_period_us);
+	atomic_store(&r->gauges.flush_is_urgent, v.is_urgent || c->pauses_apply || c->marked || st->state_bytes > 0 || c->install != INSTALL_IDLE);
+	atomic_store(&r->gauges.awaited_index, c->awaited_index);
 	if (v.news) {
 		atomic_fetch_add(&r->gauges.writes_held, 1);
 		log_stall(c, &v, st, now_ms);

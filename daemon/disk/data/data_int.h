@@ -86,8 +86,12 @@ void backups_request(struct data_backups *b, struct backup_message *m);
 /* Serves what is due; returns as a worker's turn. Call it after every flush, and at backups_wake_at_ms.
  * polled_ms: when the thread last took its messages. */
 int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_err);
-/* Serves only the backups that have begun, which is safe in the middle of a flush. False if none had a request. */
+/* Serves only what needs no checkpoint, which is safe in the middle of a flush. False if none had a request. */
 bool backups_continue(struct data_backups *b);
+/* Whether any has been asked for, and is not over. */
+bool backups_are_wanted(const struct data_backups *b);
+/* Whether they can go on while so much of the WAL is not checkpointed. */
+bool backups_have_room(struct data *r, uint64_t wal_bytes);
 int64_t backups_wake_at_ms(const struct data_backups *b);
 /* Whether any is reading the state file. */
 bool backups_are_reading(const struct data_backups *b);
@@ -102,7 +106,7 @@ void copy_free(struct run_copy *c);
 /* Answers with CORE_PIECE. */
 int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err);
 bool copy_is_open(const struct run_copy *c);
-/* Whether the open copy will do for that request, so that copy_want only reads it. */
+/* Whether copy_want would only read the state file, which is safe in the middle of a flush. */
 bool copy_can_serve(const struct run_copy *c, const struct raft_want *q);
 /* PANDO_ENOSPC is no failure: the piece will come again, and should not at once. */
 int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err);

@@ -2,12 +2,14 @@
  * slices, keeps a spare segment of the log ready, and watches the disk's room. No client waits for it.
  *
  * It writes and syncs in slices of 256 KiB and pauses between them, so that the log's fsyncs go first. The pauses
- * shrink as the backlog grows, and near the limit 32 slices share one fsync. It also returns free heap to the kernel
- * 30 flush intervals after a burst, unless the process is so large that the pause would look like a failure. */
+ * shrink as the backlog grows, and near the limit 32 slices share one fsync. On a slow volume it keeps to a share
+ * instead, until somebody waits (struct flush_pacer). It also returns free heap to the kernel 30 flush intervals after
+ * a burst, unless the process is so large that the pause would look like a failure. */
 #include "daemon/disk/data/data_int.h"
 
 #include "daemon/base/minmax.h"
 #include "daemon/core/node/node_pace.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SHRUNK_BYTES (512u << 10)
@@ -29,6 +31,12 @@ struct store_worker {
 	struct data_backlog letters;
 	int64_t retry_ms; /* the disk is full: no letter is read until then */
 	bool behind; /* a cut could not be written before the end: no later one may be, it would not fit */
+	bool is_abandoned;     /* by a stop: the WAL stays as it is, too */
+	bool may_postpone;     /* the checkpoint that is under way */
+	int64_t stop_began_ms; /* or 0 */
+	struct flush_pacer pacer;
+	struct flush_backlog backlog;
+	uint64_t file_seeks; /* at the end of the last slice */
 	int64_t turn_began_ms;
 	int64_t room_due_ms;
 	int64_t say_due_ms;
@@ -160,7 +168,7 @@ static bool wal_is_too_large(struct data *r, uint64_t used_bytes)
 static void checkpoint(struct store_worker *t, bool truncate)
 {
 	struct rt_err err;
-	if (t->failure.code == 0)
+	if (t->failure.code == 0 && !t->is_abandoned)
 		(void)try_again(t, store_db_checkpoint(t->data->db, truncate, &err),
 			"cannot checkpoint the state file", &err);
 }
@@ -228,6 +236,8 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 		t->checkpointed_bytes = st.file_bytes;
 	/* of before another server's state took the place of this one's */
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
+	uint64_t wal_written_bytes = st.wal_written_bytes;
+	t->file_seeks = st.file_seeks;
 	if (!old && !t->behind && !flush(t, w)) {
 		/* what can be given back is given back */
 		checkpoint(t, true);
@@ -238,6 +248,9 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	if (t->failure.code != 0)
 		return false;
 	store_db_status(r->db, &st);
+	t->backlog.rows = store_cut_rows(w->cut);
+	t->backlog.wal_bytes = st.wal_written_bytes - wal_written_bytes;
+	t->may_postpone = true;
 	/* only a checkpoint truncates the file */
 	bool shrunk = t->checkpointed_bytes > st.file_bytes + st.file_bytes / 16 + SHRUNK_BYTES;
 	/* little at a time, so that a checkpoint is never long */
@@ -246,6 +259,7 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 		st.checkpointed_index == 0 || atomic_load(&r->gauges.disk_full))
 		checkpoint(t, atomic_load(&r->gauges.disk_full) ||
 				      wal_is_too_large(r, st.wal_pending_bytes));
+	t->may_postpone = false;
 	store_db_status(r->db, &st);
 	note_burst(t, w->cut);
 	w->checkpointed_index = st.checkpointed_index;
@@ -289,7 +303,7 @@ static void receive(struct store_worker *t, struct run_letter *letters)
 	}
 }
 
-/* Serves the requests that only read an open copy. The other letters keep their order. False if there were none. */
+/* Serves the requests that only read a copy. The other letters keep their order. False if there were none. */
 static bool serve_readers(struct store_worker *t)
 {
 	struct data_backlog waiting = t->letters;
@@ -333,6 +347,55 @@ static void rest_with_readers(struct store_worker *t, int64_t rest_us, int64_t w
 	r->store_rested_us = run_now_us();
 }
 
+/* The log has all that a stop does not flush. Staged rows are always merged, so that older releases can open them. */
+static bool abandons_flush(struct store_worker *t, const struct store_db_status *st)
+{
+	struct data *r = t->data;
+	if (!atomic_load(&r->gauges.stopping) || t->is_abandoned)
+		return t->is_abandoned;
+	t->stop_began_ms = t->stop_began_ms != 0 ? t->stop_began_ms : run_now_ms();
+	if (store_db_is_staged(r->db) || atomic_load(&r->gauges.space_is_low) ||
+		!pace_stop_is_overdue(run_now_ms() - t->stop_began_ms, st->file_bytes))
+		return false;
+	say(RUN_CONF_INFO,
+		"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, since the next "
+		"start reads the rest from the log",
+		(unsigned long long)st->written_index);
+	t->behind = t->is_abandoned = true;
+	return true;
+}
+
+/* Whoever waits for the next transaction needs it only in the WAL, which takes no seeks. One checkpoint then covers
+ * both. The WAL's size bounds how often in a row that happens. */
+static bool postpones_checkpoint(struct store_worker *t, const struct store_db_status *st)
+{
+	struct data *r = t->data;
+	return t->may_postpone && t->pacer.speed != 0 && st->written_index < atomic_load(&r->gauges.awaited_index) &&
+	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) &&
+	       st->wal_pending_bytes < 2 * st->file_bytes && backups_have_room(r, st->wal_pending_bytes);
+}
+
+static bool shares_volume(struct store_worker *t, const struct store_db_status *st)
+{
+	struct data *r = t->data;
+	t->backlog.dirty_rows = atomic_load(&r->gauges.fold_rows);
+	t->backlog.file_bytes = st->file_bytes;
+	return pace_shares_volume(&t->pacer, &t->backlog) && !atomic_load(&r->gauges.flush_is_urgent) &&
+	       st->written_index >= atomic_load(&r->gauges.awaited_index) && !data_space_shares(r).is_low;
+}
+
+/* Including those who ask for their first part. */
+static bool has_readers(struct store_worker *t)
+{
+	struct data *r = t->data;
+	if (r->hooks.await_store_letters != NULL)
+		receive(t, r->hooks.await_store_letters(r->hooks.arg, 0));
+	for (const struct run_letter *letter = t->letters.first; letter != NULL; letter = letter->next)
+		if (letter->kind == STORE_WANT || letter->kind == STORE_BACKUP)
+			return true;
+	return copy_is_open(t->copy) || backups_are_wanted(t->backups);
+}
+
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
 	struct data *r = arg;
@@ -342,16 +405,32 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 	/* on a full disk, refused writes are waiting for this work */
 	bool is_awaited = atomic_load(&r->gauges.disk_full) || atomic_load(&r->gauges.stopping);
 	uint32_t behind = is_awaited ? BEHIND_FULL : atomic_load(&r->gauges.behind);
-	int64_t now_us = run_now_us();
-	struct flow_rest rest = flow_rest(now_us - r->store_rested_us, behind);
-	int64_t early_us = r->slice_began_us + atomic_load(&r->gauges.slice_period_us) - now_us;
+	int64_t now_us = run_now_us(), period_us = atomic_load(&r->gauges.slice_period_us);
+	struct flush_slice slice = { .bytes = bytes, .worked_us = now_us - r->store_rested_us };
+	struct flow_rest rest = flow_rest(slice.worked_us, behind);
+
+	struct store_worker *t = r->flusher;
+	if (t != NULL) {
+		struct store_db_status st;
+		store_db_status(r->db, &st);
+		if (abandons_flush(t, &st) || (!is_awaited && postpones_checkpoint(t, &st)))
+			return 0;
+		slice.seeks = st.file_seeks - t->file_seeks;
+		t->file_seeks = st.file_seeks;
+		if (!is_awaited && shares_volume(t, &st)) {
+			period_us = max_i64(period_us, pace_shared_period_us(&t->pacer, &slice));
+			rest.slices = (uint32_t)min_u64(rest.slices, pace_shared_slices(&t->pacer, &slice));
+		} else if (bytes > 0) {
+			pace_note_slice(&t->pacer, &slice);
+		}
+	}
+
+	int64_t early_us = r->slice_began_us + period_us - now_us;
 	/* This thread would not look at the free space again until the flush has ended. */
 	bool is_early = bytes > 0 && early_us > rest.rest_us && !data_space_shares(r).is_low;
 	int64_t rest_us = is_early ? early_us : rest.rest_us;
-	struct store_worker *t = r->flusher;
-	if (t != NULL && !is_awaited && (bytes > 0 || rest.due) &&
-		(copy_is_open(t->copy) || backups_are_reading(t->backups)))
-		rest_with_readers(t, rest_us, now_us - r->store_rested_us);
+	if (t != NULL && !is_awaited && (bytes > 0 || rest.due) && has_readers(t))
+		rest_with_readers(t, rest_us, slice.worked_us);
 	else if (is_early || rest.due)
 		rest_for(r, rest_us);
 	if (bytes > 0)
@@ -438,7 +517,7 @@ static void compact(struct store_worker *t)
 	struct rt_err err;
 	/* Not for a snapshot that is being sent: its receiver may have space only for the smaller file. */
 	bool paused = copy_is_receiving(t->copy) || backups_are_reading(t->backups);
-	if (t->failure.code == 0)
+	if (t->failure.code == 0 && !t->is_abandoned)
 		(void)try_again(t, compactor_turn(t->compactor, paused, &err),
 			"cannot write the state file", &err);
 }

@@ -104,3 +104,43 @@ TEST(test_a_flush_ends_before_the_next_is_collected)
 				    &(struct flush_size){ 50 * MIB, 250000, 128 * MIB }, 8000);
 	ck_assert(us > 4 * SECOND_US && us < 8 * SECOND_US);
 }
+
+/* ---- Flushes that saturate the volume ---- */
+
+static void hurry_at(struct flush_pacer *p, int64_t seeks_per_s)
+{
+	for (int i = 0; i < 4; i++)
+		pace_note_slice(
+			p, &(struct flush_slice){ 2 * MIB, 512, 512 * SECOND_US / seeks_per_s });
+}
+
+TEST(test_a_flush_shares_only_a_volume_that_has_proved_slow)
+{
+	const struct flush_backlog backlog = { 1000, 4 * MIB, 1000, 500 * MIB };
+	const struct flush_slice small = { .bytes = 65536, .seeks = 16, .worked_us = 50000 };
+	struct flush_pacer p = { 0 };
+	for (int i = 0; i < 100; i++)
+		pace_note_slice(&p, &small);
+	ck_assert(!pace_shares_volume(&p, &backlog));
+
+	for (int64_t seeks_per_s = 3000; seeks_per_s <= 9000; seeks_per_s += 1500) {
+		hurry_at(&p, seeks_per_s);
+		ck_assert(pace_shares_volume(&p, &backlog));
+		int64_t taken = 16 * SECOND_US / pace_shared_period_us(&p, &small);
+		ck_assert(taken > seeks_per_s / 4 && taken < seeks_per_s * 2 / 3);
+	}
+	hurry_at(&p, 20000);
+	ck_assert(!pace_shares_volume(&p, &backlog));
+}
+
+TEST(test_a_flush_hurries_before_the_next_outlasts_the_patience_of_a_backup)
+{
+	struct flush_pacer p = { 0 };
+	hurry_at(&p, 3000);
+	ck_assert(pace_shares_volume(
+		&p, &(struct flush_backlog){ 1000, 4 * MIB, 100000, 10000 * MIB }));
+	ck_assert(!pace_shares_volume(
+		&p, &(struct flush_backlog){ 1000, 4 * MIB, 300000, 10000 * MIB }));
+	ck_assert(pace_shares_volume(
+		&p, &(struct flush_backlog){ 1000, 4 * MIB, 300000, 500 * MIB }));
+}

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""On a slow volume, neither a backup nor a stop waits for the state file's checkpoint."""
+
+import contextlib
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import bulk  # noqa: E402
+import disks  # noqa: E402
+import pandotest  # noqa: E402
+import releases  # noqa: E402
+from command import TOOL  # noqa: E402
+from pandotest import metric, wait_until  # noqa: E402
+
+NODES, VALUE_BYTES, PATIENCE = 30000, 3000, 300
+SCATTERED = range(0, NODES, 2)
+NEW = b"n" * VALUE_BYTES
+CHECKPOINTED = "zk_pando_state_index"
+
+
+def write(client, op, numbers, value):
+    for batch in bulk.batches(numbers, VALUE_BYTES):
+        bulk.write(client, op, map(bulk.path_of, batch), value)
+
+
+@contextlib.contextmanager
+def in_long_checkpoint(t):
+    """Even in a hurry it takes half a minute, and one more write waits behind it."""
+    settings = {"backupFromLoopback": "true", "stateIntervalMs": "1h", "maxSessionTimeout": 600000}
+    with t.server(settings, start=False) as server:
+        faults, command = disks.Faults(t, server.folder), server.command
+        server.command = lambda: faults.prefix() + command()
+        with server.start().client(timeout=600000) as client:
+            write(client, "create", range(NODES), bytes(VALUE_BYTES))
+        server.terminate(PATIENCE)
+        with server.start().client(timeout=600000) as client:
+            subprocess.run([TOOL, "-s", server.hosts, "backup", "-"], capture_output=True, check=True)
+            wait_until(lambda: metric(server, "zk_pando_dirty_set_bytes") < 100000, "the flush", PATIENCE)
+            faults.set("sync state.db$ +1000")
+            write(client, "set", SCATTERED, NEW)
+
+            file = pathlib.Path(server.data, "state.db")
+            written_ns = file.stat().st_mtime_ns
+            with backup(server) as flush:
+                wait_until(lambda: file.stat().st_mtime_ns != written_ns, "the checkpoint", PATIENCE)
+                wait_until(lambda: server.stderr().count(" started: zxid") == 2, "that backup", PATIENCE)
+                flush.kill()
+            client.must("create", "/last")
+        yield server, faults
+
+
+def backup(server):
+    return subprocess.Popen([TOOL, "-s", server.hosts, "backup", "-"], stdout=subprocess.PIPE)
+
+
+def check_tree(t, server):
+    with server.client() as client:
+        t.ok(all(client.must("get", bulk.path_of(n))[0] == NEW for n in SCATTERED[::50]), "the new values")
+        t.eq(client.err("exists", "/last"), 0, "the last write")
+
+
+def backs_up(t):
+    with in_long_checkpoint(t) as (server, faults), t.server(start=False) as restored:
+        checkpointed, path = metric(server, CHECKPOINTED), pathlib.Path(server.folder, "backup")
+        with backup(server) as process:
+            wait_until(lambda: server.stderr().count(" started: zxid") == 3 or process.poll(), "its start", PATIENCE)
+            t.eq(metric(server, CHECKPOINTED), checkpointed, "no checkpoint has ended when it begins")
+            faults.set("")
+            path.write_bytes(process.stdout.read())
+        subprocess.run([server.path, "--restore", path, "--data", restored.data, "--no-wait"], check=True)
+        check_tree(t, restored.start())
+
+
+def stops(t):
+    with in_long_checkpoint(t) as (server, faults):
+        t.eq(server.terminate(PATIENCE), 0, "the exit status")
+        t.ok("stopping without waiting for the state file" in server.stderr(), "the log says what is left")
+        faults.set("")
+        t.eq(subprocess.run([server.path, "--check-data", server.data], capture_output=True).returncode, 0, "the check")
+        server.path = releases.pandod(t)
+        check_tree(t, server.start())
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
+    t.run("a backup overtakes the checkpoint", backs_up)
+    t.run("a stop abandons it, and the last release opens the directory", stops)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
