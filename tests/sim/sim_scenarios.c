@@ -497,6 +497,61 @@ static void stalled_holder(struct sim *sim)
 	await_expiry(c);
 }
 
+/* A handshake for the client's session, whose answer it never sees. */
+static struct inproc_client *send_stray_handshake(
+	struct sim_client *c, struct sim_server *s, int32_t timeout_ms)
+{
+	const struct model_session *x = model_session(&c->sim->check.model, client_session(c));
+	struct inproc_client *stray = inproc_connect(server_now(s), 0);
+	make_connect(&stray->to_server,
+		&(struct wire_connect_request){ .session_id = client_session(c),
+			.timeout_ms = timeout_ms,
+			.passwd = rt_slice_of(x->passwd, 16) },
+		true);
+	sim_after(c->sim, &s->io[0], 1);
+	return stray;
+}
+
+/* Two handshakes negotiate a longer and then a shorter timeout, and are in the log before either is applied. */
+static void shorter_timeout(struct sim *sim)
+{
+	sim->clients[0].timeout_ms = 20000;
+	struct sim_client *c = hold_at_follower(sim);
+	struct sim_server *leader = await_leader(sim);
+	const struct check_session *x = check_session(sim, client_session(c));
+	uint32_t generation = x->generation;
+	struct inproc_client *longer = send_stray_handshake(c, leader, 30000);
+	pass(sim, MS / 10);
+	struct inproc_client *shorter = send_stray_handshake(c, leader, 8000);
+	AWAIT(sim, x->generation == generation + 2);
+	inproc_forget(longer);
+	inproc_forget(shorter);
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		if (sim_draw(&sim->faults, 2)) {
+			server_crash(&sim->servers[id], SIM_KILLED);
+			server_start(&sim->servers[id]);
+		}
+	await_expiry(c);
+	if (x->timeout_ms != 30000)
+		sim_fail(sim, "a handshake has shortened the timeout to %d ms", x->timeout_ms);
+}
+
+/* A handshake moves the session, and the holder's member goes on answering until it learns of that. */
+static void late_handshake(struct sim *sim)
+{
+	sim->clients[0].timeout_ms = 8000;
+	struct sim_client *c = hold_at_follower(sim);
+	struct sim_server *leader = await_leader(sim);
+	int64_t lag_us = 400 * MS + sim_draw(&sim->faults, 2 * SECOND);
+	net_stall(sim, leader->id, c->only, sim->now_us + lag_us);
+	struct inproc_client *stray = send_stray_handshake(
+		c, &sim->servers[1 + sim_draw(&sim->faults, sim->plan.servers)], c->timeout_ms);
+	pass(sim, lag_us - 50 * MS);
+	inproc_forget(stray);
+	holder_read(c);
+	await_expiry(c);
+}
+
 /* A program stands still for longer than its session lasts, at each moment of taking a lock. So once it wakes up to the
  * reply which says that the lock is its own. */
 static void paused_waiter(struct sim *sim)
@@ -683,6 +738,8 @@ static const struct sim_scenario scenarios[] = {
 	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "replaced-member", replaced_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "stalled-holder", stalled_holder, 3, 3, 1, SCENARIO_PLAIN },
+	{ "shorter-timeout", shorter_timeout, 3, 3, 1, SCENARIO_PLAIN },
+	{ "late-handshake", late_handshake, 3, 3, 1, SCENARIO_PLAIN },
 	{ "paused-waiter", paused_waiter, 3, 3, 1, SCENARIO_PLAIN },
 	{ "renewal-in-stall", renewal_in_stall, 3, 3, 2, SCENARIO_KEYS },
 	{ "renewal-at-old-leader", renewal_at_old_leader, 3, 3, 2, SCENARIO_KEYS },

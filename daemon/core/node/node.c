@@ -69,6 +69,7 @@ void node_free(struct node *n)
 		return;
 	tail_drop(n);
 	forward_done(n);
+	timeouts_done(n);
 	renewals_done(n);
 	members_done(n);
 	files_done(n);
@@ -272,6 +273,7 @@ void node_propose(struct node *n, uint8_t *payload, uint32_t bytes, struct raft_
 	payload[FLAGS_AT] = (uint8_t)(flags >> 8);
 	payload[FLAGS_AT + 1] = (uint8_t)flags;
 	rt_store64(payload + TIME_AT, (uint64_t)time_stamp_ms(n));
+	timeouts_propose(n, payload, bytes);
 	uint64_t index = raft_propose(n->raft, rt_slice_of(payload, bytes), chunk, origin);
 	forward_note(n, index, rt_slice_of(payload, bytes));
 }
@@ -540,6 +542,7 @@ static void look(struct node *n)
 		sessions_lead(n);
 		leases_lead(n);
 		forward_lead(n);
+		timeouts_lead(n);
 	}
 	transfer_look(n, &before);
 	readiness_look(n);
@@ -826,6 +829,7 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 			n->own_bytes -= n->own_bytes < e->payload.len ? n->own_bytes
 								      : e->payload.len;
 		forward_note(n, e->index, e->payload);
+		timeouts_applied(n, e->index, e->payload);
 		rc = apply_one(n, e->index, e->payload, origin, fb, ret_err);
 		n->last_term = rc == 0 ? e->term : n->last_term;
 		if (rc == 0)

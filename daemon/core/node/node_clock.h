@@ -25,6 +25,7 @@ struct clock_session {
 	int64_t handshake_ms;   /* when the latest one was applied here; 0 if it came with a state */
 	int64_t moved_until_ms; /* until then, an earlier server's promise to the client may hold */
 	int64_t heard_ms; /* newest word of a shard of this server; 0 for none since the attach */
+	int64_t earlier_ms; /* until when this server may have answered on an earlier connection; or 0 */
 	int64_t alive_ms; /* the newest word of any member, or when this server began to lead */
 	/* At the leader: members (by their place among them) that have no client of this attach, and so never
 	 * will; and how often the others were asked since it was last heard of. */

@@ -3,6 +3,7 @@
  *     node.c            life, events, effects, apply
  *     node_forward.c    what this server's clients wait for, on its way to the leader
  *     node_sessions.c   who is asked before a session ends, and what the leader proposes by itself
+ *     node_timeouts.c   that no handshake shortens a session's timeout
  *     node_grace.c      sessions that end early because their client has closed its connection
  *     node_renewals.c   renewals of leases, which are no entries
  *     node_clock.c      the deadlines
@@ -110,6 +111,16 @@ void sessions_expire(struct node *n, const struct clock_session *s);
 void sessions_touched(struct node *n, const struct node_touch *touches, size_t count);
 void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt_reader *r);
 void sessions_receive_touched(struct node *n, const struct peer_header *h, struct rt_reader *r);
+
+/* ---- node_timeouts.c ---- */
+
+/* For each entry that is about to be appended: raises the timeout of a handshake to that of its session. */
+void timeouts_propose(struct node *n, uint8_t *payload, uint32_t bytes);
+/* For each entry that is applied. */
+void timeouts_applied(struct node *n, uint64_t index, struct rt_slice payload);
+/* This member has begun to lead. */
+void timeouts_lead(struct node *n);
+void timeouts_done(struct node *n);
 
 /* ---- node_grace.c ---- */
 
@@ -537,6 +548,7 @@ struct node {
 	bool leads;
 	uint64_t elections;
 	struct node_forward forward;
+	struct rt_set unapplied_handshakes; /* complete only at a leader; see node_timeouts.c */
 	struct node_renewals renewals;
 	struct node_changes changes;
 	struct node_files files;

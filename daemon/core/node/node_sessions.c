@@ -18,7 +18,9 @@
  *     proves that the termination is committed: a member that has not applied it yet acts on it all the same
  * S7  no process is ever known to be dead. A firewall or a proxy refuses connections as a closed port does, and a
  *     server may have taken the id of one that runs on. A leader talks to one process for each id, so that predecessor
- *     has had no contact since its successor was admitted, and S4 bounds what it has promised */
+ *     has had no contact since its successor was admitted, and S4 bounds what it has promised
+ * S8  a server answers on a connection until it applies the handshake that replaces it, which may be long after the
+ *     leader did. So it answers no question about that handshake before, and then reports those answers as contact */
 #include "daemon/core/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -168,9 +170,17 @@ static int64_t promised_ms(const struct clock_session *s, uint32_t member, int64
 		may_have_taken_it && s->handshake_ms > heard_ms ? s->handshake_ms : heard_ms, s->timeout_ms);
 }
 
+/* With the client, on any connection to this server; 0 for none (S8). */
+static int64_t last_contact_ms(const struct clock_session *s)
+{
+	return s->heard_ms > s->earlier_ms ? s->heard_ms : s->earlier_ms;
+}
+
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms)
 {
-	const struct clock_session *before = clock_find(&n->clock, x->id);
+	struct clock_session *before = clock_find(&n->clock, x->id);
+	if (before != NULL) /* S8 */
+		before->earlier_ms = before->shard != FEED_NO_SHARD ? now_ms : last_contact_ms(before);
 	if (x->generation == DISK_TERMINATED_GENERATION) { /* S6 */
 		ASSERT(before != NULL);
 		struct clock_session *s = clock_set(
@@ -190,7 +200,7 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 /* Whether the session's client is known to be at this server or at a current member (S5). */
 static bool is_located(const struct node *n, const struct clock_session *s)
 {
-	if (s->moved_until_ms != 0 && n->now_ms <= s->moved_until_ms)
+	if (s->moved_until_ms != 0 && s->alive_ms <= s->moved_until_ms)
 		return false;
 	return s->server_id == n->config.server_id ||
 	       members_place(n, s->server_id) < n->member_count;
@@ -367,7 +377,7 @@ void sessions_touched(struct node *n, const struct node_touch *touches, size_t c
 			.generation = t->generation,
 			.here = t->here,
 			.silent = t->silent,
-			.ago_ms = s->heard_ms != 0 ? n->now_ms - s->heard_ms : -1 };
+			.ago_ms = last_contact_ms(s) != 0 ? n->now_ms - last_contact_ms(s) : -1 };
 	}
 	tell_leader(n, told, told_count, true);
 	rt_free(told);
@@ -391,8 +401,12 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 		if (!known && forward_has_attach(n, q.session_id))
 			continue; /* S2 */
 		bool same = s != NULL && is_about(s, q.generation);
-		int64_t heard_ms = same && s->heard_ms > n->knows_ms ? s->heard_ms
-								     : n->knows_ms; /* S3 */
+		if (s != NULL && !known && !same && s->shard != FEED_NO_SHARD) {
+			ask_shard(n, s, s->generation); /* the connection may be gone */
+			continue; /* S8 */
+		}
+		int64_t heard_ms = s != NULL && last_contact_ms(s) > n->knows_ms ? last_contact_ms(s)
+										 : n->knows_ms; /* S3 */
 		if (same && s->shard != FEED_NO_SHARD)
 			ask_shard(n, s, q.generation); /* the leader learns what it says */
 		else

@@ -82,7 +82,7 @@ def kept_alive(t):
              "ephemerals of those alive")
 
 
-@rule("sessions: the newest timeout counts", own_server=True)
+@rule("sessions: a reconnect can prolong the timeout, and only ZooKeeper lets it shorten it", own_server=True)
 def newest_timeout(t):
     with t.server(SETTINGS) as s, s.client() as witness:
         root = area(witness)
@@ -92,15 +92,15 @@ def newest_timeout(t):
         other = s.client(timeout=30000)
         other.must("create", root + "/short", b"", flags=EPHEMERAL)
         short = s.client(timeout=500, session=other.session.id, password=other.session.password)
-        t.eq((long.session.timeout, short.session.timeout), (30000, 500), "negotiated anew")
+        t.eq((long.session.timeout, short.session.timeout), (30000, 500 if t.real else 30000), "negotiated anew")
         # Once a session of 3000 ms that began later is gone, the first one has outlived its old
         # timeout.
         mark = s.client(timeout=3000)
         mark.must("create", root + "/mark", b"", flags=EPHEMERAL)
         witness.must("exists", root + "/mark", True)
         witness.wait_event()
-        t.eq(witness.must("children", root), ["long"],
-             "the prolonged one lives, the shortened one is gone")
+        t.eq(sorted(witness.must("children", root)), ["long"] if t.real else ["long", "short"],
+             "the sessions that live")
         t.eq(long.err("exists", root), OK, "and is served")
 
 
