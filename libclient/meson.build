@@ -6,6 +6,7 @@ install_headers('include/pando/pando.h', 'include/pando/history.h', 'include/pan
 client_core_lib = static_library('pando_client_core',
   'core/cl.c', 'core/cl_copy.c', 'core/cl_due.c', 'core/cl_mem.c', 'core/cl_multi.c', 'core/cl_reply.c',
   'core/cl_lease.c', 'core/cl_window.c',
+  'core/cl_dial.c', 'core/cl_handshake.c',
   'core/cl_login.c', 'core/cl_request.c', 'core/cl_session.c', 'core/cl_timer.c', 'core/cl_watch.c',
   'core/cl_page.c', 'core/cl_history.c', 'core/cl_keys.c', 'core/cl_command.c',
   include_directories: [root_inc, client_inc], dependencies: [keys_dep, past_decode_dep, rt_dep, wire_dep])

@@ -51,7 +51,7 @@ struct cl *cl_new(const struct cl_config *config)
 		cl_free(cl);
 		return NULL;
 	}
-	session_shuffle(cl);
+	dial_shuffle(cl);
 	return cl;
 }
 
@@ -90,11 +90,15 @@ const struct cl_config *cl_config(const struct cl *cl) { return &cl->config; }
 void cl_start(struct cl *cl, int64_t now_ms)
 {
 	ASSERT(cl->phase == CL_IDLE);
-	cl->now_ms = cl->unconnected_since_ms = now_ms;
-	session_connect(cl);
+	cl->now_ms = now_ms;
+	dial_begin(cl);
+	dial_tick(cl);
 }
 
-struct cl_link cl_link(const struct cl *cl) { return cl->link; }
+struct cl_link cl_link(const struct cl *cl, uint32_t slot) { return cl->dial.attempts[slot].link; }
+uint32_t cl_links_version(const struct cl *cl) { return cl->dial.version; }
+uint32_t cl_slot(const struct cl *cl) { return cl->dial.slot; }
+struct cl_probe cl_probe(const struct cl *cl) { return cl->probe; }
 bool cl_over(const struct cl *cl) { return cl->over; }
 bool cl_may_own_nodes(const struct cl *cl) { return cl->may_own_nodes; }
 
@@ -445,10 +449,15 @@ static bool is_unsupported(const struct cl *cl, const struct cl_request *r)
 	       (!cl->extended && (newer_op(r->op) & cl->ops_unknown) != 0);
 }
 
-size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
+size_t cl_output(struct cl *cl, uint32_t slot, const uint8_t **ret_bytes, int64_t now_ms)
 {
 	struct cl_out *o = &cl->out;
 	cl->now_ms = now_ms;
+	struct cl_attempt *a = &cl->dial.attempts[slot];
+	if (a->stage != ATTEMPT_SESSION) {
+		*ret_bytes = a->handshake.out + a->handshake.sent;
+		return a->stage == ATTEMPT_SHAKING ? a->handshake.out_len - a->handshake.sent : 0;
+	}
 	if (o->at == o->len)
 		o->at = o->len = 0;
 	while (OUT_BYTES - o->len > FRAME_ROOM) {
@@ -483,8 +492,14 @@ size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
 	return o->len - o->at;
 }
 
-void cl_sent(struct cl *cl, size_t bytes)
+void cl_sent(struct cl *cl, uint32_t slot, size_t bytes)
 {
+	struct cl_attempt *a = &cl->dial.attempts[slot];
+	if (a->stage != ATTEMPT_SESSION) {
+		ASSERT(bytes <= a->handshake.out_len - a->handshake.sent);
+		a->handshake.sent += bytes;
+		return;
+	}
 	ASSERT(bytes <= cl->out.len - cl->out.at);
 	cl->out.at += bytes;
 	cl->out.went += bytes;
@@ -492,9 +507,12 @@ void cl_sent(struct cl *cl, size_t bytes)
 
 /* --- in */
 
-uint8_t *cl_room(struct cl *cl, size_t *ret_room)
+uint8_t *cl_room(struct cl *cl, uint32_t slot, size_t *ret_room)
 {
 	struct cl_in *in = &cl->in;
+	struct cl_attempt *a = &cl->dial.attempts[slot];
+	if (a->stage != ATTEMPT_SESSION)
+		return handshake_room(&a->handshake, ret_room);
 	/* one byte stays free: for the zero behind the last text */
 	*ret_room = in->cap - 1 - in->len;
 	return in->p + in->len;
@@ -529,8 +547,8 @@ static bool pass_over(struct cl *cl, uint8_t *frame, size_t len, int why)
 static bool serve(struct cl *cl)
 {
 	struct cl_in *in = &cl->in;
-	uint32_t link = cl->link.id;
-	while (!cl->over && cl->link.id == link) {
+	uint32_t link = cl->dial.version;
+	while (!cl->over && cl->dial.version == link) {
 		size_t have = in->len - in->at;
 		if (in->skip > 0) {
 			size_t n = have < in->skip ? have : (size_t)in->skip;
@@ -548,9 +566,7 @@ static bool serve(struct cl *cl)
 		if (have - 4 >= len) {
 			uint8_t *frame = in->p + in->at + 4;
 			in->at += 4 + (size_t)len;
-			if (!(cl->phase == CL_SHAKING       ? session_shaken(cl, frame, len)
-				    : cl->phase == CL_LOGIN ? login_take(cl, frame, len)
-							    : reply_take(cl, frame, len)))
+			if (!(cl->phase == CL_LOGIN ? login_take(cl, frame, len) : reply_take(cl, frame, len)))
 				return false;
 			continue;
 		}
@@ -569,20 +585,24 @@ static bool serve(struct cl *cl)
 	return true;
 }
 
-void cl_received(struct cl *cl, size_t bytes, int64_t now_ms)
+void cl_received(struct cl *cl, uint32_t slot, size_t bytes, int64_t now_ms)
 {
 	struct cl_in *in = &cl->in;
 	cl->now_ms = now_ms;
+	struct cl_attempt *a = &cl->dial.attempts[slot];
+	if (a->stage != ATTEMPT_SESSION) {
+		handshake_received(cl, a, bytes);
+		return;
+	}
 	in->len += bytes;
 	ASSERT(in->len < in->cap);
-	uint32_t link = cl->link.id;
+	uint32_t link = cl->dial.version;
 	bool was_live = cl->phase == CL_LIVE;
 	bool good = serve(cl);
-	if (cl->over || cl->link.id != link)
+	if (cl->over || cl->dial.version != link)
 		return;
 	if (!good) {
-		session_lost(cl, cl->phase == CL_SHAKING ? "the handshake was refused"
-							 : "malformed reply");
+		session_lost(cl, "malformed reply");
 		return;
 	}
 	/* Events do not show that the server hears us. But bytes that end within a frame are a
@@ -614,16 +634,14 @@ int64_t cl_due_ms(const struct cl *cl)
 	switch (cl->phase) {
 	case CL_IDLE:
 		return due;
-	case CL_PAUSE:
-		return sooner(due, cl->pause_until_ms);
-	case CL_OPENING:
-	case CL_SHAKING:
+	case CL_DIALING:
+		return sooner(due, cl->dial.due_ms);
 	case CL_LOGIN:
 		return sooner(due, cl->phase_until_ms);
 	case CL_LIVE:
 		break;
 	}
-	if (cl->features & PANDO_READ_ONLY_SERVER && !cl->link.probe)
+	if (cl->features & PANDO_READ_ONLY_SERVER && !cl->probe.wanted)
 		due = sooner(due, cl->probe_due_ms);
 	return sooner(due, cl->ping_ms != 0 ? lease_give_up_ms(cl) : lease_ping_due_ms(cl));
 }
@@ -646,20 +664,20 @@ static void keep_alive(struct cl *cl)
 
 static void look_for_writable(struct cl *cl)
 {
-	if (!(cl->features & PANDO_READ_ONLY_SERVER) || cl->link.probe ||
+	if (!(cl->features & PANDO_READ_ONLY_SERVER) || cl->probe.wanted ||
 		cl->now_ms < cl->probe_due_ms)
 		return;
-	cl->link.probe = true;
-	cl->link.probe_server = cl->order[cl->order_at];
+	cl->probe.wanted = true;
+	cl->probe.server = cl->order[cl->order_at];
 	cl->order_at = (cl->order_at + 1) % cl->config.servers;
 }
 
 void cl_probed(struct cl *cl, bool can_write, int64_t now_ms)
 {
 	cl->now_ms = now_ms;
-	if (!cl->link.probe)
+	if (!cl->probe.wanted)
 		return;
-	cl->link.probe = false;
+	cl->probe.wanted = false;
 	cl->probe_pause_ms = cl->probe_pause_ms < 30000 ? cl->probe_pause_ms * 2 : 60000;
 	cl->probe_due_ms = now_ms + cl->probe_pause_ms;
 	if (can_write) { /* that one next */
@@ -682,12 +700,8 @@ void cl_tick(struct cl *cl, int64_t now_ms)
 	}
 	if (cl->over)
 		return;
-	if (cl->phase == CL_PAUSE && now_ms >= cl->pause_until_ms)
-		session_connect(cl);
-	else if (cl->phase == CL_OPENING && now_ms >= cl->phase_until_ms)
-		session_lost(cl, "connection timed out");
-	else if (cl->phase == CL_SHAKING && now_ms >= cl->phase_until_ms)
-		session_lost(cl, "handshake timed out");
+	if (cl->phase == CL_DIALING)
+		dial_tick(cl);
 	else if (cl->phase == CL_LOGIN && now_ms >= cl->phase_until_ms)
 		login_lost(cl, cl->login.sent_identity ? "the login timed out" : "the SASL login timed out");
 	else if (cl->phase == CL_LIVE)

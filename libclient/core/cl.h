@@ -3,9 +3,9 @@
  * on the way. libclient/loop drives it with sockets; a simulator can with anything else.
  *
  *     cl_new, cl_start
- *     for ever:
- *             cl_link             which connection there should be; another id than yours: drop yours, make
- *             this one cl_opened/cl_lost   it is there; it could not be made, or broke
+ *     for ever, and for each of the CL_LINKS slots:
+ *             cl_link             which connection there should be; another id than yours: drop yours, make this one
+ *             cl_opened/cl_lost   it is there; it could not be made, or broke
  *             cl_output, cl_sent  bytes to send, and how many of them went
  *             cl_room, cl_received  where to receive to, and how much came
  *             cl_tick             at cl_due_ms at the latest
@@ -28,6 +28,8 @@ struct cl_request;
 
 enum {
 	CL_PASSWD_BYTES = 16,
+	CL_LINKS = 8, /* attempts to connect that may overlap */
+	CL_NO_SERVER = INT32_MAX,
 	CL_GRACE_MS_MIN = 100,
 	CL_REFUSAL_MS = 10000, /* for so long, refused credentials may be about to be replaced */
 	CL_REPLY_BYTES_MAX = (64 << 20) + (1 << 16), /* a server's largest answer, and its header */
@@ -100,23 +102,36 @@ const struct cl_config *cl_config(const struct cl *cl);
 
 void cl_start(struct cl *cl, int64_t now_ms);
 
-/* The driver has numbered its servers anew: there are `count`, and the one that was tried last is
- * `current`. Without memory nothing changes. It never calls back. */
-void cl_set_servers(struct cl *cl, uint32_t count, uint32_t current, int64_t now_ms);
+/* The driver has numbered its servers anew: there are `count`, and `servers` has the number for each slot's
+ * connection, or CL_NO_SERVER. Without memory nothing changes. It never calls back. */
+void cl_set_servers(struct cl *cl, uint32_t count, const uint32_t servers[CL_LINKS]);
 
+/* The connection that a slot should have. Drop all that are no longer wanted before sending on any. */
 struct cl_link {
-	uint32_t id;     /* raised for each connection that is wanted */
+	uint32_t id;     /* raised for each connection that is wanted, and for its end */
 	uint32_t server; /* below config.servers */
 	bool wanted;     /* false: none at the moment */
+	bool is_late;    /* it stays open, but the delay is worth reporting */
+	bool declined;   /* the server has given the following reason */
 	const char *why; /* the machine itself gave up the one before, for this reason; else NULL */
-	bool declined;   /* the server has given that reason */
-	bool probe;      /* beside the link: ask whether `probe_server` can write (cl_probed) */
-	uint32_t probe_server;
 };
-struct cl_link cl_link(const struct cl *cl);
+struct cl_link cl_link(const struct cl *cl, uint32_t slot);
+/* Changes whenever a slot gets another id or becomes late. */
+uint32_t cl_links_version(const struct cl *cl);
+/* The slot of the session's connection, or else of the newest attempt. */
+uint32_t cl_slot(const struct cl *cl);
 
-void cl_opened(struct cl *cl, int64_t now_ms);
-void cl_lost(struct cl *cl, int64_t now_ms);
+/* Optional, before cl_opened: TCP is connected, and TLS begins if the connection is still wanted afterwards. */
+void cl_securing(struct cl *cl, uint32_t slot, int64_t now_ms);
+void cl_opened(struct cl *cl, uint32_t slot, int64_t now_ms);
+void cl_lost(struct cl *cl, uint32_t slot, int64_t now_ms);
+
+/* Beside the session's connection: ask whether that server can write, and report it with cl_probed. */
+struct cl_probe {
+	bool wanted;
+	uint32_t server;
+};
+struct cl_probe cl_probe(const struct cl *cl);
 void cl_probed(struct cl *cl, bool can_write, int64_t now_ms);
 
 /* The next token of the login, which is copied; complete: the mechanism has no more after it. */
@@ -127,12 +142,12 @@ void cl_login_failed(struct cl *cl, int64_t now_ms);
 void cl_certificate_refused(struct cl *cl, int64_t now_ms);
 
 /* Where to put what is received: one byte at least. */
-uint8_t *cl_room(struct cl *cl, size_t *ret_room);
-void cl_received(struct cl *cl, size_t bytes, int64_t now_ms);
+uint8_t *cl_room(struct cl *cl, uint32_t slot, size_t *ret_room);
+void cl_received(struct cl *cl, uint32_t slot, size_t bytes, int64_t now_ms);
 
 /* What is to be sent; 0 bytes for nothing. Valid until the next call but cl_sent. */
-size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms);
-void cl_sent(struct cl *cl, size_t bytes);
+size_t cl_output(struct cl *cl, uint32_t slot, const uint8_t **ret_bytes, int64_t now_ms);
+void cl_sent(struct cl *cl, uint32_t slot, size_t bytes);
 
 /* When cl_tick is due; INT64_MAX for never. */
 int64_t cl_due_ms(const struct cl *cl);

@@ -261,11 +261,52 @@ void timer_fire(struct cl *cl, struct pando_timer *t);
 
 enum phase {
 	CL_IDLE,    /* not started, or ended */
-	CL_PAUSE,   /* until pause_until_ms, then the next server */
-	CL_OPENING, /* the driver connects */
-	CL_SHAKING, /* connected, handshake sent */
+	CL_DIALING, /* see cl_dial.c */
 	CL_LOGIN,   /* there is a session, and the login comes before all else */
 	CL_LIVE,
+};
+
+enum { HANDSHAKE_BYTES = 96 }; /* more than a request, or the known fields of an answer */
+
+struct cl_handshake {
+	uint8_t out[HANDSHAKE_BYTES];
+	uint8_t in[2 * HANDSHAKE_BYTES]; /* the second half takes whatever a later release appends */
+	size_t out_len, sent, received;
+};
+
+enum attempt_stage {
+	ATTEMPT_FREE,
+	ATTEMPT_DIALING,  /* the lookup and TCP */
+	ATTEMPT_SECURING, /* TLS */
+	ATTEMPT_SPARE,    /* open, and waiting for its turn */
+	ATTEMPT_SHAKING,
+	ATTEMPT_SESSION,
+};
+
+struct cl_attempt {
+	struct cl_link link;
+	enum attempt_stage stage;
+	int64_t dialled_ms;
+	int64_t since_ms, late_ms, reserved_until_ms; /* of this stage */
+	int64_t slowest_ms;                           /* the longest that an earlier one took */
+	struct cl_handshake handshake;
+};
+
+/* The latest answer that had rivals (D3 in cl_dial.c). */
+struct cl_answer {
+	uint32_t server; /* or CL_NO_SERVER */
+	int64_t at_ms;
+	int64_t took_ms; /* the slowest stage of its attempt */
+	int64_t rivals_until_ms; /* 0 once they are closed */
+};
+
+struct cl_dial {
+	struct cl_attempt attempts[CL_LINKS];
+	uint32_t version, slot; /* as cl_links_version and cl_slot */
+	int64_t due_ms;
+	int64_t step_until_ms; /* the newest attempt's head start */
+	int64_t connect_ms;    /* that the last TCP connect took */
+	struct cl_answer answer;
 };
 
 struct cl_in {
@@ -335,19 +376,15 @@ struct cl {
 	struct cl_config config;
 	int64_t now_ms;
 	enum phase phase;
-	struct cl_link link;
+	struct cl_dial dial;
+	struct cl_probe probe;
 	struct rt_rand rand;
 	uint32_t *order;   /* of the servers */
 	uint32_t order_at; /* the next one */
-	uint32_t failures; /* in a row */
+	uint32_t failures; /* attempts since a request was last answered */
 	uint32_t sessions_ended; /* since a request other than a login was last answered */
 	int64_t pause_until_ms;
-	int64_t phase_until_ms; /* opening and shaking take that long at most */
-	int64_t attempt_since_ms;
-	int64_t unconnected_since_ms;
-	int64_t opening_ms; /* that the last connection took to open, which measures the link */
-	int64_t handshake_ms; /* that the last handshake took to be answered */
-	bool gets_receipts;   /* the last server can confirm a handshake before it answers */
+	int64_t phase_until_ms; /* the login takes that long at most */
 
 	/* the session */
 	int64_t session_id;
@@ -451,8 +488,7 @@ int64_t lease_give_up_ms(const struct cl *cl);
 void lease_gave_up(struct cl *cl);
 /* A prompt reply to what was sent at that time restores the patience. */
 void lease_note_latency(struct cl *cl, int64_t sent_ms);
-/* The time for one attempt to connect, and the pause before it: shortened so as to be back within the grace period. */
-int64_t lease_limit_handshake_ms(const struct cl *cl, int64_t ms);
+/* The pause before an attempt to connect: shortened so as to be back within the grace period. */
 int64_t lease_limit_backoff_ms(const struct cl *cl, int64_t ms);
 /* A ping is being sent. False if it has no body. */
 bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret);
@@ -500,6 +536,27 @@ static inline bool login_is_set(const struct cl *cl)
 	return cl->config.login_fn != NULL || cl->config.identity_fn != NULL;
 }
 
+/* cl_dial.c: closes all connections and enters CL_DIALING. Only dial_tick starts attempts; it is due at dial.due_ms. */
+void dial_begin(struct cl *cl);
+void dial_tick(struct cl *cl);
+/* why is for the driver to report, or NULL. */
+void dial_close(struct cl *cl, struct cl_attempt *a, const char *why);
+void dial_close_all(struct cl *cl);
+/* After a handshake has resumed the session and renewed the lease. True if its connection was closed, because another
+ * handshake could still move the session. */
+bool dial_yields(struct cl *cl, struct cl_attempt *answered);
+/* That connection carries the session from now on, and the others are closed. */
+void dial_choose(struct cl *cl, struct cl_attempt *winner);
+/* Draws the order of the servers. */
+void dial_shuffle(struct cl *cl);
+/* 100 ms, doubled each round, up to 5 s; half of it by chance. */
+int64_t dial_backoff_ms(struct cl *cl, uint32_t rounds);
+
+/* cl_handshake.c: encodes the request. The others are cl_room and cl_received for an attempt. */
+void handshake_begin(const struct cl *cl, struct cl_handshake *h);
+uint8_t *handshake_room(struct cl_handshake *h, size_t *ret_room);
+void handshake_received(struct cl *cl, struct cl_attempt *a, size_t bytes);
+
 /* cl_session.c: the driver's connection is to be dropped, for that reason, or is gone (NULL). Goes on with
  * the next server. */
 void session_lost(struct cl *cl, const char *why);
@@ -507,13 +564,15 @@ void session_lost(struct cl *cl, const char *why);
 void session_declined(struct cl *cl, const char *why);
 /* After a session has ended: fails the requests that wait for the next. */
 void session_fail_waiting(struct cl *cl, int why);
-void session_connect(struct cl *cl);
-/* Draws the order of the servers. */
-void session_shuffle(struct cl *cl);
+/* A session that only a read-only server has seen means nothing to others. */
+static inline bool session_is_resumable(const struct cl *cl)
+{
+	return cl->session_id != 0 && cl->writable_once;
+}
 /* A ZooKeeper has answered that it does not know this operation, and closes the connection: the next one. */
 void session_sent_away(struct cl *cl, int32_t op);
 /* The answer to the handshake. False as for reply_take. */
-bool session_shaken(struct cl *cl, uint8_t *frame, size_t len);
+bool session_shaken(struct cl *cl, struct cl_attempt *attempt, uint8_t *frame, size_t len);
 /* After the handshake and the login: the results of an earlier session, then session_begin. */
 void session_resume(struct cl *cl);
 /* What PANDO_RESULTS answered. */

@@ -97,7 +97,7 @@ void lease_begin(struct cl *cl, bool same_session)
 {
 	bool usable = (cl->features & PANDO_GRACE) != 0 && cl->config.grace_ms < cl->timeout_ms;
 	__atomic_store_n(&cl->lease.grace_ms, usable ? cl->config.grace_ms : 0, __ATOMIC_RELAXED);
-	cl->lease.announced = cl->lease.fell_silent = false;
+	cl->lease.announced = false;
 	/* What is left of the lease stays, unless this server has granted a shorter timeout than the last. */
 	int32_t most_ms = (same_session ? cl->timeout_ms : lease_length_ms(cl));
 	if (cl->until_ms > cl->spoke_ms + most_ms)
@@ -161,14 +161,6 @@ void lease_ping_answered(struct cl *cl)
 static bool grace_may_be_running(const struct cl *cl)
 {
 	return cl->lease.announced && cl->session_id != 0;
-}
-
-int64_t lease_limit_handshake_ms(const struct cl *cl, int64_t ms)
-{
-	ASSERT(cl->lease.grace_ms != 0 || !cl->lease.announced);
-	/* Hurry only once for each of the other servers: after that, they may all be slow. */
-	bool hurry = grace_may_be_running(cl) && cl->failures < cl->config.servers;
-	return hurry && ms > cl->lease.grace_ms / 2 ? cl->lease.grace_ms / 2 : ms;
 }
 
 int64_t lease_limit_backoff_ms(const struct cl *cl, int64_t ms)

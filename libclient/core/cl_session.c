@@ -1,7 +1,7 @@
 /* Connections and what they mean for the session:
  *
- *     IDLE --start--> PAUSE --time--> OPENING --opened--> SHAKING --accepted--> LIVE
- *                       ^_________________________________|______________________|   lost, refused, too slow
+ *     IDLE --start--> DIALING --accepted--> LOGIN --> LIVE
+ *                        ^____________________|________|   lost, refused, too slow
  *
  * When a session has ended, what it left goes to `settle`, and a new one is made. If numbered writes were
  * unanswered their results are asked for there, before anything else. Whatever is told between EXPIRED and
@@ -17,163 +17,6 @@ void session_tell(struct cl *cl, enum pando_state state)
 	__atomic_store_n(&cl->state, state, __ATOMIC_RELAXED);
 	if (cl->config.state_fn != NULL)
 		cl->config.state_fn(cl->config.handle, state, cl->config.state_arg);
-}
-
-/* --- which server, and when */
-
-/* While the lease runs: the time for an address that refuses, and the most for one that is silent. */
-enum { HURRIED_MS = 200, HURRIED_OPENING_MAX_MS = 800 };
-
-/* 100 ms, doubled each round, up to 5 s; half of it by chance. */
-static int64_t backoff_ms(struct cl *cl, uint32_t rounds)
-{
-	int64_t ms = lease_limit_backoff_ms(cl, rounds > 6 ? 5000 : 50 << rounds);
-	return ms / 2 + (int64_t)rt_rand_below(&cl->rand, (uint64_t)ms / 2 + 1);
-}
-
-static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
-static int64_t most(int64_t a, int64_t b) { return a > b ? a : b; }
-
-/* Too few addresses for an ensemble. They may be a load balancer's, where each attempt draws a server. */
-static bool may_be_balanced(const struct cl *cl) { return cl->config.servers < 3; }
-
-/* The server that has fallen silent may be drawn again and again, so the rest of the lease must do for many draws. */
-static bool must_redraw(const struct cl *cl)
-{
-	return may_be_balanced(cl) && cl->lease.fell_silent && cl->until_ms > cl->now_ms;
-}
-
-/* A holder must stop in the last third of its lease. So from well before that until the lease ends, attempts follow
- * each other closely. At other times a crowd of clients leaves the members in peace. */
-static int64_t limit_pause_ms(struct cl *cl, int64_t pause_ms)
-{
-	int64_t left_ms = cl->until_ms - cl->now_ms;
-	if (left_ms <= 0 || pause_ms == 0)
-		return pause_ms;
-	int64_t period_ms = HURRIED_MS - (int64_t)rt_rand_below(&cl->rand, HURRIED_MS / 4);
-	int64_t hurry_ms = lease_length_ms(cl) / 3 + HURRIED_OPENING_MAX_MS * (int64_t)cl->config.servers;
-	return least(pause_ms, most(cl->attempt_since_ms + period_ms - cl->now_ms, left_ms - hurry_ms));
-}
-
-static void attempt_next(struct cl *cl)
-{
-	bool all_failed = cl->failures > cl->config.servers;
-	int64_t pause = all_failed ? backoff_ms(cl, cl->failures / cl->config.servers) : 0;
-	if (must_redraw(cl))
-		pause = least(pause, most(cl->phase_until_ms - cl->now_ms, 0));
-	cl->failures++;
-	cl->phase = CL_PAUSE;
-	cl->pause_until_ms = cl->now_ms + most(limit_pause_ms(cl, pause), 0);
-}
-
-void session_shuffle(struct cl *cl)
-{
-	for (uint32_t i = 0; i < cl->config.servers; i++) {
-		uint32_t at = (uint32_t)rt_rand_below(&cl->rand, i + 1);
-		cl->order[i] = cl->order[at];
-		cl->order[at] = i;
-	}
-}
-
-/* The time for one attempt. The servers share each deadline, so that silent ones leave time for the
- * others. It grows with every round in which nobody was that quick. */
-static int64_t attempt_ms(const struct cl *cl)
-{
-	enum { USUAL_MIN_MS = 1000, MIN_MS = 100, MAX_MS = 30000 };
-	uint32_t servers = cl->config.servers;
-	int64_t ms = least(lease_length_ms(cl) / 3, cl->timeout_ms / (int64_t)servers);
-	if (cl->until_ms > cl->now_ms && servers > 1) /* one of them has just failed */
-		ms = least(ms, (cl->until_ms - cl->now_ms) / (servers - 1));
-	ms = ms < USUAL_MIN_MS ? USUAL_MIN_MS : ms;
-	if (cl->config.connect_timeout_ms != 0 && servers > 1)
-		ms = least(ms, cl->config.connect_timeout_ms / (int64_t)servers);
-	int64_t min_ms = cl->told_session != 0 ? USUAL_MIN_MS : MIN_MS;
-	ms = (ms < min_ms ? min_ms : ms) * (1 + cl->failures / servers);
-	if (cl->until_ms > cl->now_ms && !may_be_balanced(cl)) /* quick refusals say nothing of slowness */
-		ms = least(ms, most((cl->until_ms - cl->now_ms) / 2, USUAL_MIN_MS + 2 * cl->handshake_ms));
-	return least(lease_limit_handshake_ms(cl, ms), MAX_MS);
-}
-
-/* Behind a balancer, attempts begin short and grow with the time that they have taken together. So there are many, and
- * a slow server still gets its time. A handshake is a write, so without receipts each must leave time for one. */
-static void set_attempt_deadline(struct cl *cl)
-{
-	enum { REDRAW_MIN_MS = 200, OPENING_MIN_MS = 1000 };
-	int64_t ms = attempt_ms(cl), spent_ms = cl->attempt_since_ms - cl->unconnected_since_ms;
-	int64_t write_ms = cl->gets_receipts ? 0 : 2 * cl->handshake_ms;
-	if (must_redraw(cl))
-		ms = least(ms, most(REDRAW_MIN_MS + 3 * cl->opening_ms + write_ms, spent_ms / 4));
-	else if (may_be_balanced(cl) && cl->phase == CL_OPENING)
-		ms = least(ms, most(OPENING_MIN_MS + cl->opening_ms, spent_ms));
-	/* A host that is switched off must not use up the lease. A distant one gets its time in a later round. */
-	int64_t round = least((most(cl->failures, 1) - 1) / cl->config.servers, 2);
-	_Static_assert(HURRIED_MS << 2 == HURRIED_OPENING_MAX_MS, "the third round has the most");
-	if (cl->phase == CL_OPENING && cl->until_ms > cl->now_ms)
-		ms = least(ms, (HURRIED_MS << round) + 2 * cl->opening_ms);
-	cl->phase_until_ms = cl->attempt_since_ms + ms;
-}
-
-void session_connect(struct cl *cl)
-{
-	cl->link.id++;
-	cl->link.wanted = true;
-	cl->link.probe = false;
-	cl->link.server = cl->order[cl->order_at];
-	cl->order_at = (cl->order_at + 1) % cl->config.servers;
-	cl->phase = CL_OPENING;
-	cl->attempt_since_ms = cl->now_ms;
-	set_attempt_deadline(cl);
-}
-
-void cl_set_servers(struct cl *cl, uint32_t count, uint32_t current, int64_t now_ms)
-{
-	ASSERT(current < count);
-	uint32_t *order = cl_resize(cl->order, count * sizeof *order);
-	if (order == NULL)
-		return;
-	cl->now_ms = now_ms;
-	cl->order = order;
-	cl->config.servers = count;
-	cl->link.server = current;
-	session_shuffle(cl);
-	for (uint32_t i = 0; i < count; i++)
-		if (order[i] == current)
-			cl->order_at = (i + 1) % count; /* all others come first */
-	if (cl->phase == CL_OPENING) {
-		cl->attempt_since_ms = now_ms;
-		set_attempt_deadline(cl);
-	}
-}
-
-void cl_opened(struct cl *cl, int64_t now_ms)
-{
-	cl->now_ms = now_ms;
-	if (cl->phase != CL_OPENING)
-		return;
-	cl->phase = CL_SHAKING;
-	cl->opening_ms = now_ms - cl->attempt_since_ms;
-	set_attempt_deadline(cl);
-	cl->spoke_ms = cl->heard_ms = now_ms;
-	/* a session that only a read-only server has seen means nothing to others */
-	bool attach = cl->session_id != 0 && cl->writable_once;
-	/* until_ms rests on the timeout that was granted. The reply may be lost, so this must not shorten it. */
-	bool raised = attach && cl->timeout_ms > cl->config.session_timeout_ms;
-	struct wire_connect_request b = {
-		.protocol_version = WIRE_PANDO_PROTOCOL,
-		.last_zxid_seen = cl->last_zxid,
-		.timeout_ms = raised ? cl->timeout_ms : cl->config.session_timeout_ms,
-		.session_id = attach ? cl->session_id : 0,
-		.passwd = rt_slice_of(cl->passwd, CL_PASSWD_BYTES),
-		.has_read_only = true,
-		.read_only = cl->config.read_only,
-	};
-	struct rt_writer w = rt_writer_of(cl->out.p, OUT_BYTES);
-	rt_put_u32(&w, (uint32_t)wire_connect_request_size(&b) + WIRE_CONNECT_OPTIONS_BYTES);
-	wire_connect_request_encode(&w, &b);
-	wire_connect_options_encode(&w, &(struct wire_connect_options){ must_redraw(cl) });
-	cl->out.at = 0;
-	cl->out.len = (size_t)(w.p - cl->out.p);
-	cl->out.put = cl->out.len;
 }
 
 /* --- a connection that is gone */
@@ -220,10 +63,8 @@ static void keep_identities(struct cl *cl)
 void session_lost(struct cl *cl, const char *why)
 {
 	bool live = cl->phase == CL_LIVE;
-	cl->link.id++;
-	cl->link.why = why;
-	cl->link.declined = false;
-	cl->link.wanted = cl->link.probe = false;
+	dial_close(cl, &cl->dial.attempts[cl->dial.slot], why);
+	cl->probe.wanted = false;
 	cl->in = (struct cl_in){ .p = cl->in.p, .cap = cl->in.cap };
 	struct cl_out out = cl->out;
 	cl->out = (struct cl_out){ .p = out.p };
@@ -242,10 +83,8 @@ void session_lost(struct cl *cl, const char *why)
 	keep_identities(cl);
 	drop_all(cl, &cl->first);
 	drop_all(cl, &cl->sent_watch);
-	if (live) {
+	if (live)
 		watch_link_lost(cl);
-		cl->unconnected_since_ms = cl->now_ms;
-	}
 	struct rt_list again;
 	rt_list_init(&again);
 	rt_list_move(&again, &cl->later);
@@ -253,22 +92,25 @@ void session_lost(struct cl *cl, const char *why)
 		sort_out(cl, rt_list_entry(l, struct cl_request, in), out.went, &again);
 	rt_list_move(&again, &cl->waiting);
 	rt_list_move(&cl->waiting, &again);
-	attempt_next(cl);
+	dial_begin(cl);
 	if (live && (cl->state == PANDO_STATE_CONNECTED || cl->state == PANDO_STATE_RECONNECTED))
 		session_tell(cl, PANDO_STATE_SUSPENDED);
 	complete_run(cl);
 }
 
-void cl_lost(struct cl *cl, int64_t now_ms)
+void cl_lost(struct cl *cl, uint32_t slot, int64_t now_ms)
 {
 	cl->now_ms = now_ms;
-	session_lost(cl, NULL);
+	if (cl->dial.attempts[slot].stage == ATTEMPT_SESSION)
+		session_lost(cl, NULL);
+	else
+		dial_close(cl, &cl->dial.attempts[slot], NULL);
 }
 
 void session_declined(struct cl *cl, const char *why)
 {
 	session_lost(cl, why);
-	cl->link.declined = true;
+	cl->dial.attempts[cl->dial.slot].link.declined = true;
 }
 
 void session_sent_away(struct cl *cl, int32_t op)
@@ -313,8 +155,8 @@ void session_stop(struct cl *cl, int why)
 {
 	cl->phase = CL_IDLE;
 	cl->stopped = why;
-	cl->link.id++;
-	cl->link.wanted = cl->link.probe = false;
+	dial_close_all(cl);
+	cl->probe.wanted = false;
 	lease_end(cl);
 	struct rt_list *lists[] = { &cl->first, &cl->later, &cl->sent, &cl->waiting, &cl->waiters };
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
@@ -349,6 +191,7 @@ void session_ended(struct cl *cl)
 		/* an identity is the client's, not the session's */
 		rt_list_append(r->op == WIRE_OP_AUTH ? &cl->identities : &s->requests, l);
 	}
+	dial_close_all(cl); /* their handshakes name this session */
 	atomic_set64(&cl->session_id, 0);
 	lease_end(cl);
 	cl->writable_once = false;
@@ -487,25 +330,30 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 	       (bits & WIRE_FEATURE_KEYSPACES ? PANDO_KEYSPACES : 0u);
 }
 
-static void take_session(struct cl *cl, const struct wire_connect_response *a,
+/* What any accepted handshake proves, whether or not its connection is used. */
+static void take_lease(struct cl *cl, const struct wire_connect_response *a,
 	const struct wire_connect_extension *e)
 {
 	bool same_session = a->session_id == cl->session_id;
 	memcpy(cl->passwd, a->passwd.p, CL_PASSWD_BYTES);
 	atomic_set64(&cl->session_id, a->session_id);
 	__atomic_store_n(&cl->timeout_ms, a->timeout_ms, __ATOMIC_RELAXED);
+	cl->writable_once = cl->writable_once || !a->read_only;
+	unsigned features = (cl->extended ? PANDO_EXACTLY_ONCE | PANDO_ALL_EVENTS : 0) |
+			    (a->read_only ? PANDO_READ_ONLY_SERVER : 0) | announced_features(e);
+	__atomic_store_n(&cl->features, features, __ATOMIC_RELAXED);
+	lease_begin(cl, same_session);
+}
+
+static void take_session(struct cl *cl, const struct wire_connect_response *a,
+	const struct wire_connect_extension *e)
+{
 	if (a->session_id != cl->told_session)
 		cl->answered_number = e->last_number; /* somebody else's, so far */
 	if (cl->extended)
 		session_renumber(cl, e->last_number);
 	cl->frame_bytes = e->frame_bytes > 0 ? (uint32_t)e->frame_bytes : 0;
-	cl->writable_once = cl->writable_once || !a->read_only;
-	unsigned features = (cl->extended ? PANDO_EXACTLY_ONCE | PANDO_ALL_EVENTS : 0) |
-			    (a->read_only ? PANDO_READ_ONLY_SERVER : 0) | announced_features(e);
-	__atomic_store_n(&cl->features, features, __ATOMIC_RELAXED);
-	cl->gets_receipts = e->has_features && (e->features & WIRE_FEATURE_NOTICES) != 0;
-	cl->handshake_ms = cl->now_ms - cl->spoke_ms;
-	lease_begin(cl, same_session);
+	cl->heard_ms = cl->now_ms;
 	send_window_begin(cl);
 	cl->probe_pause_ms = 1000;
 	cl->probe_due_ms = cl->now_ms + cl->probe_pause_ms;
@@ -522,7 +370,7 @@ static void take_expiry(struct cl *cl)
 	session_lost(cl, refused ? "the server ends each new session" : "the session has ended");
 	cl->failures = 0;
 	cl->pause_until_ms =
-		cl->now_ms + (refused ? backoff_ms(cl, cl->sessions_ended - PROMPT_RENEWALS) : 0);
+		cl->now_ms + (refused ? dial_backoff_ms(cl, cl->sessions_ended - PROMPT_RENEWALS) : 0);
 	session_ended(cl);
 }
 
@@ -540,26 +388,15 @@ static const char *refusal_text(int32_t notice)
 	}
 }
 
-/* After a receipt, another attempt would only queue a second write behind this one. But the member may yet turn out to
- * be cut off, so it does not get the whole lease. */
-static void take_notice(struct cl *cl, int32_t notice)
-{
-	int64_t ms = most((cl->until_ms - cl->attempt_since_ms) / 2, 2 * cl->handshake_ms);
-	if (notice == WIRE_NOTICE_PROPOSED)
-		cl->phase_until_ms =
-			most(cl->phase_until_ms, cl->attempt_since_ms + least(ms, attempt_ms(cl)));
-	else
-		session_declined(cl, refusal_text(notice));
-}
-
-bool session_shaken(struct cl *cl, uint8_t *frame, size_t len)
+bool session_shaken(struct cl *cl, struct cl_attempt *attempt, uint8_t *frame, size_t len)
 {
 	struct rt_reader r = rt_reader_of(frame, len);
 	struct wire_connect_response a;
 	struct wire_connect_extension e = { 0 };
 	struct wire_connect_notice n;
 	if (len == WIRE_CONNECT_NOTICE_BYTES && wire_connect_notice_decode(&r, &n) == 0) {
-		take_notice(cl, n.notice);
+		dial_close(cl, attempt, refusal_text(n.notice));
+		attempt->link.declined = true;
 		return true;
 	}
 	if (wire_connect_response_decode(&r, &a) != 0)
@@ -567,16 +404,23 @@ bool session_shaken(struct cl *cl, uint8_t *frame, size_t len)
 	cl->extended = a.protocol_version == WIRE_PANDO_PROTOCOL;
 	if (cl->extended && wire_connect_extension_decode(&r, &e) != 0)
 		return false;
-	bool attach = cl->session_id != 0 && cl->writable_once;
+	bool attach = session_is_resumable(cl);
 	if (a.timeout_ms <= 0 || a.session_id == 0) {
 		if (!attach)
 			return false;
+		dial_choose(cl, attempt);
 		take_expiry(cl);
 		return true;
 	}
 	if (a.passwd.p == NULL || a.passwd.len != CL_PASSWD_BYTES ||
 		(a.read_only && !cl->config.read_only))
 		return false;
+	bool is_resumed = attach && a.session_id == cl->session_id;
+	cl->spoke_ms = attempt->since_ms;
+	take_lease(cl, &a, &e);
+	if (is_resumed && dial_yields(cl, attempt))
+		return true;
+	dial_choose(cl, attempt);
 	take_session(cl, &a, &e);
 	if (login_is_set(cl))
 		login_begin(cl);

@@ -19,8 +19,7 @@
 enum {
 	TURN_RECEIVES = 16, /* so many buffers full, then whoever else uses the loop has a turn */
 	FRESH_LOOKUP_MS = 25, /* a name server that answers so soon spares us an outdated address */
-	POLL_SOCKET = 1,    /* what an event is about */
-	POLL_WAKE,
+	POLL_WAKE = CL_LINKS, /* what an event is about, unless it is a slot */
 	POLL_TIMER,
 };
 
@@ -67,8 +66,10 @@ static int watch_fd(struct lp *lp, int op, int fd, uint32_t events, uint32_t wha
 int lp_init(struct lp *lp, const char *servers, const char **ret_chroot)
 {
 	*lp = (struct lp){
-		.poll_fd = -1, .wake_fd = -1, .timer_fd = -1, .sock = -1, .timer_ms = INT64_MAX
+		.poll_fd = -1, .wake_fd = -1, .timer_fd = -1, .timer_ms = INT64_MAX
 	};
+	for (uint32_t slot = 0; slot < CL_LINKS; slot++)
+		lp->links[slot].sock = -1;
 	pthread_mutex_init(&lp->text_lock, NULL);
 	int err = lp_servers_parse(lp, servers, ret_chroot);
 	if (err == 0) {
@@ -94,15 +95,21 @@ static void close_fd(struct lp *lp, int *fd)
 		return;
 	if (!lp->inherited && fd != &lp->poll_fd)
 		(void)watch_fd(lp, EPOLL_CTL_DEL, *fd, 0, 0);
-	if (!lp->inherited && fd == &lp->sock)
-		(void)shutdown(*fd, SHUT_RDWR);
 	close(*fd);
 	*fd = -1;
 }
 
+static void close_socket(struct lp *lp, struct lp_link *k)
+{
+	if (!lp->inherited && k->sock >= 0)
+		(void)shutdown(k->sock, SHUT_RDWR);
+	close_fd(lp, &k->sock);
+}
+
 void lp_close_fds(struct lp *lp)
 {
-	close_fd(lp, &lp->sock);
+	for (uint32_t slot = 0; slot < lp->links_used; slot++)
+		close_socket(lp, &lp->links[slot]);
 	close_fd(lp, &lp->timer_fd);
 	close_fd(lp, &lp->wake_fd);
 	close_fd(lp, &lp->poll_fd);
@@ -118,12 +125,13 @@ void lp_done(struct lp *lp)
 	lp_credentials_free(lp->credentials);
 	lp_secret_free(lp->sasl_password);
 	lp_secret_free(lp->identity);
-	tls_stream_free(lp->tls);
+	for (uint32_t slot = 0; slot < lp->links_used; slot++)
+		tls_stream_free(lp->links[slot].tls);
 	tls_config_unref(lp->tls_config);
 	cl_release(lp->names);
 	cl_release(lp->servers);
 	pthread_mutex_destroy(&lp->text_lock);
-	*lp = (struct lp){ .poll_fd = -1, .wake_fd = -1, .timer_fd = -1, .sock = -1 };
+	*lp = (struct lp){ .poll_fd = -1, .wake_fd = -1, .timer_fd = -1 };
 }
 
 void lp_wake(const struct lp *lp)
@@ -134,15 +142,23 @@ void lp_wake(const struct lp *lp)
 
 /* --- connecting */
 
-static void link_close(struct lp *lp)
+static uint32_t slot_of(const struct lp *lp, const struct lp_link *k) { return (uint32_t)(k - lp->links); }
+
+static bool same_link(const struct lp *lp, const struct lp_link *k, const struct cl *cl)
 {
-	tls_stream_shutdown(lp->tls);
-	tls_stream_free(lp->tls);
-	lp->tls = NULL;
-	close_fd(lp, &lp->sock);
-	lp->resolving = false;
-	lp_login_cancel(lp);
-	lp->connecting = lp->open = lp->readable = lp->blocked = lp->wants_room = false;
+	return !cl_over(cl) && cl_link(cl, slot_of(lp, k)).id == k->id;
+}
+
+static void link_close(struct lp *lp, struct lp_link *k)
+{
+	tls_stream_shutdown(k->tls);
+	tls_stream_free(k->tls);
+	close_socket(lp, k);
+	*k = (struct lp_link){ .sock = -1 };
+	if (k == lp->current) {
+		lp_login_cancel(lp);
+		lp->current = NULL;
+	}
 }
 
 static uint32_t count_failures(const struct lp_server *s, enum lp_failure failure)
@@ -169,10 +185,10 @@ static void note_certificate(struct lp *lp, bool all_refuse)
 		all_refuse && now_ms - lp->certificate_refused_ms >= CL_REFUSAL_MS, __ATOMIC_RELEASE);
 }
 
-static void note_failure(struct lp *lp, enum lp_failure failure, const char *why)
+static void note_failure(struct lp *lp, struct lp_link *k, enum lp_failure failure, const char *why)
 {
-	struct lp_server *s = &lp->servers[lp->server];
-	s->address[lp->address].failure = failure;
+	struct lp_server *s = &lp->servers[k->server];
+	s->address[k->address].failure = failure;
 	lp->failed = true;
 	uint32_t refusals = count_failures(s, LP_TLS_REJECTED);
 	bool rejected = refusals > 0 && refusals + count_failures(s, LP_UNREACHABLE) == s->addresses;
@@ -183,22 +199,22 @@ static void note_failure(struct lp *lp, enum lp_failure failure, const char *why
 	 * reason that a server has given. */
 	bool minor = rejections > 0 || refusals > 0 || (failure != LP_DECLINED && any_declined(lp)) ||
 		     (failure == LP_UNREACHABLE && count_failures(s, LP_BROKEN) > 0);
-	bool several = s->addresses > 1 && !lp->resolving;
+	bool several = s->addresses > 1 && !k->resolving;
 	char text[LP_TEXT_BYTES];
-	lp_say(lp, text, s->host, ":", s->port, ": ", tls_failure(lp->tls, why),
-		several ? " (at " : NULL, lp->peer, ")", NULL);
+	lp_say(lp, text, s->host, ":", s->port, ": ", tls_failure(k->tls, why),
+		several ? " (at " : NULL, k->peer, ")", NULL);
 	if (failure == LP_TLS_REJECTED || !minor)
 		lp_say(lp, lp->trouble, text, NULL);
 	__atomic_store_n(&lp->rejections, rejections, __ATOMIC_RELEASE);
 	if (failure == LP_TLS_REJECTED || !rejected)
-		note_certificate(lp, rejections == lp->servers_count && tls_client_refused(lp->tls));
+		note_certificate(lp, rejections == lp->servers_count && tls_client_refused(k->tls));
 	lp->on_failure(lp->failure_arg, text);
 }
 
-static void say_failed(struct lp *lp, const char *why)
+static void say_failed(struct lp *lp, struct lp_link *k, const char *why)
 {
-	enum lp_failure otherwise = lp->open ? LP_BROKEN : LP_UNREACHABLE;
-	note_failure(lp, tls_rejected(lp->tls) ? LP_TLS_REJECTED : otherwise, why);
+	enum lp_failure otherwise = k->open ? LP_BROKEN : LP_UNREACHABLE;
+	note_failure(lp, k, tls_rejected(k->tls) ? LP_TLS_REJECTED : otherwise, why);
 }
 
 static void forget_failures(struct lp *lp)
@@ -216,103 +232,145 @@ static void forget_failures(struct lp *lp)
 }
 
 /* False with errno. */
-static bool dial(struct lp *lp, const struct lp_address *a)
+static bool dial(struct lp *lp, struct lp_link *k, const struct lp_address *a)
 {
 	const struct sockaddr *to = (const struct sockaddr *)&a->to;
 	int on = 1;
-	(void)getnameinfo(to, a->len, lp->peer, sizeof lp->peer, NULL, 0, NI_NUMERICHOST);
-	lp->sock = lp_fd_adopt(socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-	if (lp->sock < 0 || watch_fd(lp, EPOLL_CTL_ADD, lp->sock, EPOLLOUT, POLL_SOCKET) != 0)
+	(void)getnameinfo(to, a->len, k->peer, sizeof k->peer, NULL, 0, NI_NUMERICHOST);
+	k->sock = lp_fd_adopt(socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+	if (k->sock < 0 || watch_fd(lp, EPOLL_CTL_ADD, k->sock, EPOLLOUT, slot_of(lp, k)) != 0)
 		return false;
-	(void)setsockopt(lp->sock, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-	lp->connecting = connect(lp->sock, to, a->len) == 0 || errno == EINPROGRESS;
-	return lp->connecting;
+	(void)setsockopt(k->sock, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+	k->connecting = connect(k->sock, to, a->len) == 0 || errno == EINPROGRESS;
+	return k->connecting;
 }
 
-static void say_connected(struct lp *lp)
+static void say_connected(struct lp *lp, struct lp_link *k)
 {
-	const struct lp_server *s = &lp->servers[lp->server];
-	if (strcmp(lp->peer, s->host) == 0)
+	const struct lp_server *s = &lp->servers[k->server];
+	if (strcmp(k->peer, s->host) == 0)
 		lp_say(lp, lp->server_text, s->host, ":", s->port, NULL);
 	else
-		lp_say(lp, lp->server_text, s->host, ":", s->port, " (", lp->peer, ")", NULL);
+		lp_say(lp, lp->server_text, s->host, ":", s->port, " (", k->peer, ")", NULL);
+}
+
+static const char *delay_text(const struct lp *lp, const struct lp_link *k)
+{
+	int lookup_err = lp->servers[k->server].lookup_err;
+	if (k->resolving)
+		return "the lookup of the host name timed out";
+	if (k->connecting) /* a name that is gone explains why its old address is silent */
+		return lookup_err != 0 ? gai_strerror(lookup_err) : "connection timed out";
+	return k->securing ? "the TLS handshake timed out" : "handshake timed out";
+}
+
+static bool awaits_first_address(const struct lp *lp, uint32_t server)
+{
+	for (const struct lp_link *k = lp->links; k < lp->links + lp->links_used; k++)
+		if (k->resolving && k->server == server && k->resolve_until_ms == INT64_MAX)
+			return true;
+	return false;
 }
 
 /* Makes the connection that the machine wants now, and drops what it does not want any more. */
-static void link_follow(struct lp *lp, struct cl *cl)
+static void link_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 {
-	struct cl_link link = cl_link(cl);
-	if (link.id == lp->link_id)
+	struct cl_link link = cl_link(cl, slot_of(lp, k));
+	if (link.id == k->id) {
+		if (link.is_late && !k->is_late)
+			say_failed(lp, k, delay_text(lp, k));
+		k->is_late = link.is_late;
 		return;
-	if (link.why != NULL && lp->connecting)
-		lp->servers[lp->server].address[lp->address].is_dead = true;
-	if (link.why != NULL && lp->resolving)
-		say_failed(lp, "the lookup of the host name timed out");
-	else if (link.declined && lp->sock >= 0)
-		note_failure(lp, LP_DECLINED, link.why);
-	else if (link.why != NULL && lp->sock >= 0)
-		say_failed(
-			lp, tls_in_handshake(lp->tls) ? "the TLS handshake timed out" : link.why);
-	link_close(lp);
-	lp->link_id = link.id;
+	}
+	if (link.declined && k->sock >= 0)
+		note_failure(lp, k, LP_DECLINED, link.why);
+	else if (link.why != NULL && k->sock >= 0)
+		say_failed(lp, k, link.why);
+	link_close(lp, k);
+	k->id = link.id;
 	if (!link.wanted)
 		return;
-	lp->server = lp_names_locate(lp, link.server, &lp->address);
-	lp->resolving = true;
-	lp->resolve_until_ms = lp_names_refresh(lp, lp->server) ? lp_now_ms() + FRESH_LOOKUP_MS : 0;
-	if (lp->servers[lp->server].addresses == 0)
-		lp->resolve_until_ms = INT64_MAX;
+	if (lp->links_used <= slot_of(lp, k))
+		lp->links_used = slot_of(lp, k) + 1;
+	k->server = lp_names_locate(lp, link.server, &k->address);
+	if (awaits_first_address(lp, k->server)) { /* both would dial the same one */
+		cl_lost(cl, slot_of(lp, k), lp_now_ms());
+		return;
+	}
+	k->resolving = true;
+	k->resolve_until_ms = lp_names_refresh(lp, k->server) ? lp_now_ms() + FRESH_LOOKUP_MS : 0;
+	if (lp->servers[k->server].addresses == 0)
+		k->resolve_until_ms = INT64_MAX;
 }
 
-static void lookup_follow(struct lp *lp, struct cl *cl)
+static bool links_are_current(const struct lp *lp, const struct cl *cl)
 {
-	const struct lp_server *s = &lp->servers[lp->server];
-	lp_names_follow(lp, cl);
-	if (!lp->resolving || (s->lookup != NULL && lp_now_ms() < lp->resolve_until_ms))
+	return lp->links_version == cl_links_version(cl);
+}
+
+static void links_follow(struct lp *lp, struct cl *cl)
+{
+	while (!cl_over(cl) && !links_are_current(lp, cl)) {
+		lp->links_version = cl_links_version(cl);
+		for (uint32_t slot = 0; slot < CL_LINKS; slot++)
+			link_follow(lp, &lp->links[slot], cl);
+	}
+}
+
+static void lookup_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
+{
+	const struct lp_server *s = &lp->servers[k->server];
+	if (!k->resolving || (s->lookup != NULL && lp_now_ms() < k->resolve_until_ms))
 		return;
-	lp->resolving = false;
-	if (s->addresses > 0 && dial(lp, &s->address[lp->address]))
+	k->resolving = false;
+	if (s->addresses > 0 && dial(lp, k, &s->address[k->address]))
 		return;
-	say_failed(lp, s->addresses > 0     ? strerror(errno)
+	say_failed(lp, k, s->addresses > 0     ? strerror(errno)
 		       : s->lookup_err != 0 ? gai_strerror(s->lookup_err)
 					    : "cannot create a thread to resolve the host name");
-	cl_lost(cl, lp_now_ms());
+	cl_lost(cl, slot_of(lp, k), lp_now_ms());
 }
 
-static void connect_follow(struct lp *lp, struct cl *cl)
+static void connect_follow(struct lp *lp, struct lp_link *k, struct cl *cl)
 {
-	struct pollfd p = { lp->sock, POLLOUT, 0 };
-	if (!lp->connecting || poll(&p, 1, 0) != 1)
+	struct pollfd p = { k->sock, POLLOUT, 0 };
+	if (!k->connecting || poll(&p, 1, 0) != 1)
 		return;
 	int err = 0;
 	socklen_t len = sizeof err;
-	if (getsockopt(lp->sock, SOL_SOCKET, SO_ERROR, &err, &len) != 0)
+	if (getsockopt(k->sock, SOL_SOCKET, SO_ERROR, &err, &len) != 0)
 		err = errno;
-	lp->connecting = false;
-	lp->servers[lp->server].address[lp->address].is_dead = err != 0 && err != ECONNREFUSED;
+	k->connecting = k->is_late = false;
 	if (err != 0) {
-		say_failed(lp, strerror(err));
-		cl_lost(cl, lp_now_ms());
+		say_failed(lp, k, strerror(err));
+		cl_lost(cl, slot_of(lp, k), lp_now_ms());
 		return;
 	}
+	k->securing = lp->tls_config != NULL;
+	if (k->securing)
+		cl_securing(cl, slot_of(lp, k), lp_now_ms());
+	if (!same_link(lp, k, cl))
+		return;
 	struct tls_error error;
 	if (!tls_stream_open(
-		    lp->tls_config, lp->sock, lp->servers[lp->server].host, &lp->tls, &error)) {
-		say_failed(lp, error.text);
-		cl_lost(cl, lp_now_ms());
+		    lp->tls_config, k->sock, lp->servers[k->server].host, &k->tls, &error)) {
+		say_failed(lp, k, error.text);
+		cl_lost(cl, slot_of(lp, k), lp_now_ms());
 		return;
 	}
-	lp->open = lp->readable = true;
-	(void)watch_fd(lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN, POLL_SOCKET);
-	say_connected(lp);
-	cl_opened(cl, lp_now_ms());
+	k->open = k->readable = true;
+	(void)watch_fd(lp, EPOLL_CTL_MOD, k->sock, EPOLLIN, slot_of(lp, k));
+	say_connected(lp, k);
+	lp->current = NULL; /* whichever answers names itself again */
+	if (!k->securing)
+		cl_opened(cl, slot_of(lp, k), lp_now_ms());
 }
 
 static void probe_follow(struct lp *lp, struct cl *cl)
 {
-	struct cl_link link = cl_link(cl);
-	if (lp->probe == NULL && link.probe) {
-		uint32_t address, server = lp_names_locate(lp, link.probe_server, &address);
+	struct cl_probe probe = cl_probe(cl);
+	if (lp->probe == NULL && probe.wanted) {
+		uint32_t address, server = lp_names_locate(lp, probe.server, &address);
 		const struct lp_server *s = &lp->servers[server];
 		(void)lp_names_refresh(lp, server);
 		lp->probe = s->addresses > 0 ? lp_job_new(lp, s, &s->address[address]) : NULL;
@@ -328,53 +386,55 @@ static void probe_follow(struct lp *lp, struct cl *cl)
 
 /* --- bytes */
 
-static bool same_link(const struct lp *lp, const struct cl *cl)
+static void receive(struct lp *lp, struct lp_link *k, struct cl *cl)
 {
-	return !cl_over(cl) && cl_link(cl).id == lp->link_id;
-}
-
-static void receive(struct lp *lp, struct cl *cl)
-{
-	for (int i = 0; i < TURN_RECEIVES && lp->open && lp->readable && same_link(lp, cl); i++) {
+	for (int i = 0; i < TURN_RECEIVES && k->open && k->readable && same_link(lp, k, cl); i++) {
 		size_t room;
-		uint8_t *to = cl_room(cl, &room);
-		ssize_t n = tls_recv(lp->tls, lp->sock, to, room);
+		uint8_t *to = cl_room(cl, slot_of(lp, k), &room);
+		ssize_t n = tls_recv(k->tls, k->sock, to, room);
 		if (n > 0) {
-			lp->readable = (size_t)n == room || tls_stream_buffered(lp->tls);
+			k->readable = (size_t)n == room || tls_stream_buffered(k->tls);
 			forget_failures(lp);
-			cl_received(cl, (size_t)n, lp_now_ms());
+			if (lp->current != k)
+				say_connected(lp, k);
+			lp->current = k;
+			cl_received(cl, slot_of(lp, k), (size_t)n, lp_now_ms());
 		} else if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
-			lp->readable = errno == EINTR;
+			k->readable = errno == EINTR;
 		} else {
 			say_failed(
-				lp, n == 0 ? "the server closed the connection" : strerror(errno));
-			lp->open = false;
-			cl_lost(cl, lp_now_ms());
+				lp, k, n == 0 ? "the server closed the connection" : strerror(errno));
+			k->open = false;
+			cl_lost(cl, slot_of(lp, k), lp_now_ms());
 			if (lp->certificate_is_refused)
 				cl_certificate_refused(cl, lp_now_ms());
 		}
 	}
+	if (k->securing && k->open && !tls_in_handshake(k->tls) && same_link(lp, k, cl)) {
+		k->securing = k->is_late = false;
+		cl_opened(cl, slot_of(lp, k), lp_now_ms());
+	}
 }
 
-static void send_all(struct lp *lp, struct cl *cl)
+static void send_all(struct lp *lp, struct lp_link *k, struct cl *cl)
 {
 	const uint8_t *from;
 	size_t len;
 	bool full = false;
-	while (lp->open && !lp->blocked && (len = cl_output(cl, &from, lp_now_ms())) > 0) {
-		ssize_t n = tls_send(lp->tls, lp->sock, from, len);
+	while (k->open && !k->blocked && (len = cl_output(cl, slot_of(lp, k), &from, lp_now_ms())) > 0) {
+		ssize_t n = tls_send(k->tls, k->sock, from, len);
 		if (n >= 0) {
-			cl_sent(cl, (size_t)n);
+			cl_sent(cl, slot_of(lp, k), (size_t)n);
 		} else if (errno == EAGAIN) {
-			lp->blocked = full = true;
+			k->blocked = full = true;
 		} else if (errno != EINTR) {
 			/* broken: receiving tells so, when all that came before has been read */
-			lp->blocked = lp->readable = true;
+			k->blocked = k->readable = true;
 		}
 	}
-	if (lp->open && !lp->wants_room && (full || tls_has_backlog(lp->tls))) {
-		lp->wants_room = true;
-		(void)watch_fd(lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN | EPOLLOUT, POLL_SOCKET);
+	if (k->open && !k->wants_room && (full || tls_has_backlog(k->tls))) {
+		k->wants_room = true;
+		(void)watch_fd(lp, EPOLL_CTL_MOD, k->sock, EPOLLIN | EPOLLOUT, slot_of(lp, k));
 	}
 }
 
@@ -383,11 +443,15 @@ static void send_all(struct lp *lp, struct cl *cl)
 void lp_turn(struct lp *lp, struct cl *cl)
 {
 	for (int i = 0; i < 4; i++) { /* what a step changes, the next may follow at once */
-		link_follow(lp, cl);
-		lookup_follow(lp, cl);
-		connect_follow(lp, cl);
-		receive(lp, cl);
-		if (same_link(lp, cl))
+		links_follow(lp, cl);
+		lp_names_follow(lp, cl);
+		for (uint32_t slot = 0; slot < lp->links_used && !cl_over(cl); slot++) {
+			lookup_follow(lp, &lp->links[slot], cl);
+			connect_follow(lp, &lp->links[slot], cl);
+			receive(lp, &lp->links[slot], cl);
+			links_follow(lp, cl);
+		}
+		if (!cl_over(cl))
 			lp_login_follow(lp, cl);
 		if (!cl_over(cl))
 			cl_tick(cl, lp_now_ms());
@@ -395,8 +459,9 @@ void lp_turn(struct lp *lp, struct cl *cl)
 			probe_follow(lp, cl);
 		if (cl_over(cl))
 			return;
-		if (same_link(lp, cl)) {
-			send_all(lp, cl);
+		if (links_are_current(lp, cl)) {
+			for (uint32_t slot = 0; slot < lp->links_used; slot++)
+				send_all(lp, &lp->links[slot], cl);
 			return;
 		}
 	}
@@ -404,11 +469,15 @@ void lp_turn(struct lp *lp, struct cl *cl)
 
 int lp_pause_ms(const struct lp *lp, const struct cl *cl)
 {
-	if (lp->readable || cl_link(cl).id != lp->link_id)
+	if (!links_are_current(lp, cl))
 		return 0;
 	int64_t due = cl_due_ms(cl);
-	if (lp->resolving && lp->resolve_until_ms < due)
-		due = lp->resolve_until_ms;
+	for (const struct lp_link *k = lp->links; k < lp->links + lp->links_used; k++) {
+		if (k->readable)
+			return 0;
+		if (k->resolving && k->resolve_until_ms < due)
+			due = k->resolve_until_ms;
+	}
 	if (due == INT64_MAX)
 		return -1;
 	int64_t left = due - lp_now_ms();
@@ -417,8 +486,8 @@ int lp_pause_ms(const struct lp *lp, const struct cl *cl)
 
 void lp_wait(struct lp *lp, int timeout_ms)
 {
-	struct epoll_event e[4];
-	int n = epoll_wait(lp->poll_fd, e, 4, timeout_ms);
+	struct epoll_event e[POLL_TIMER + 1];
+	int n = epoll_wait(lp->poll_fd, e, POLL_TIMER + 1, timeout_ms);
 	for (int i = 0; i < n; i++) {
 		eventfd_t ignored;
 		if (e[i].data.u32 == POLL_WAKE) {
@@ -427,11 +496,12 @@ void lp_wait(struct lp *lp, int timeout_ms)
 			(void)!read(lp->timer_fd, &ignored, sizeof ignored);
 			lp->timer_ms = INT64_MAX;
 		} else {
-			lp->readable |= lp->open && e[i].events & (EPOLLIN | EPOLLHUP | EPOLLERR);
-			if (lp->wants_room && e[i].events & EPOLLOUT) {
-				lp->blocked = lp->wants_room = false;
-				tls_flush(lp->tls);
-				(void)watch_fd(lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN, POLL_SOCKET);
+			struct lp_link *k = &lp->links[e[i].data.u32];
+			k->readable |= k->open && e[i].events & (EPOLLIN | EPOLLHUP | EPOLLERR);
+			if (k->wants_room && e[i].events & EPOLLOUT) {
+				k->blocked = k->wants_room = false;
+				tls_flush(k->tls);
+				(void)watch_fd(lp, EPOLL_CTL_MOD, k->sock, EPOLLIN, slot_of(lp, k));
 			}
 		}
 	}
@@ -456,28 +526,29 @@ void lp_set_timer(struct lp *lp, const struct cl *cl)
 void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)
 {
 	int64_t until = lp_now_ms() + patience_ms;
-	if (!lp->open || cl_link(cl).id != lp->link_id || !cl_last_words(cl))
+	const struct lp_link *k = &lp->links[cl_slot(cl)];
+	if (!k->open || cl_link(cl, cl_slot(cl)).id != k->id || !cl_last_words(cl))
 		return;
 	uint8_t ignored[4096];
 	for (bool said = false;; said = said || !cl_last_words(cl)) {
 		if (!said) {
 			const uint8_t *from;
-			size_t len = cl_output(cl, &from, lp_now_ms());
-			ssize_t n = len > 0 ? tls_send(lp->tls, lp->sock, from, len) : 0;
+			size_t len = cl_output(cl, slot_of(lp, k), &from, lp_now_ms());
+			ssize_t n = len > 0 ? tls_send(k->tls, k->sock, from, len) : 0;
 			if (n < 0 && errno != EAGAIN && errno != EINTR)
 				return;
-			cl_sent(cl, n > 0 ? (size_t)n : 0);
+			cl_sent(cl, slot_of(lp, k), n > 0 ? (size_t)n : 0);
 		}
 		/* read on: closing a socket that has unread bytes would take back what was sent */
 		ssize_t got;
-		while ((got = tls_recv(lp->tls, lp->sock, ignored, sizeof ignored)) > 0 &&
+		while ((got = tls_recv(k->tls, k->sock, ignored, sizeof ignored)) > 0 &&
 			(patience_ms == 0 || lp_now_ms() < until))
 			;
 		int left = (int)(until - lp_now_ms());
 		if (got == 0 || left <= 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
 			return;
-		bool unsent = cl_last_words(cl) || tls_has_backlog(lp->tls);
-		struct pollfd p = { lp->sock, (short)(POLLIN | (unsent ? POLLOUT : 0)), 0 };
+		bool unsent = cl_last_words(cl) || tls_has_backlog(k->tls);
+		struct pollfd p = { k->sock, (short)(POLLIN | (unsent ? POLLOUT : 0)), 0 };
 		(void)poll(&p, 1, left);
 	}
 }

@@ -1,4 +1,4 @@
-/* The client's input and output: one socket, the names of servers, the clock; it drives the machine of
+/* The client's input and output: sockets, the names of servers, the clock; it drives the machine of
  * libclient/core. Everything here is for one thread at a time, but lp_wake, lp_now_ms and the texts.
  *
  *     for (;;) {
@@ -7,7 +7,7 @@
  *             lp_wait(lp, -1);
  *     }
  *
- * All that can wake the client is behind one descriptor (lp->poll_fd): the socket, a wake-up from other
+ * All that can wake the client is behind one descriptor (lp->poll_fd): the sockets, a wake-up from other
  * threads and a timer. */
 #ifndef PANDO_LIBCLIENT_LP_H
 #define PANDO_LIBCLIENT_LP_H
@@ -28,7 +28,6 @@ struct lp_address {
 	struct sockaddr_storage to;
 	socklen_t len;
 	enum lp_failure failure;
-	bool is_dead; /* not even a refusal has answered the last attempt */
 };
 
 /* An item of the connection string. */
@@ -43,29 +42,41 @@ struct lp_server {
 	int lookup_err; /* of the last one */
 };
 
+/* The connection in one of the machine's slots. */
+struct lp_link {
+	uint32_t id; /* that the machine last asked for */
+	int sock;
+	struct tls_stream *tls; /* of sock */
+	bool connecting, open;
+	bool securing;   /* open, and in the TLS handshake */
+	bool is_late;    /* and reported as such */
+	bool readable;   /* there may be bytes to receive */
+	bool wants_room; /* poll_fd is watching the socket for EPOLLOUT */
+	bool blocked;    /* the socket takes no more: waiting for room */
+	uint32_t server, address; /* that it is about */
+	bool is_outdated;         /* the name has lost the address that was dialled */
+	bool resolving;           /* it waits for that server's lookup, */
+	int64_t resolve_until_ms; /* and then makes do with the old address */
+	char peer[64];            /* the address that was dialled, as text */
+};
+
 struct lp {
 	struct lp_server *servers;
 	uint32_t servers_count;
 	char *names; /* what they point into */
 
-	int poll_fd, wake_fd, timer_fd, sock;
+	int poll_fd, wake_fd, timer_fd;
 	struct tls_config *tls_config; /* owned; NULL for plain connections */
-	struct tls_stream *tls;        /* of sock */
 	uint32_t rejections;           /* servers that are `rejected`; other threads read it */
 	int64_t certificate_refused_ms; /* since when all of them refuse the client's; or 0 */
 	bool certificate_is_refused;    /* for CL_REFUSAL_MS; other threads read it */
 	bool inherited;   /* this is the child of a fork, and the parent still uses all this */
 	int64_t timer_ms; /* for when it is set; INT64_MAX: not */
-	uint32_t link_id; /* the connection that the machine last asked for */
-	bool connecting, open;
-	bool readable;   /* there may be bytes to receive */
-	bool wants_room; /* poll_fd is watching the socket for EPOLLOUT */
-	bool blocked;    /* the socket takes no more: waiting for room */
-	bool failed;     /* some address has a failure */
-	uint32_t server, address; /* that it is about */
-	bool resolving;           /* it waits for that server's lookup, */
-	int64_t resolve_until_ms; /* and then makes do with the old address */
-	char peer[64];            /* the address that was dialled, as text */
+	struct lp_link links[CL_LINKS];
+	uint32_t links_used;     /* the slots from here on have never had a connection */
+	uint32_t links_version;  /* that the links follow */
+	struct lp_link *current; /* that received last, and so carries any login; or NULL */
+	bool failed;             /* some address has a failure */
 	struct lp_job *probe;
 	struct lp_credentials *credentials; /* owned; NULL without SASL */
 	struct lp_secret *sasl_password, *identity; /* owned; NULL unless they come from files */
@@ -130,7 +141,7 @@ void lp_names_init(struct lp *lp);
 uint32_t lp_names_locate(const struct lp *lp, uint32_t number, uint32_t *ret_address);
 /* Looks up that server's name again, and all that never were. True if this has started the former. */
 bool lp_names_refresh(struct lp *lp, uint32_t server);
-/* Takes the results of finished lookups, and keeps lp->address and the machine in step. */
+/* Takes the results of finished lookups, and keeps the links and the machine in step. */
 void lp_names_follow(struct lp *lp, struct cl *cl);
 
 /* --- logins (lp_login.c) */

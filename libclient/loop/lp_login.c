@@ -7,9 +7,9 @@
 static void say_declined(
 	struct lp *lp, const char *what, const char *detail, const struct lp_secret *source)
 {
-	struct lp_server *s = &lp->servers[lp->server];
+	struct lp_server *s = &lp->servers[lp->current->server];
 	const char *stale = source != NULL ? source->stale.text : "";
-	s->address[lp->address].failure = LP_DECLINED;
+	s->address[lp->current->address].failure = LP_DECLINED;
 	lp->failed = true;
 	lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", what, detail,
 		*stale != '\0' ? "; the file could not be read again: " : "", stale, NULL);
@@ -55,7 +55,7 @@ void lp_login_event(void *arg, int result, const struct rt_slice *challenge)
 		struct lp_credentials fresh = *lp->credentials;
 		if (lp->sasl_password != NULL)
 			fresh.password = lp_secret_refresh(lp->sasl_password);
-		lp->exchange = lp_exchange_new(&fresh, lp->servers[lp->server].host, lp->wake_fd);
+		lp->exchange = lp_exchange_new(&fresh, lp->servers[lp->current->server].host, lp->wake_fd);
 		lp->login_starved = lp->exchange == NULL;
 	}
 }
@@ -66,7 +66,7 @@ void lp_login_follow(struct lp *lp, struct cl *cl)
 	if (lp->login_starved) {
 		say_login_failed(lp, "out of memory or threads");
 		lp_login_cancel(lp);
-		cl_lost(cl, lp_now_ms());
+		cl_lost(cl, cl_slot(cl), lp_now_ms());
 	} else if (lp->exchange == NULL || !lp_exchange_take(lp->exchange, &step)) {
 		return;
 	} else if (step.error != NULL) {

@@ -1,6 +1,5 @@
 /* The addresses of the servers' names. To the state machine each address is a server, numbered through all names in
  * order. A name that has none yet counts as one. */
-#include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -72,33 +71,26 @@ static void take_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
 		same = by_bytes(&found[i], &s->address[i]) == 0;
 	if (same || count == 0)
 		return;
-	if (s == &lp->servers[lp->server]) {
+	for (struct lp_link *k = lp->links; k < lp->links + lp->links_used; k++) {
+		if (s != &lp->servers[k->server])
+			continue;
 		const struct lp_address *kept =
-			bsearch(&s->address[lp->address], found, count, sizeof *found, by_bytes);
-		lp->address = kept != NULL ? (uint32_t)(kept - found)
-					   : (uint32_t)(cl_config(cl)->seed % count);
+			bsearch(&s->address[k->address], found, count, sizeof *found, by_bytes);
+		k->address = kept != NULL ? (uint32_t)(kept - found)
+					  : (uint32_t)(cl_config(cl)->seed % count);
+		k->is_outdated |= kept == NULL && !k->resolving;
 	}
 	memcpy(s->address, found, count * sizeof *found);
 	s->addresses = count;
-	cl_set_servers(cl, slots_before(lp, lp->servers_count),
-		slots_before(lp, lp->server) + lp->address, lp_now_ms());
+	uint32_t numbers[CL_LINKS];
+	for (uint32_t slot = 0; slot < CL_LINKS; slot++) {
+		const struct lp_link *k = &lp->links[slot];
+		numbers[slot] = k->is_outdated ? CL_NO_SERVER : slots_before(lp, k->server) + k->address;
+	}
+	cl_set_servers(cl, slots_before(lp, lp->servers_count), numbers);
 }
 
-/* Addresses outlast a name that is gone for as long as one of them answers, since name servers can be wrong. */
-static void forget_dead_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
-{
-	for (uint32_t i = 0; i < s->addresses; i++)
-		if (!s->address[i].is_dead)
-			return;
-	bool renumbers = s->addresses > 1;
-	s->addresses = 0;
-	if (s == &lp->servers[lp->server])
-		lp->address = 0;
-	if (renumbers)
-		cl_set_servers(cl, slots_before(lp, lp->servers_count),
-			slots_before(lp, lp->server) + lp->address, lp_now_ms());
-}
-
+/* Addresses outlast a name that is gone, since name servers can be wrong. */
 void lp_names_follow(struct lp *lp, struct cl *cl)
 {
 	for (uint32_t i = 0; i < lp->servers_count; i++) {
@@ -108,8 +100,6 @@ void lp_names_follow(struct lp *lp, struct cl *cl)
 		s->lookup_err = s->lookup->err;
 		if (s->lookup_err == 0)
 			take_addresses(lp, cl, s);
-		else if (s->lookup_err == EAI_NONAME || s->lookup_err == EAI_NODATA)
-			forget_dead_addresses(lp, cl, s);
 		lp_job_free(s->lookup);
 		s->lookup = NULL;
 	}

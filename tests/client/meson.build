@@ -48,6 +48,10 @@ test('client-lease', debian_python, args: [files('test_lease.py'), client_holder
 test('client-lease-zookeeper', debian_python, args: [files('test_lease.py'), client_holder_exe, '--zookeeper'],
   suite: ['fast', 'client', 'interop', 'jars', 'slow'], timeout: 600)
 
+# Members with unequal limits, and the kinds of member that the test of liveness models.
+test('client-reconnect', debian_python, args: [files('test_reconnect.py'), client_holder_exe], env: client_env,
+  depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
+
 # Names with several addresses, and name servers that fail.
 fake_names = shared_module('fake_names', 'fake_names.c', name_prefix: '', override_options: ['b_sanitize=none'],
   dependencies: cc.find_library('dl', required: false), build_by_default: false)

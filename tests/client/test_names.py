@@ -93,6 +93,23 @@ def gone_name(t: Runner, names: Names) -> None:
         expect(t, pando("-s", server, "--timeout", "8s", "ls", "/", **names.env), 8, "not known")
 
 
+def tunnel(t: Runner, names: Names, holder: str) -> None:
+    names.answer("127.0.0.1", "once")
+    with t.server({"maxSessionTimeout": 40000}, port=free_port()) as server, \
+            Program(*names.prefix, holder, "zk.test:%d" % server.port, "40000") as program:
+        program.line("TAKEN")
+        server.kill9()
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(socket.create_server(server.address, backlog=0))
+            filler = stack.enter_context(socket.socket())
+            filler.setblocking(False)
+            filler.connect_ex(server.address)
+            threading.Event().wait(4)
+        server.start()
+        wait_until(lambda: len(program.output.lines) > 2, "the event after DOUBT")
+        t.eq(program.output.lines[2].split()[0], "SURE", "the event")
+
+
 def switched_off_host(stack: contextlib.ExitStack) -> str:
     """The kernel drops the SYNs for a full backlog."""
     address = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0)).getsockname()
@@ -166,7 +183,8 @@ def main() -> None:
         runner.run("a scheduler keeps leading when its member behind one name hangs", hanging_member, names)
         runner.run("the last addresses serve while lookups fail or hang", bad_name_server, names, holder)
         runner.run("a name's new address is found", new_address, names, holder)
-        runner.run("a name that is gone loses its dead address", gone_name, names)
+        runner.run("a name that is gone explains its dead address", gone_name, names)
+        runner.run("an address that was dead is used again while its name is gone", tunnel, names, holder)
         runner.run("holders outlast an outage, with dead, refusing and unresolvable servers", bad_list, names, holder)
         runner.run("silent servers share --timeout", shared_timeout)
         runner.run("blanks around servers are ignored", blanks, names)

@@ -43,7 +43,7 @@ SUBJECTS = {
     "raft": ["daemon/core/raft/*.c"],
     "sessions": ["daemon/core/node/node_clock.c", "daemon/core/**/*_session*.c", "daemon/core/**/*_grace.c",
                  "daemon/core/server/srv_handshake.c", "daemon/core/server/srv_contact.c",
-                 "libclient/core/cl_session.c", "libclient/core/cl_lease.c"],
+                 "libclient/core/cl_session.c", "libclient/core/cl_dial.c", "libclient/core/cl_lease.c"],
     "access": ["common/policy/access.c", "common/policy/policy.c", "daemon/core/**/*_access.c",
                "daemon/core/state/state_acl.c", "daemon/core/server/srv_auth.c"],
     "locks": ["common/locks/*.c", "recipes/grant*.c", "recipes/mutex.c", "recipes/rc_claim.c"],

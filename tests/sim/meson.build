@@ -21,7 +21,7 @@ sim_leaks_lib = static_library('sim_leaks', 'sim_leaks.c', c_args: sim_wraps != 
 sim_exe = executable('sim', sim_commit_h,
   'sim.c', 'sim_check.c', 'sim_client.c', 'sim_data.c', 'sim_faults.c', 'sim_holder.c', 'sim_loop.c', 'sim_net.c',
   'sim_progress.c', 'sim_server.c', 'sim_shrink.c', 'sim_speed.c', 'sim_timeline.c', 'sim_transfer.c',
-  'sim_readiness.c', 'sim_user.c',
+  'sim_readiness.c', 'sim_slots.c', 'sim_user.c',
   'sim_edits.c', 'sim_load.c', 'sim_memory.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
   'sim_grace.c', 'sim_past.c', 'sim_reads.c', 'sim_recorder.c', 'sim_roles.c', 'sim_terminate.c',
   'sim_barrier.c', 'sim_counter.c', 'sim_grants.c', 'sim_group.c', 'sim_pages.c', 'sim_queue.c', 'sim_recipes.c',
@@ -56,7 +56,7 @@ test('sim delays', executable('sim_delays', 'delays.c', dependencies: [unit_dep,
 
 # Every recipe against every trouble.
 sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_scripts.c', 'table_world.c', 'sim_loop.c',
-  'table_grants.c', '../lib/c/inproc.c', '../lib/c/inproc_disk.c',
+  'sim_slots.c', 'table_grants.c', '../lib/c/inproc.c', '../lib/c/inproc_disk.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
   dependencies: [client_core_dep, replica_dep],
   include_directories: [root_inc, client_inc, recipes_inc], build_by_default: false)
@@ -70,7 +70,7 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'renewal-in-stall', 'renewal-at-old-leader', 'renewal-at-new-leader', 'renewal-after-revocation',
     'backdated-snapshot', 'slow-leader', 'all-slow', 'power-failure', 'full-disk', 'clock-jump', 'recipes',
     'bad-disks', 'hung-followers', 'hung-state-files', 'saturated-disks', 'all-stall', 'small-member', 'reconfigs',
-    'shorter-timeout', 'late-handshake']
+    'shorter-timeout', 'late-handshake', 'handshakes']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',

@@ -38,6 +38,7 @@
 #define PANDO_SIM_H
 
 #include "daemon/core/node/members/node_admit.h"
+#include "libclient/core/cl.h"
 #include "schema/runtime/rt_heap.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_set.h"
@@ -339,6 +340,8 @@ struct sim_conn {
 	size_t read;                 /* bytes that the server has taken */
 	int64_t up_us, down_us;      /* when the newest bytes arrive */
 	uint32_t refs;               /* both ends, and what is on its way */
+	int64_t answer_us;           /* its handshake's answer arrives no earlier */
+	struct sim_tap tap;
 };
 
 void net_init(struct sim *sim);
@@ -405,8 +408,14 @@ struct sim_client {
 	struct sim *sim;
 	uint32_t id;
 	enum client_phase phase;
-	struct sim_conn *conn;
-	struct sim_tap tap;
+	struct sim_conn *conn; /* with libpando, that of cl_slot */
+	struct sim_slot {
+		uint32_t id;
+		struct sim_conn *conn;
+		struct rt_buf in;
+		bool has_ended; /* after those bytes */
+	} slots[CL_LINKS];
+	uint32_t slots_version;
 	struct rt_buf in;
 	struct sim_event act;
 	int64_t session_id;
@@ -432,7 +441,6 @@ struct sim_client {
 	struct keys_client *keys;
 	struct consul_client *consul; /* beside `keys` */
 	struct program *programs; /* of a holder: see sim_recipes.h */
-	bool ended;        /* the connection, behind what was received */
 	int64_t asleep_us; /* the machine stands still until then */
 	int64_t clock_ms, ppm;
 	struct sim_event due;
@@ -440,8 +448,8 @@ struct sim_client {
 
 void client_init(struct sim *sim, uint32_t id);
 void client_done(struct sim_client *c);
-void client_received(struct sim_client *c, struct rt_slice bytes);
-void client_lost(struct sim_client *c);
+void client_received(struct sim_conn *conn, struct rt_slice bytes);
+void client_lost(struct sim_conn *conn);
 /* Its machine stands still: it neither reads nor writes. */
 void client_pause(struct sim_client *c, int64_t for_us);
 /* It ends without a word, or begins anew. */
@@ -450,13 +458,28 @@ void client_begin(struct sim_client *c);
 /* 0 for none. */
 int64_t client_session(const struct sim_client *c);
 
+/* ---- sim_slots.c ---- */
+
+/* Keep bytes, or the connection's end, until the client runs. */
+void slots_arrived(struct sim_conn *conn, struct rt_slice bytes);
+void slots_ended(struct sim_conn *conn);
+bool slots_have_input(const struct sim_client *c);
+/* Opens and closes connections until they are those that the state machine wants. */
+void slots_follow(struct sim_client *c, struct cl *cl, int64_t now_ms);
+bool slots_are_current(const struct sim_client *c, const struct cl *cl);
+/* Pass all input to the state machine, and all its output to the network. */
+void slots_receive(struct sim_client *c, struct cl *cl, int64_t now_ms);
+void slots_send(struct sim_client *c, struct cl *cl, int64_t now_ms);
+/* Closes all, and prepares for a new state machine. */
+void slots_close(struct sim_client *c);
+
 /* ---- sim_user.c ---- */
 
 void user_begin(struct sim_client *c);
 void user_end(struct sim_client *c);
 void user_act(struct sim_client *c);
-void user_received(struct sim_client *c, struct rt_slice bytes);
-void user_lost(struct sim_client *c);
+/* One of its slots has input. */
+void user_wake(struct sim_client *c);
 int64_t user_session(const struct sim_client *c);
 /* When its oldest request that was not answered was made; INT64_MAX for none. */
 int64_t user_waits_since_us(const struct sim_client *c);
@@ -479,8 +502,8 @@ void holder_act(struct sim_client *c);
 void holder_read(struct sim_client *c);
 /* Drops the lock, and asks for it at once. */
 void holder_ask_again(struct sim_client *c);
-void holder_received(struct sim_client *c, struct rt_slice bytes);
-void holder_lost(struct sim_client *c);
+/* One of its slots has input. */
+void holder_wake(struct sim_client *c);
 int64_t holder_session(const struct sim_client *c);
 /* Of any kind of client: whether it was told that it has the lock, and how long it has been promised that session. */
 bool holder_has_lock(const struct sim_client *c);
@@ -723,6 +746,9 @@ struct sim_plan {
 	/* Likewise, those of `narrow` carry only so much, and the disks of `slow` take this much longer. */
 	int64_t bytes_per_s, sync_us;
 	uint32_t narrow, slow;
+	/* Handshakes and their answers are late or lost, each server has its own limits of session timeouts,
+	 * and servers without a quorum are read-only. */
+	bool has_bad_handshakes;
 	/* Of the bad time that is: */
 	bool healed;       /* it is over */
 	int64_t faults_us; /* how long things go wrong */

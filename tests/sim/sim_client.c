@@ -29,7 +29,7 @@ static void send_frame(struct sim_client *c, int32_t xid, int32_t op, struct rt_
 	struct rt_buf b;
 	rt_buf_init(&b, 1 << 20);
 	make_frame(&b, xid, op, body);
-	tap_send(c, make_slice(&b));
+	tap_send(c->conn, make_slice(&b));
 	rt_buf_done(&b);
 	c->sent_us = c->sim->now_us;
 }
@@ -140,7 +140,7 @@ static void connect_somewhere(struct sim_client *c)
 	struct sim *sim = c->sim;
 	uint32_t server = c->only != 0 ? c->only
 				       : 1 + (uint32_t)sim_draw(&sim->load, sim->plan.servers);
-	tap_connect(c, server);
+	c->conn = tap_connect(c, server);
 	if (c->conn == NULL)
 		return;
 	c->phase = CLIENT_CONNECTING;
@@ -152,7 +152,7 @@ static void connect_somewhere(struct sim_client *c)
 		.session_id = c->session_id,
 		.passwd = rt_slice_of(c->passwd, 16) };
 	make_connect(&b, &q, true);
-	tap_send(c, make_slice(&b));
+	tap_send(c->conn, make_slice(&b));
 	rt_buf_done(&b);
 }
 
@@ -343,19 +343,25 @@ void client_pause(struct sim_client *c, int64_t for_us)
 		sim_at(c->sim, &c->due, c->asleep_us);
 }
 
-void client_received(struct sim_client *c, struct rt_slice bytes)
+static void wake_library(struct sim_client *c)
 {
+	if (c->user != NULL)
+		user_wake(c);
+	else
+		holder_wake(c);
+}
+
+void client_received(struct sim_conn *conn, struct rt_slice bytes)
+{
+	struct sim_client *c = conn->client;
 	if (c->keys != NULL) {
 		keys_received(c, bytes);
 		return;
 	}
-	tap_received(c, bytes);
-	if (c->user != NULL) {
-		user_received(c, bytes);
-		return;
-	}
-	if (c->holder != NULL) {
-		holder_received(c, bytes);
+	tap_received(conn, bytes);
+	if (c->user != NULL || c->holder != NULL) {
+		slots_arrived(conn, bytes);
+		wake_library(c);
 		return;
 	}
 	c->heard_us = c->sim->now_us;
@@ -371,16 +377,17 @@ void client_received(struct sim_client *c, struct rt_slice bytes)
 		rt_buf_drop(&c->in, at);
 }
 
-void client_lost(struct sim_client *c)
+void client_lost(struct sim_conn *conn)
 {
-	if (c->user != NULL)
-		user_lost(c);
-	else if (c->holder != NULL)
-		holder_lost(c);
-	else if (c->keys != NULL)
+	struct sim_client *c = conn->client;
+	if (c->user != NULL || c->holder != NULL) {
+		slots_ended(conn);
+		wake_library(c);
+	} else if (c->keys != NULL) {
 		keys_lost(c);
-	else
+	} else {
 		hang_up(c);
+	}
 }
 
 int64_t client_session(const struct sim_client *c)
@@ -450,6 +457,5 @@ void client_done(struct sim_client *c)
 	holder_end(c);
 	keys_end(c);
 	hang_up(c);
-	tap_done(&c->tap);
 	rt_buf_done(&c->in);
 }

@@ -53,7 +53,7 @@ void grace_fault(struct sim *sim, struct sim_client *c)
 		sim_at(sim, &c->act, c->asleep_us + 100 * MS);
 		return;
 	}
-	if (c->conn == NULL || !c->tap.open)
+	if (c->conn == NULL || !c->conn->tap.open)
 		return;
 	if (kind == REFUSED) {
 		sim_say(sim, "client %u sends a frame that makes its server close", c->id);

@@ -135,8 +135,8 @@ static void process(struct sim_client *c)
 		x->promised_us = promised_us;
 	if (h->has && pando_session_left(client) == 0)
 		sim_fail(c->sim, "client %u is not told that its session's time has run out", c->id);
-	if (c->conn != NULL && c->tap.open) {
-		c->conn->session_id = c->tap.session_id;
+	if (c->conn != NULL && c->conn->tap.open) {
+		c->conn->session_id = c->conn->tap.session_id;
 		c->conn->grace_ms = pando_session_grace(client);
 	}
 }
@@ -146,18 +146,7 @@ static void run_due(struct sim *sim, struct sim_event *event)
 	process((struct sim_client *)(void *)((char *)event - offsetof(struct sim_client, due)));
 }
 
-void holder_received(struct sim_client *c, struct rt_slice bytes)
-{
-	rt_buf_slice(&c->in, bytes);
-	grace_hide_feature(c->conn, c->in.p + c->in.len - bytes.len, bytes.len);
-	process(c);
-}
-
-void holder_lost(struct sim_client *c)
-{
-	c->ended = true;
-	process(c);
-}
+void holder_wake(struct sim_client *c) { process(c); }
 
 /* Writes, drops what it has, or asks for it: between two of these it works, or thinks. */
 void holder_act(struct sim_client *c)
@@ -222,6 +211,8 @@ void holder_begin(struct sim_client *c)
 	ASSERT(rc == PANDO_OK);
 	rc = pando_set_session_grace(h->client, grace_draw_ms(c));
 	ASSERT(rc == PANDO_OK);
+	rc = pando_set_read_only(h->client, c->sim->plan.has_bad_handshakes && c->id % 2 == 0);
+	ASSERT(rc == PANDO_OK);
 	rc = pando_start(h->client);
 	ASSERT(rc == PANDO_OK);
 	make_node(h);
@@ -237,9 +228,7 @@ void holder_end(struct sim_client *c)
 	struct holder *h = c->holder;
 	if (h == NULL)
 		return;
-	if (c->conn != NULL)
-		net_client_close(c->conn);
-	c->conn = NULL;
+	slots_close(c);
 	h->has = false;
 	loop_enter(c);
 	pando_multi_free(h->write);

@@ -58,21 +58,10 @@ int lp_init(struct lp *lp, const char *servers, const char **ret_chroot)
 	return lp_servers_parse(lp, servers, ret_chroot);
 }
 
-static void hang_up(struct lp *lp)
-{
-	struct sim_client *c = client_of(lp);
-	if (c != NULL && c->conn != NULL)
-		net_client_close(c->conn);
-	if (c != NULL) {
-		c->conn = NULL;
-		rt_buf_clear(&c->in);
-	}
-	lp->open = false;
-}
-
 void lp_close_fds(struct lp *lp)
 {
-	hang_up(lp);
+	if (client_of(lp) != NULL)
+		slots_close(client_of(lp));
 	lp->poll_fd = -1;
 }
 
@@ -94,70 +83,16 @@ void lp_wake(const struct lp *lp)
 
 /* ---- turns ---- */
 
-static void link_follow(struct lp *lp, struct cl *cl)
-{
-	struct sim_client *c = client_of(lp);
-	struct cl_link link = cl_link(cl);
-	if (link.id == lp->link_id)
-		return;
-	hang_up(lp);
-	lp->link_id = link.id;
-	if (!link.wanted)
-		return;
-	tap_connect(c, c->only != 0 ? c->only : link.server + 1);
-	if (c->conn == NULL) {
-		cl_lost(cl, lp_now_ms());
-	} else if (!c->conn->dead) {
-		lp->open = true;
-		cl_opened(cl, lp_now_ms());
-	}
-}
-
-static bool same_link(const struct lp *lp, const struct cl *cl)
-{
-	return !cl_over(cl) && cl_link(cl).id == lp->link_id;
-}
-
-static void receive(struct lp *lp, struct cl *cl)
-{
-	struct sim_client *c = client_of(lp);
-	size_t at = 0;
-	while (lp->open && same_link(lp, cl) && at < c->in.len) {
-		size_t room, n = c->in.len - at;
-		uint8_t *to = cl_room(cl, &room);
-		n = n < room ? n : room;
-		memcpy(to, c->in.p + at, n);
-		at += n;
-		cl_received(cl, n, lp_now_ms());
-	}
-	rt_buf_drop(&c->in, at < c->in.len ? at : c->in.len);
-	if (c->ended && c->conn != NULL && same_link(lp, cl)) {
-		hang_up(lp);
-		cl_lost(cl, lp_now_ms());
-	}
-	c->ended = false;
-}
-
-static void send_all(struct lp *lp, struct cl *cl)
-{
-	const uint8_t *from;
-	size_t len;
-	struct sim_client *c = client_of(lp);
-	while (lp->open && c->conn != NULL && (len = cl_output(cl, &from, lp_now_ms())) > 0) {
-		tap_send(c, rt_slice_of(from, len));
-		cl_sent(cl, len);
-	}
-}
-
 void lp_turn(struct lp *lp, struct cl *cl)
 {
+	struct sim_client *c = client_of(lp);
 	for (int i = 0; i < 4 && !cl_over(cl); i++) {
-		link_follow(lp, cl);
-		receive(lp, cl);
+		slots_follow(c, cl, lp_now_ms());
+		slots_receive(c, cl, lp_now_ms());
 		if (!cl_over(cl))
 			cl_tick(cl, lp_now_ms());
-		if (same_link(lp, cl)) {
-			send_all(lp, cl);
+		if (!cl_over(cl) && slots_are_current(c, cl)) {
+			slots_send(c, cl, lp_now_ms());
 			return;
 		}
 	}
@@ -166,10 +101,9 @@ void lp_turn(struct lp *lp, struct cl *cl)
 int lp_pause_ms(const struct lp *lp, const struct cl *cl)
 {
 	int64_t due_ms = cl_due_ms(cl), left_ms = due_ms - lp_now_ms();
-	return cl_link(cl).id != lp->link_id ? 0
-	       : due_ms == INT64_MAX         ? -1
-	       : left_ms > 0                 ? (int)left_ms
-					     : 0;
+	if (client_of(lp) != NULL && !slots_are_current(client_of(lp), cl))
+		return 0;
+	return due_ms == INT64_MAX ? -1 : left_ms > 0 ? (int)left_ms : 0;
 }
 
 void lp_wait(struct lp *lp, int timeout_ms) {}
@@ -184,8 +118,8 @@ void lp_set_timer(struct lp *lp, const struct cl *cl)
 
 void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)
 {
-	if (cl_link(cl).id == lp->link_id)
-		send_all(lp, cl);
+	if (cl_last_words(cl))
+		slots_send(client_of(lp), cl, lp_now_ms());
 }
 
 /* The simulated network has no TLS, and a run must not depend on the environment. */

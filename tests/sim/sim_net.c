@@ -561,10 +561,12 @@ static void run_down(struct sim *sim, struct sim_event *event)
 	struct sim_conn *c = x->conn;
 	sim_trace(sim, 31, x->len);
 	if (c->client != NULL && !c->dead) {
+		if (c->client->holder != NULL)
+			grace_hide_feature(c, x->bytes, x->len);
 		if (x->len > 0)
-			client_received(c->client, rt_slice_of(x->bytes, x->len));
+			client_received(c, rt_slice_of(x->bytes, x->len));
 		else
-			client_lost(c->client);
+			client_lost(c);
 	}
 	conn_unref(c);
 	rt_free(x);
@@ -582,7 +584,7 @@ static void run_again(struct sim *sim, struct sim_event *event)
 		return;
 	}
 	if (c->client != NULL)
-		client_lost(c->client);
+		client_lost(c);
 	drop_piece(event);
 }
 
@@ -612,6 +614,13 @@ void net_silence(struct sim_conn *c)
 	ask_again(c);
 }
 
+/* From a few milliseconds to longer than the session lasts. */
+static int64_t draw_handshake_delay_us(const struct sim_client *c)
+{
+	struct rt_rand *r = &c->sim->faults;
+	return sim_draw(r, 2) ? 0 : sim_draw(r, 2 * MS * c->timeout_ms >> sim_draw(r, 8));
+}
+
 struct sim_conn *net_connect(struct sim_client *client, uint32_t server)
 {
 	struct sim *sim = client->sim;
@@ -627,6 +636,10 @@ struct sim_conn *net_connect(struct sim_client *client, uint32_t server)
 		return c;
 	}
 	c->refs = 2;
+	if (sim->plan.has_bad_handshakes && !sim->plan.healed) {
+		c->up_us = sim->now_us + draw_handshake_delay_us(client);
+		c->answer_us = c->up_us + draw_handshake_delay_us(client);
+	}
 	uint32_t shard = (uint32_t)sim_draw(&sim->load, SIM_SHARDS);
 	c->there = client->keys != NULL ? keys_connect(client, server_now(s), shard)
 					: inproc_connect(server_now(s), shard);
@@ -656,6 +669,7 @@ void net_client_close(struct sim_conn *c)
 {
 	post(c, &c->up_us, (struct rt_slice){ 0 }, run_up);
 	c->client = NULL;
+	tap_done(&c->tap);
 	conn_unref(c);
 }
 
@@ -676,6 +690,7 @@ void net_flush(struct sim_server *s)
 		struct sim_conn *c = rt_list_entry(it, struct sim_conn, link);
 		note_touch(s, c);
 		if (c->there != NULL && c->there->received.len > 0) {
+			c->down_us = c->down_us ?: c->answer_us;
 			post(c, &c->down_us,
 				rt_slice_of(c->there->received.p, c->there->received.len),
 				run_down);

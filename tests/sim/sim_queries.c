@@ -263,7 +263,7 @@ int32_t queries_expect(const struct sim_client *c, int32_t op, struct rt_reader 
 	case WIRE_OP_GET_ALL_CHILDREN_NUMBER:
 		return expect_descendants(&q);
 	case WIRE_OP_GET_EPHEMERALS:
-		return expect_ephemerals(&q, c->tap.session_id);
+		return expect_ephemerals(&q, c->conn->tap.session_id);
 	default:
 		return expect_multi_read(&q);
 	}

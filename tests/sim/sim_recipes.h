@@ -106,6 +106,9 @@ static inline bool program_rests(const struct program *p)
 	return program_all_is_well(p) && p->served_us > p->sim->check.healed_us;
 }
 /* No later read of this client is older. */
-static inline int64_t program_seen_zxid(const struct program *p) { return p->client->tap.zxid; }
+static inline int64_t program_seen_zxid(const struct program *p)
+{
+	return p->client->conn != NULL ? p->client->conn->tap.zxid : 0;
+}
 
 #endif

@@ -552,6 +552,54 @@ static void late_handshake(struct sim *sim)
 	await_expiry(c);
 }
 
+static void disturb_members(struct sim *sim)
+{
+	struct rt_rand *r = &sim->faults;
+	struct sim_server *s = &sim->servers[1 + sim_draw(r, sim->plan.servers)];
+	uint32_t blocked[SIM_SERVERS + 1] = { 0 };
+	enum { RESTART, LAG, CUT }; /* or else the cut ends */
+	int64_t kind = sim_draw(r, 5);
+	if (kind == RESTART) {
+		server_crash(s, SIM_KILLED);
+		server_start(s);
+	} else if (kind == LAG) {
+		net_stall(sim, s->id % sim->plan.servers + 1, s->id, sim->now_us + sim_draw(r, 4 * SECOND));
+	} else {
+		blocked[s->id] = kind == CUT ? UINT32_MAX : 0;
+		net_cut(sim, blocked, false);
+	}
+}
+
+/* Clients reconnect all the time, and often lose the network while handshakes of theirs are still under way. */
+static void handshakes(struct sim *sim)
+{
+	struct rt_rand *r = &sim->faults;
+	start_founders(sim);
+	for (uint32_t i = 0; i < sim->plan.clients; i++) {
+		client_die(&sim->clients[i]);
+		sim->clients[i].kind = i == 1 ? CLIENT_USER : CLIENT_HOLDER;
+		client_begin(&sim->clients[i]);
+	}
+	for (int i = 0; i < 200; i++) {
+		struct sim_client *c = &sim->clients[sim_draw(r, sim->plan.clients)];
+		enum { MEMBERS, GRACE, BREAK, REACH }; /* or else nothing */
+		int64_t kind = sim_draw(r, 5);
+		if (kind == MEMBERS)
+			disturb_members(sim);
+		else if (kind == GRACE && sim_draw(r, 2))
+			grace_fault(sim, c);
+		else if (kind == BREAK && c->conn != NULL)
+			client_lost(c->conn);
+		else if (kind == REACH)
+			c->unreachable = 0;
+		pass(sim, sim_draw(r, SECOND));
+		if (kind == BREAK && sim_draw(r, 2))
+			c->unreachable = UINT32_MAX;
+	}
+	plan_heal(sim);
+	pass(sim, 60 * SECOND); /* for the last late handshakes */
+}
+
 /* A program stands still for longer than its session lasts, at each moment of taking a lock. So once it wakes up to the
  * reply which says that the lock is its own. */
 static void paused_waiter(struct sim *sim)
@@ -740,6 +788,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "stalled-holder", stalled_holder, 3, 3, 1, SCENARIO_PLAIN },
 	{ "shorter-timeout", shorter_timeout, 3, 3, 1, SCENARIO_PLAIN },
 	{ "late-handshake", late_handshake, 3, 3, 1, SCENARIO_PLAIN },
+	{ "handshakes", handshakes, 3, 3, 6, SCENARIO_PLAIN },
 	{ "paused-waiter", paused_waiter, 3, 3, 1, SCENARIO_PLAIN },
 	{ "renewal-in-stall", renewal_in_stall, 3, 3, 2, SCENARIO_KEYS },
 	{ "renewal-at-old-leader", renewal_at_old_leader, 3, 3, 2, SCENARIO_KEYS },
@@ -772,6 +821,7 @@ void scenario_plan(struct sim *sim)
 		.servers = s->servers,
 		.clients = s->clients,
 		.timeout_ms = 8000,
+		.has_bad_handshakes = s->play == handshakes,
 		.delay_us = MS,
 		.disk_us = MS };
 	sim->ops = (struct sim_operator){ .careless = true, .autocreate = true, .wait_ms = 3000 };

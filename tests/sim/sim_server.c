@@ -443,11 +443,18 @@ void server_name_all(struct sim_server *s)
 static void machine_new(struct sim_server *s)
 {
 	struct sim *sim = s->sim;
+	int32_t min_ms = sim->plan.timeout_ms, max_ms = 0;
+	if (sim->plan.has_bad_handshakes) {
+		min_ms = 3000 << sim_draw(&sim->faults, 3);
+		max_ms = min_ms << sim_draw(&sim->faults, 2);
+	}
 	s->p = inproc_new(&(struct inproc_config){ .shards = SIM_SHARDS,
 		.seed = rt_rand_u64(&sim->turns),
 		.random = true,
 		.server_id = s->id,
-		.timeout_min_ms = sim->plan.timeout_ms,
+		.timeout_min_ms = min_ms,
+		.timeout_max_ms = max_ms,
+		.read_only_mode = sim->plan.has_bad_handshakes,
 		.writes_in_flight = sim->plan.writes_in_flight,
 		.writes_in_flight_all = sim->plan.writes_in_flight_all,
 		.history_bytes = sim->plan.history_bytes,

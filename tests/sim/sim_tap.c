@@ -77,14 +77,14 @@ static void check_refusal(const struct exchange *x, bool fresh)
 	expect_code(x, ZK_SYSTEM_ERROR);
 	if (!may_grow(x->asked.op, x->request))
 		wrong(x, "it needs no disk space");
-	if (fresh && k->healed_us != 0 && x->client->tap.opened_us >= k->healed_us)
+	if (fresh && k->healed_us != 0 && x->client->conn->tap.opened_us >= k->healed_us)
 		wrong(x, "all disks have room");
 	k->refused++;
 }
 
 static void check_write(struct exchange *x)
 {
-	const struct sim_tap *tap = &x->client->tap;
+	const struct sim_tap *tap = &x->client->conn->tap;
 	struct wire_write_number n = { 0 };
 	if (tap->extended && rt_left(&x->request) > 0 &&
 		wire_write_number_decode(&x->request, &n) != 0)
@@ -152,12 +152,12 @@ static void check_read(struct exchange *x)
 	bool denied = x->asked.op != WIRE_OP_EXISTS && queries_deny(q.path, WIRE_PERM_READ);
 	expect_code(x, node == NULL ? ZK_NO_NODE : denied ? ZK_NO_AUTH : ZK_OK);
 	if (x->told.err == ZK_NO_AUTH)
-		audit_check_event(x->client->sim, x->client->tap.session_id, AUDIT_DENIED,
+		audit_check_event(x->client->sim, x->client->conn->tap.session_id, AUDIT_DENIED,
 			x->asked.op, q.path);
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
 	if (x->told.err == ZK_OK) {
-		struct wire_stat stat = x->client->tap.extended ? mtree_marked_stat(node)
+		struct wire_stat stat = x->client->conn->tap.extended ? mtree_marked_stat(node)
 								: node->stat;
 		if (x->asked.op == WIRE_OP_GET_DATA) {
 			MAKE(&due, wire_get_data_response, { node->data, stat });
@@ -196,7 +196,7 @@ static void check_page(struct exchange *x)
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
 	pages_expect(
-		&x->model->tree, x->told.zxid, &q, a.remaining < 0, x->client->tap.extended, &due);
+		&x->model->tree, x->told.zxid, &q, a.remaining < 0, x->client->conn->tap.extended, &due);
 	expect_body(x, x->reply, make_slice(&due));
 	rt_buf_done(&due);
 }
@@ -277,9 +277,10 @@ static bool next_frame(const struct rt_buf *b, size_t *inout_at, struct rt_reade
 	return true;
 }
 
-static void handshake_answered(struct sim_client *c, struct rt_reader *r)
+static void handshake_answered(struct sim_conn *conn, struct rt_reader *r)
 {
-	struct sim_tap *tap = &c->tap;
+	struct sim_client *c = conn->client;
+	struct sim_tap *tap = &conn->tap;
 	struct wire_connect_response a;
 	struct rt_reader request;
 	size_t at = 0;
@@ -287,6 +288,7 @@ static void handshake_answered(struct sim_client *c, struct rt_reader *r)
 		sim_fail(c->sim, "client %u: its handshake gets a malformed reply", c->id);
 	rt_buf_drop(&tap->sent, at);
 	tap->open = true;
+	tap->is_read_only = a.read_only;
 	tap->extended = a.protocol_version == WIRE_PANDO_PROTOCOL;
 	tap->session_id = a.session_id;
 	tap->opened_zxid = c->sim->check.model.zxid;
@@ -295,7 +297,7 @@ static void handshake_answered(struct sim_client *c, struct rt_reader *r)
 /* Negative xids mark events, pings and the like, which are outside the order of requests. */
 static void reply_received(struct sim_client *c, struct rt_reader *r)
 {
-	struct sim_tap *tap = &c->tap;
+	struct sim_tap *tap = &c->conn->tap;
 	struct exchange x = { .client = c, .model = &c->sim->check.model };
 	if (wire_reply_header_decode(r, &x.told) != 0)
 		sim_fail(c->sim, "client %u: a reply has no header", c->id);
@@ -320,25 +322,29 @@ static void reply_received(struct sim_client *c, struct rt_reader *r)
 	rt_buf_drop(&tap->sent, at);
 }
 
-void tap_received(struct sim_client *c, struct rt_slice bytes)
+void tap_received(struct sim_conn *conn, struct rt_slice bytes)
 {
-	struct sim_tap *tap = &c->tap;
+	struct sim_tap *tap = &conn->tap;
 	struct rt_reader frame;
 	size_t at = 0;
 	rt_buf_slice(&tap->received, bytes);
 	while (next_frame(&tap->received, &at, &frame)) {
+		if (tap->is_read_only)
+			continue;
+		if (tap->open && conn != conn->client->conn)
+			sim_fail(conn->server->sim, "client %u uses two connections", conn->client->id);
 		if (tap->open)
-			reply_received(c, &frame);
+			reply_received(conn->client, &frame);
 		else if (rt_left(&frame) != WIRE_CONNECT_NOTICE_BYTES)
-			handshake_answered(c, &frame);
+			handshake_answered(conn, &frame);
 	}
 	rt_buf_drop(&tap->received, at);
 }
 
-void tap_send(struct sim_client *c, struct rt_slice bytes)
+void tap_send(struct sim_conn *conn, struct rt_slice bytes)
 {
-	rt_buf_slice(&c->tap.sent, bytes);
-	net_client_send(c->conn, bytes);
+	rt_buf_slice(&conn->tap.sent, bytes);
+	net_client_send(conn, bytes);
 }
 
 void tap_done(struct sim_tap *tap)
@@ -347,11 +353,13 @@ void tap_done(struct sim_tap *tap)
 	rt_buf_done(&tap->received);
 }
 
-void tap_connect(struct sim_client *c, uint32_t server)
+struct sim_conn *tap_connect(struct sim_client *c, uint32_t server)
 {
-	tap_done(&c->tap);
-	c->tap = (struct sim_tap){ .opened_us = c->sim->now_us };
-	rt_buf_init(&c->tap.sent, TAP_BYTES);
-	rt_buf_init(&c->tap.received, TAP_BYTES);
-	c->conn = net_connect(c, server);
+	struct sim_conn *conn = net_connect(c, server);
+	if (conn == NULL)
+		return NULL;
+	conn->tap.opened_us = c->sim->now_us;
+	rt_buf_init(&conn->tap.sent, TAP_BYTES);
+	rt_buf_init(&conn->tap.received, TAP_BYTES);
+	return conn;
 }

@@ -6,12 +6,14 @@
 #include "schema/runtime/rt_buf.h"
 
 struct sim_client;
+struct sim_conn;
 
 struct sim_tap {
 	struct rt_buf sent;     /* frames that await their replies; the last may be incomplete */
 	struct rt_buf received; /* an incomplete frame */
 	bool open;              /* the handshake has been answered */
 	bool extended;          /* the connection speaks pando's extension */
+	bool is_read_only;      /* and so its session is not in the model */
 	int64_t session_id;
 	int64_t opened_us;   /* when the client connected */
 	int64_t opened_zxid; /* the model's when the handshake was answered */
@@ -19,10 +21,10 @@ struct sim_tap {
 };
 
 void tap_done(struct sim_tap *tap);
-/* Sets c->conn to a new connection to that server, or to NULL if the server refuses it. */
-void tap_connect(struct sim_client *c, uint32_t server);
-void tap_send(struct sim_client *c, struct rt_slice bytes);
+/* A new connection to that server, or NULL if the server refuses it. */
+struct sim_conn *tap_connect(struct sim_client *c, uint32_t server);
+void tap_send(struct sim_conn *conn, struct rt_slice bytes);
 /* To be called before the client sees the bytes. Fails the run at a wrong reply. */
-void tap_received(struct sim_client *c, struct rt_slice bytes);
+void tap_received(struct sim_conn *conn, struct rt_slice bytes);
 
 #endif

@@ -11,7 +11,7 @@ bool terminate_is_admin(const struct sim_client *c) { return c->id == 0 && c->si
 /* The hardest case: a server that will not hear of the termination goes on answering its client. */
 static bool is_out_of_reach(const struct sim_client *c)
 {
-	return c->holder != NULL && c->conn != NULL && c->tap.open && c->conn->server->up &&
+	return c->holder != NULL && c->conn != NULL && c->conn->tap.open && c->conn->server->up &&
 	       !server_in_contact(c->conn->server);
 }
 
@@ -62,7 +62,7 @@ void terminate_check_end(struct sim *sim, const struct check_session *x)
 
 void terminate_check_reply(struct sim_client *c, int64_t zxid)
 {
-	const struct model_session *s = model_session(&c->sim->check.model, c->tap.session_id);
+	const struct model_session *s = model_session(&c->sim->check.model, c->conn->tap.session_id);
 	if (s != NULL && s->terminated != 0 && zxid >= s->terminated)
 		sim_fail(c->sim,
 			"client %u is answered at %lld, although the super user ended its session at %lld",

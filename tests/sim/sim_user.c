@@ -19,7 +19,6 @@
 
 struct user {
 	struct cl *cl;
-	uint32_t link_id;
 	/* Some have a one-shot watch on ONE_NODE instead of a recursive one on everything. With both, the
 	 * events of the second would hide that the server has lost the first. */
 	bool is_one_shot;
@@ -53,54 +52,17 @@ static int64_t now_ms(const struct sim_client *c)
 
 /* ---- bytes ---- */
 
-static void drop_connection(struct sim_client *c)
-{
-	if (c->conn != NULL)
-		net_client_close(c->conn);
-	c->conn = NULL;
-	c->ended = false;
-	rt_buf_clear(&c->in);
-}
-
 /* Follows what the machine wishes for. */
 static void pump(struct sim_client *c)
 {
 	struct user *u = c->user;
-	for (struct cl_link link; (link = cl_link(u->cl)).id != u->link_id;) {
-		drop_connection(c);
-		u->link_id = link.id;
-		if (!link.wanted)
-			continue;
-		tap_connect(c, c->only != 0 ? c->only : link.server + 1);
-		if (c->conn == NULL)
-			cl_lost(u->cl, now_ms(c));
-		else if (!c->conn->dead)
-			cl_opened(u->cl, now_ms(c));
-	}
-	const uint8_t *bytes;
-	size_t len;
-	while (c->conn != NULL && (len = cl_output(u->cl, &bytes, now_ms(c))) > 0) {
-		tap_send(c, rt_slice_of(bytes, len));
-		cl_sent(u->cl, len);
-	}
+	slots_follow(c, u->cl, now_ms(c));
+	slots_send(c, u->cl, now_ms(c));
 	int64_t due_ms = cl_due_ms(u->cl);
-	if (due_ms == INT64_MAX || c->ended || c->in.len > 0)
+	if (due_ms == INT64_MAX || slots_have_input(c))
 		return; /* what came while it slept is due already */
 	int64_t in_ms = due_ms - now_ms(c);
 	sim_after(c->sim, &c->due, in_ms > 0 ? in_ms * MS : 1);
-}
-
-static void take_bytes(struct sim_client *c, struct rt_slice bytes)
-{
-	struct user *u = c->user;
-	while (bytes.len > 0 && c->conn != NULL && cl_link(u->cl).id == u->link_id) {
-		size_t room;
-		uint8_t *to = cl_room(u->cl, &room);
-		size_t n = bytes.len < room ? bytes.len : room;
-		memcpy(to, bytes.p, n);
-		cl_received(u->cl, n, now_ms(c));
-		bytes = rt_slice_of(bytes.p + n, bytes.len - n);
-	}
 }
 
 /* What came while it slept, then what time it is; in either order. */
@@ -110,39 +72,18 @@ static void run_due(struct sim *sim, struct sim_event *event)
 		(struct sim_client *)(void *)((char *)event - offsetof(struct sim_client, due));
 	if (sim_draw(&sim->turns, 2))
 		cl_tick(c->user->cl, now_ms(c));
-	struct rt_buf in = c->in;
-	rt_buf_init(&c->in, in.max);
-	take_bytes(c, rt_slice_of(in.p, in.len));
-	rt_buf_done(&in);
-	if (c->ended && c->conn != NULL && cl_link(c->user->cl).id == c->user->link_id) {
-		drop_connection(c);
-		cl_lost(c->user->cl, now_ms(c));
-	}
-	c->ended = false;
+	slots_receive(c, c->user->cl, now_ms(c));
 	cl_tick(c->user->cl, now_ms(c));
 	pump(c);
 }
 
-void user_received(struct sim_client *c, struct rt_slice bytes)
+void user_wake(struct sim_client *c)
 {
-	if (c->asleep_us > c->sim->now_us || c->in.len > 0) {
-		rt_buf_slice(&c->in, bytes);
+	if (c->asleep_us > c->sim->now_us) {
 		sim_at(c->sim, &c->due, c->asleep_us);
 		return;
 	}
-	take_bytes(c, bytes);
-	pump(c);
-}
-
-void user_lost(struct sim_client *c)
-{
-	if (c->asleep_us > c->sim->now_us || c->in.len > 0) {
-		c->ended = true;
-		sim_at(c->sim, &c->due, c->asleep_us);
-		return;
-	}
-	drop_connection(c);
-	cl_lost(c->user->cl, now_ms(c));
+	slots_receive(c, c->user->cl, now_ms(c));
 	pump(c);
 }
 
@@ -475,7 +416,7 @@ void user_end(struct sim_client *c)
 	struct user *u = c->user;
 	if (u == NULL)
 		return;
-	drop_connection(c);
+	slots_close(c);
 	sim_cancel(c->sim, &c->due);
 	u->watches = false;
 	c->user = NULL;

@@ -32,21 +32,21 @@ int64_t sim_draw(struct rt_rand *r, int64_t below)
 /* Every client has a turn in every step. */
 void sim_after(struct sim *sim, struct sim_event *event, int64_t delay_us) {}
 
-void tap_connect(struct sim_client *c, uint32_t server)
+struct sim_conn *tap_connect(struct sim_client *c, uint32_t server)
 {
 	struct world_client *client = &world.clients[c->id];
 	leaks_may_refuse = false; /* the network and the server cannot do without memory */
-	if (client->refused)
-		return;
+	if (client->refused || client->conn.there != NULL) /* this network has one for each client */
+		return NULL;
 	client->conn = (struct sim_conn){ .client = c, .there = inproc_connect(world.server, 0) };
 	client->greeted = false;
-	c->conn = &client->conn;
+	return &client->conn;
 }
 
-void tap_send(struct sim_client *c, struct rt_slice bytes)
+void tap_send(struct sim_conn *conn, struct rt_slice bytes)
 {
 	leaks_may_refuse = false;
-	rt_buf_slice(&world.clients[c->id].out, bytes);
+	rt_buf_slice(&world.clients[conn->client->id].out, bytes);
 }
 
 /* What has been sent still arrives. */
@@ -110,10 +110,11 @@ static bool step(unsigned id)
 		return false;
 	bool received = link != NULL && link->received.len > 0;
 	if (received) {
-		rt_buf_put(&c->in, link->received.p, link->received.len);
+		slots_arrived(&client->conn, rt_slice_of(link->received.p, link->received.len));
 		rt_buf_clear(&link->received);
 	}
-	c->ended = link != NULL && link->conn == NULL;
+	if (link != NULL && link->conn == NULL)
+		slots_ended(&client->conn);
 	loop_enter(c);
 	leaks_may_refuse = id == SUBJECT;
 	(void)pando_process(client->handle);
@@ -173,7 +174,6 @@ void world_begin(bool plain, const char *name, ...)
 	for (unsigned id = 0; id < WORLD_CLIENTS; id++) {
 		struct sim_client *c = &world.sim->clients[id];
 		*c = (struct sim_client){ .sim = world.sim, .id = id, .name = id, .clock_ms = 1 };
-		rt_buf_init(&c->in, 1u << 20);
 		rt_buf_init(&world.clients[id].out, 1u << 20);
 		world.clients[id].stall_at = UINT_MAX;
 	}
@@ -184,7 +184,6 @@ void world_end(void)
 	for (unsigned id = 0; id < WORLD_CLIENTS; id++) {
 		pando_close(world.clients[id].handle);
 		pando_unref(world.clients[id].handle);
-		rt_buf_done(&world.sim->clients[id].in);
 		rt_buf_done(&world.clients[id].out);
 	}
 	pando_reply_free(admin_reply);

@@ -108,8 +108,8 @@ int pando_new(const char *servers, struct pando **ret_client);
 int pando_set_session_timeout(struct pando *c, int timeout_ms);
 
 /* How long to spend on trying all addresses once; by default, that follows from the session timeout. With 3000 ms and
- * three addresses, the client leaves a silent one after a second. It keeps trying after that time, and waits longer in
- * each round. The minimum is 1. */
+ * up to four addresses, the client tries the next when one has been silent for 750 ms. It keeps trying after that time,
+ * and still accepts a slow server's answer. The minimum is 1. */
 int pando_set_connect_timeout(struct pando *c, int timeout_ms);
 
 /* How long the session survives after its connection is closed from the client's side, as when the process dies. The

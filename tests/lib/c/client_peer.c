@@ -94,7 +94,7 @@ void peer_run(struct peer *p)
 {
 	for (int turn = 0; turn < 8 && !cl_over(p->cl); turn++) {
 		cl_tick(p->cl, p->now_ms);
-		struct cl_link link = cl_link(p->cl);
+		struct cl_link link = peer_link(p);
 		if (link.id == p->link_id)
 			break;
 		p->link_id = link.id;
@@ -103,13 +103,13 @@ void peer_run(struct peer *p)
 			continue;
 		rt_buf_clear(&p->got);
 		p->got_at = 0;
-		cl_opened(p->cl, p->now_ms);
+		cl_opened(p->cl, cl_slot(p->cl), p->now_ms);
 	}
 	const uint8_t *bytes;
 	size_t len;
-	while (p->open && (len = cl_output(p->cl, &bytes, p->now_ms)) > 0) {
+	while (p->open && (len = cl_output(p->cl, cl_slot(p->cl), &bytes, p->now_ms)) > 0) {
 		rt_buf_put(&p->got, bytes, len);
-		cl_sent(p->cl, len);
+		cl_sent(p->cl, cl_slot(p->cl), len);
 	}
 }
 
@@ -209,16 +209,16 @@ struct peer_request peer_expect(struct peer *p, int32_t op)
 void peer_bytes(struct peer *p, const void *bytes, size_t len)
 {
 	const uint8_t *from = bytes;
-	uint32_t link = cl_link(p->cl).id;
-	while (len > 0 && !cl_over(p->cl) && cl_link(p->cl).id == link) {
+	uint32_t link = peer_link(p).id;
+	while (len > 0 && !cl_over(p->cl) && peer_link(p).id == link) {
 		size_t room;
-		uint8_t *to = cl_room(p->cl, &room);
+		uint8_t *to = cl_room(p->cl, cl_slot(p->cl), &room);
 		ASSERT(room > 0);
 		size_t n = len < room ? len : room;
 		if (p->piece != 0 && n > p->piece)
 			n = p->piece;
 		memcpy(to, from, n);
-		cl_received(p->cl, n, p->now_ms);
+		cl_received(p->cl, cl_slot(p->cl), n, p->now_ms);
 		from += n;
 		len -= n;
 	}
@@ -261,7 +261,7 @@ void peer_drop(struct peer *p)
 {
 	ASSERT(p->open);
 	p->open = false;
-	cl_lost(p->cl, p->now_ms);
+	cl_lost(p->cl, cl_slot(p->cl), p->now_ms);
 	peer_run(p);
 }
 

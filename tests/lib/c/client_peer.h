@@ -41,6 +41,9 @@ struct peer_request {
 struct peer *peer_new(void (*change)(struct cl_config *config));
 void peer_free(struct peer *p);
 
+/* The session's connection, or the newest attempt. The peer serves only that one, and leaves others unanswered. */
+static inline struct cl_link peer_link(const struct peer *p) { return cl_link(p->cl, cl_slot(p->cl)); }
+
 /* Takes all that the machine has to send, and gives it the connection that it wants. */
 void peer_run(struct peer *p);
 void peer_advance(struct peer *p, int64_t ms);

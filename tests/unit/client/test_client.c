@@ -392,7 +392,7 @@ TEST(test_no_renewal)
 	ck_told("CONNECTED SUSPENDED EXPIRED ");
 	ck_assert_int_eq(g.result, PANDO_SESSION_EXPIRED);
 	peer_advance(p, 60000);
-	ck_assert(!cl_link(p->cl).wanted);
+	ck_assert(!peer_link(p).wanted);
 	struct cl_request *r;
 	ck_assert_int_eq(cl_make_end(cl_config(p->cl), &r), 0);
 	ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), PANDO_SESSION_EXPIRED);
@@ -531,7 +531,7 @@ TEST(test_servers_in_turn_and_then_pauses)
 	unsigned servers = 0;
 	int64_t pauses[ATTEMPTS];
 	for (int i = 0; i < ATTEMPTS; i++) {
-		servers |= i < 3 ? 1U << cl_link(p->cl).server : 0;
+		servers |= i < 3 ? 1U << peer_link(p).server : 0;
 		int64_t since = p->now_ms;
 		peer_drop(p);
 		while (!p->open)
@@ -610,17 +610,17 @@ TEST(test_read_only_server)
 	peer_accept(p, 7, -1);
 	ck_assert_uint_eq(cl_features(p->cl), PANDO_READ_ONLY_SERVER);
 	once(p, watch(p), "/a");
-	ck_assert(!cl_link(p->cl).probe);
+	ck_assert(!cl_probe(p->cl).wanted);
 	for (int answer = 0; answer < 2; answer++) {
-		while (!cl_link(p->cl).probe) {
+		while (!cl_probe(p->cl).wanted) {
 			peer_advance(p, 1000);
 			peer_reply(p, WIRE_XID_PING, 0, nothing);
 		}
 		cl_probed(p->cl, answer != 0, p->now_ms);
 	}
-	uint32_t better = cl_link(p->cl).probe_server;
+	uint32_t better = cl_probe(p->cl).server;
 	peer_run(p);
-	ck_assert_int_eq(cl_link(p->cl).server, better);
+	ck_assert_int_eq(peer_link(p).server, better);
 	ck_assert_int_eq(
 		peer_handshake(p).session_id, 0); /* only the other kind knows that session */
 	p->read_only = false;
@@ -834,7 +834,7 @@ TEST(test_request_that_breaks_connections)
 	for (; g.calls == 0; drops++) {
 		ck_assert_int_lt(drops, 100);
 		while (!p->open)
-			peer_advance(p, 1000);
+			peer_advance(p, 10);
 		peer_accept(p, 7, -1);
 		peer_run(p);
 		peer_drop(p);
@@ -898,7 +898,7 @@ TEST(test_rubbish, .to = 10)
 				continue;
 			int32_t xid = rt_rand_below(&rnd, 30) == 0 ? WIRE_XID_NOTIFICATION : q.xid;
 			peer_reply(p, xid, 0, rt_slice_of(body, rt_rand_below(&rnd, sizeof body)));
-			p->open = p->open && cl_link(p->cl).id == p->link_id;
+			p->open = p->open && peer_link(p).id == p->link_id;
 		}
 		if (p->open)
 			peer_drop(p);
@@ -1020,11 +1020,11 @@ TEST(test_timers_in_order)
 		int64_t after = (int64_t)rt_rand_below(&rnd, 1000) - 200;
 		timers[i].at = after < 0 ? 0 : p->now_ms + after;
 		cl_timer_set(p->cl, timers[i].t, after, p->now_ms);
-		soonest = cl_link(p->cl).wanted ? INT64_MAX : soonest;
+		soonest = peer_link(p).wanted ? INT64_MAX : soonest;
 		for (int k = 0; k < TIMERS; k++)
 			if (timers[k].at != 0 && timers[k].at < soonest)
 				soonest = timers[k].at;
-		if (soonest < p->now_ms + 3000) /* before the handshake is given up */
+		if (soonest < p->now_ms + 2250) /* before the handshake is late */
 			ck_assert_int_eq(cl_due_ms(p->cl), soonest);
 	}
 	peer_free(p);
@@ -1084,7 +1084,7 @@ static void scenario(void)
 			peer_reply(p, q.xid, refused ? ZK_SYSTEM_ERROR : 0, answer);
 		}
 		peer_event(p, p->zxid, WIRE_EVENT_DATA_CHANGED, "/w/x");
-		if (p->open && cl_link(p->cl).id == p->link_id)
+		if (p->open && peer_link(p).id == p->link_id)
 			peer_drop(p);
 	}
 	cl_close(p->cl, true);

@@ -103,12 +103,12 @@ TEST(test_a_read_only_server_does_not_renew_the_session_of_an_ensemble)
 TEST(test_one_address_is_drawn_many_times_before_a_job_has_to_stop)
 {
 	peer_accept(p, 7, 0);
-	cl_set_servers(p->cl, 1, 0, p->now_ms);
+	cl_set_servers(p->cl, 1, (uint32_t[CL_LINKS]){ 0 });
 	while (cl_state(p->cl) == PANDO_STATE_CONNECTED)
 		peer_advance(p, 10);
 	unsigned attempts = 0;
 	for (uint32_t last = 0; left_ms() > TIMEOUT / 6; peer_advance(p, 1)) {
-		struct cl_link link = cl_link(p->cl);
+		struct cl_link link = peer_link(p);
 		attempts += link.wanted && link.id != last;
 		last = link.id;
 	}
@@ -135,9 +135,9 @@ TEST(test_every_new_address_gets_its_turn_within_the_lease)
 	enum { COUNT = 6, CURRENT = 2 };
 	unsigned tried = 1U << CURRENT;
 	peer_accept(p, 7, 0);
-	cl_set_servers(p->cl, COUNT, CURRENT, p->now_ms);
+	cl_set_servers(p->cl, COUNT, (uint32_t[CL_LINKS]){ CURRENT });
 	peer_drop(p);
-	for (; left_ms() > 0 && cl_link(p->cl).server != CURRENT; peer_advance(p, 10))
-		tried |= 1U << cl_link(p->cl).server;
+	for (; left_ms() > 0 && peer_link(p).server != CURRENT; peer_advance(p, 10))
+		tried |= 1U << peer_link(p).server;
 	ck_assert_uint_eq(tried, (1U << COUNT) - 1);
 }

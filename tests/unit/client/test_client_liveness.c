@@ -1,116 +1,380 @@
-/* The rule of liveness in docs/use/guarantees.md, for the client's state machine among simulated addresses: a holder
- * renews its lease if a member is ready for long enough before it must stop. */
+/* The rule of liveness in docs/use/guarantees.md, for the client's state machine among modelled servers: a holder keeps
+ * its lock if a member is ready for long enough before it must stop. tests/client/test_reconnect.py compares the kinds
+ * of server with real ones. With PANDO_VERDICTS set, each seed's outcome is printed, to compare two versions. */
 #include "tests/unit/unit.h"
+
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "schema/runtime/rt_rand.h"
 #include "tests/lib/c/client_peer.h"
 
-enum { SEEDS = 3000, ADDRESSES_MAX = 6, SESSION = 7, STEP_MS = 5 };
-/* What the rule allows for an address. */
-enum { REFUSING_MS = 200, SILENT_MS = 800 };
+enum { SEEDS = 20000, MEMBERS_MAX = 7, CONNS_MAX = 2048, SESSION = 7, HOLD_MS = 1000 };
+enum { START_MS = 1000000, NEVER = 100 * START_MS };
 
-enum address { MEMBER, REFUSES, UNRESOLVABLE, NOT_SERVING, DEAD, KINDS };
+enum kind {
+	READY,
+	REFUSES,
+	UNRESOLVABLE,
+	DEAD,        /* drops packets, which the kernel sends again after 1, 3, 7... seconds */
+	FROZEN,      /* its kernel accepts connections */
+	NO_QUORUM,   /* holds a handshake for HOLD_MS, and then declines it */
+	NOT_SERVING, /* declines at once */
+	KINDS
+};
+
+struct member {
+	enum kind kind;
+	int64_t trip_ms;
+	int64_t outage_ms; /* from the fault until it is ready; 0 for never */
+};
+
+/* All is well and near until the fault. The client is then at member 0. */
+struct situation {
+	uint64_t seed;
+	int32_t timeout_ms, grace_ms;
+	uint32_t count;
+	struct member members[MEMBERS_MAX];
+	int64_t commit_ms;
+	bool is_balanced, has_tls;
+};
+
+enum event { CONNECTED, OPENED, RECEIPT, APPLIED, ACCEPTED, DECLINED, PONG, CLOSED, EVENTS };
+
+struct conn {
+	uint32_t slot, id;
+	const struct member *member;
+	int64_t due_ms[EVENTS]; /* 0 for none */
+	bool has_handshake;
+};
+
+struct verdict {
+	bool is_kept;
+	bool had_time; /* by the rule */
+	unsigned dials, thefts;
+};
 
 static struct world {
-	uint64_t seed;
-	int32_t timeout_ms;
-	uint32_t count;
-	enum address addresses[ADDRESSES_MAX];
-	enum address until_ready; /* how the member behaves */
-	int64_t ready_ms, round_trip_ms;
-	unsigned attempts;
-} world;
+	struct situation s;
+	struct rt_rand balancer;
+	struct cl *cl;
+	int64_t now_ms, fault_ms;
+	uint32_t first_server, conn_count;
+	struct conn *slots[CL_LINKS], *owner;
+	struct verdict verdict;
+} w;
+static struct conn conns[CONNS_MAX];
 
-static void configure(struct cl_config *config)
+static int64_t most(int64_t a, int64_t b) { return a > b ? a : b; }
+
+/* --- the servers */
+
+static int64_t ready_ms(const struct member *m)
 {
-	config->seed = world.seed;
-	config->servers = world.count;
-	config->session_timeout_ms = world.timeout_ms;
+	return m->kind == READY ? 0 : m->outage_ms != 0 ? w.fault_ms + m->outage_ms : NEVER;
 }
 
-static struct peer *disconnected_client(void)
+static enum kind kind_at(const struct member *m, int64_t at_ms)
 {
-	struct peer *p = peer_new(configure);
-	peer_accept(p, SESSION, 0);
-	cl_lost(p->cl, p->now_ms);
-	return p;
+	return at_ms < ready_ms(m) ? m->kind : READY;
 }
 
-/* Whether the client reaches the ready member by that time. */
-static bool reconnects(struct peer *p, int64_t until_ms)
+static struct conn *dial(uint32_t slot, struct cl_link link)
 {
-	enum address kind = DEAD;
-	int64_t answer_ms = 0;
-	for (uint32_t last = 0; p->now_ms <= until_ms; p->now_ms += STEP_MS) {
-		cl_tick(p->cl, p->now_ms);
-		struct cl_link link = cl_link(p->cl);
-		if (link.wanted && link.id != last) {
-			last = link.id;
-			world.attempts++;
-			kind = world.addresses[link.server];
-			kind = kind == MEMBER && p->now_ms < world.ready_ms ? world.until_ready
-									    : kind;
-			answer_ms = p->now_ms + (kind == UNRESOLVABLE ? 0 : world.round_trip_ms);
-		}
-		if (!link.wanted || kind == DEAD || p->now_ms < answer_ms)
-			continue;
-		if (kind == MEMBER) {
-			peer_accept(p, SESSION, 0);
-			return cl_state(p->cl) == PANDO_STATE_RECONNECTED;
-		}
-		if (kind == NOT_SERVING)
-			cl_opened(p->cl, p->now_ms);
-		cl_lost(p->cl, p->now_ms);
+	static const struct member healthy = { READY, 2, 0 };
+	ASSERT(w.conn_count < CONNS_MAX);
+	w.first_server = w.conn_count == 0 ? link.server : w.first_server;
+	uint64_t number = w.s.is_balanced ? rt_rand_below(&w.balancer, w.s.count)
+					  : (link.server + w.s.count - w.first_server) % w.s.count;
+	const struct member *m = w.conn_count == 0 ? &healthy : &w.s.members[number];
+	struct conn *c = &conns[w.conn_count++];
+	*c = (struct conn){ .slot = slot, .id = link.id, .member = m };
+	int64_t at_ms = w.now_ms;
+	for (int64_t pause_ms = 1000; kind_at(m, at_ms) == DEAD; pause_ms *= 2)
+		at_ms += pause_ms;
+	enum kind kind = kind_at(m, at_ms);
+	at_ms += kind == UNRESOLVABLE ? 0 : m->trip_ms;
+	if (kind == REFUSES || kind == UNRESOLVABLE) {
+		c->due_ms[CLOSED] = at_ms;
+	} else if (w.s.has_tls) {
+		c->due_ms[CONNECTED] = at_ms;
+		c->due_ms[OPENED] = most(at_ms, kind == FROZEN ? ready_ms(m) : 0) + m->trip_ms;
+	} else {
+		c->due_ms[OPENED] = at_ms;
 	}
+	return c;
+}
+
+static void take_handshake(struct conn *c, bool wants_receipt)
+{
+	const struct member *m = c->member;
+	int64_t way_ms = m->trip_ms / 2, at_ms = most(w.now_ms, c->due_ms[OPENED]) + way_ms;
+	enum kind kind = kind_at(m, at_ms);
+	c->has_handshake = true;
+	if (kind == NOT_SERVING || kind_at(m, at_ms + HOLD_MS) == NO_QUORUM) {
+		c->due_ms[DECLINED] = at_ms + (kind == NO_QUORUM ? HOLD_MS : 0) + way_ms;
+		return;
+	}
+	at_ms = most(at_ms, ready_ms(m));
+	c->due_ms[RECEIPT] = wants_receipt ? at_ms + way_ms : 0;
+	c->due_ms[APPLIED] = at_ms + (c == conns ? 2 : w.s.commit_ms);
+	c->due_ms[ACCEPTED] = c->due_ms[APPLIED] + way_ms;
+}
+
+static bool is_open(const struct conn *c) { return cl_link(w.cl, c->slot).id == c->id; }
+
+static void send_bytes(const struct conn *c, struct rt_slice bytes)
+{
+	size_t room;
+	for (uint32_t i = 0; i < bytes.len && is_open(c); i++) {
+		*cl_room(w.cl, c->slot, &room) = bytes.p[i];
+		cl_received(w.cl, c->slot, 1, w.now_ms);
+	}
+}
+
+static void send_frame(const struct conn *c, struct rt_slice head, struct rt_slice tail)
+{
+	uint8_t length[4];
+	rt_store32(length, head.len + tail.len);
+	send_bytes(c, rt_slice_of(length, sizeof length));
+	send_bytes(c, head);
+	send_bytes(c, tail);
+}
+
+/* Closing a connection does not recall its handshake. */
+static void move_session(struct conn *c)
+{
+	if (w.owner != NULL && w.owner != conns && is_open(w.owner)) {
+		w.owner->due_ms[CLOSED] = w.now_ms + w.owner->member->trip_ms / 2;
+		w.verdict.thefts += cl_state(w.cl) == PANDO_STATE_RECONNECTED;
+	}
+	w.owner = c;
+}
+
+static void happen(struct conn *c, enum event event)
+{
+	const struct rt_slice nothing = { 0 };
+	if (event == APPLIED)
+		move_session(c);
+	else if (!is_open(c))
+		return;
+	else if (event == CONNECTED)
+		cl_securing(w.cl, c->slot, w.now_ms);
+	else if (event == OPENED)
+		cl_opened(w.cl, c->slot, w.now_ms);
+	else if (event == CLOSED)
+		cl_lost(w.cl, c->slot, w.now_ms);
+	else if (event == PONG)
+		send_frame(c, PEER_RECORD(reply_header, .xid = WIRE_XID_PING), nothing);
+	else if (event == ACCEPTED)
+		send_frame(c,
+			PEER_RECORD(connect_response, .protocol_version = WIRE_PANDO_PROTOCOL,
+				.timeout_ms = w.s.timeout_ms, .session_id = SESSION,
+				.passwd = rt_slice_str("a password of 16"), .has_read_only = true),
+			PEER_RECORD(connect_extension, .has_features = true,
+				.features = WIRE_FEATURE_GRACE | WIRE_FEATURE_NOTICES));
+	else
+		send_frame(c,
+			PEER_RECORD(connect_notice,
+				event == RECEIPT ? WIRE_NOTICE_PROPOSED : WIRE_NOTICE_NO_LEADER),
+			nothing);
+}
+
+/* --- the holder */
+
+static void follow_client(void)
+{
+	const uint8_t *bytes;
+	cl_tick(w.cl, w.now_ms);
+	for (uint32_t slot = 0; slot < CL_LINKS; slot++) {
+		struct cl_link link = cl_link(w.cl, slot);
+		if (!link.wanted)
+			continue;
+		if (w.slots[slot] == NULL || w.slots[slot]->id != link.id)
+			w.slots[slot] = dial(slot, link);
+		struct conn *c = w.slots[slot];
+		size_t len = cl_output(w.cl, slot, &bytes, w.now_ms);
+		if (len > 0 && !c->has_handshake)
+			take_handshake(c, bytes[len - 1] != 0);
+		else if (len > 0 && (c != conns || w.now_ms < w.fault_ms))
+			c->due_ms[PONG] = w.now_ms + c->member->trip_ms;
+		cl_sent(w.cl, slot, len);
+	}
+}
+
+/* Goes on to the next event. False if that is after the limit. */
+static bool step(int64_t limit_ms)
+{
+	int64_t next_ms = most(cl_due_ms(w.cl), w.now_ms + 1);
+	struct conn *next = NULL;
+	enum event event = EVENTS;
+	for (struct conn *c = conns; c < conns + w.conn_count; c++)
+		for (enum event e = 0; e < EVENTS; e++)
+			if (c->due_ms[e] != 0 && c->due_ms[e] < next_ms) {
+				next_ms = c->due_ms[e];
+				next = c;
+				event = e;
+			}
+	if (next_ms > limit_ms)
+		return false;
+	w.now_ms = next_ms;
+	if (next != NULL) {
+		next->due_ms[event] = 0;
+		happen(next, event);
+	}
+	follow_client();
+	return true;
+}
+
+static bool rule_applies(int64_t stop_ms)
+{
+	int64_t round_ms = 0, late_ms = most(200, (cl_session_until_ms(w.cl) - w.now_ms) / 16);
+	const struct member *end = w.s.members + w.s.count;
+	for (const struct member *m = w.s.members; m < end; m++)
+		round_ms +=
+			200 +
+			(m->kind >= FROZEN || m->kind == READY || m->outage_ms != 0 ? late_ms : 0);
+	for (const struct member *m = w.s.members; m < end; m++)
+		if (most(ready_ms(m), w.now_ms) + round_ms + (2 + w.s.has_tls) * m->trip_ms +
+				w.s.commit_ms <
+			stop_ms)
+			return true;
 	return false;
+}
+
+/* Runs until the client has noticed the fault. */
+static void begin(const struct situation *s)
+{
+	w = (struct world){ .s = *s, .now_ms = START_MS };
+	rt_rand_seed(&w.balancer, ~s->seed);
+	w.fault_ms =
+		START_MS + 50 + (int64_t)rt_rand_below(&w.balancer, (uint64_t)s->timeout_ms / 3);
+	w.cl = cl_new(&(struct cl_config){ .servers = s->is_balanced ? 1 : s->count,
+		.seed = s->seed,
+		.session_timeout_ms = s->timeout_ms,
+		.grace_ms = s->grace_ms,
+		.request_bytes = 1024,
+		.reply_bytes = 1024,
+		.chroot = "" });
+	cl_start(w.cl, w.now_ms);
+	follow_client();
+	if (s->members[0].kind != DEAD && s->members[0].kind != FROZEN)
+		conns[0].due_ms[CLOSED] = w.fault_ms;
+	while (cl_state(w.cl) != PANDO_STATE_SUSPENDED)
+		(void)step(NEVER);
+}
+
+/* Like pando elect, the holder stops when half of the time that was left at the disconnect has passed. It must also get
+ * a connection that it can use. */
+static struct verdict judge(const struct situation *s)
+{
+	begin(s);
+	int64_t margin_ms = (cl_session_safe_until_ms(w.cl) - w.now_ms) / 2;
+	int64_t end_ms = w.now_ms + 2 * (int64_t)s->timeout_ms;
+	w.verdict.had_time = rule_applies(w.now_ms + margin_ms);
+	bool was_back = false;
+	while (w.now_ms < end_ms && step(cl_session_safe_until_ms(w.cl) - margin_ms)) {
+		if (cl_state(w.cl) == PANDO_STATE_RECONNECTED) {
+			was_back = true;
+			margin_ms = 0;
+		} else if (margin_ms == 0) {
+			margin_ms = (cl_session_safe_until_ms(w.cl) - w.now_ms) / 2;
+		}
+	}
+	w.verdict.is_kept = w.now_ms >= end_ms && was_back && w.verdict.thefts <= s->count + 1;
+	w.verdict.dials = w.conn_count - 1;
+	cl_free(w.cl);
+	return w.verdict;
+}
+
+#define ONE_OF(r, ...)                                                                             \
+	((const int32_t[]){ __VA_ARGS__ })[rt_rand_below(                                          \
+		r, sizeof(const int32_t[]){ __VA_ARGS__ } / sizeof(int32_t))]
+
+static struct situation draw(uint64_t seed, bool is_balanced)
+{
+	struct rt_rand r;
+	rt_rand_seed(&r, seed);
+	struct situation s = { .seed = seed, .is_balanced = is_balanced };
+	s.timeout_ms = ONE_OF(&r, 4000, 6000, 10000, 30000, 40000);
+	s.grace_ms = ONE_OF(&r, 0, 0, 0, 0, 1000, 3000);
+	s.count = (uint32_t)ONE_OF(&r, 1, 2, 3, 3, 3, 5, 5, MEMBERS_MAX);
+	s.has_tls = rt_rand_below(&r, 3) == 0;
+	s.commit_ms = ONE_OF(&r, 2, 2, 20, 150, 600, 1500);
+	int64_t lease_ms = s.grace_ms ?: s.timeout_ms, far_ms = ONE_OF(&r, 2, 40, 220, 600, 1000);
+	for (struct member *m = s.members; m < s.members + s.count; m++) {
+		m->kind = m != s.members && rt_rand_below(&r, 2)
+				  ? READY
+				  : (enum kind)rt_rand_below(&r, KINDS);
+		/* A connection that is slower than this cannot keep the lease anyway. */
+		m->trip_ms = rt_rand_below(&r, 3) == 0 || far_ms > lease_ms / 4 ? 2 : far_ms;
+		m->outage_ms = rt_rand_below(&r, 2) ? (int64_t)rt_rand_below(&r, (uint64_t)lease_ms)
+						    : 0;
+	}
+	return s;
 }
 
 TEST_CASE("reconnects");
 
-TEST(test_a_holder_keeps_its_lock_if_a_member_is_ready_for_long_enough)
+/* A balancer may draw a bad member any number of times, so there the rule holds only mostly. */
+TEST(test_a_holder_keeps_its_lock_if_a_member_is_ready_for_long_enough, .to = 2)
 {
-	static const int32_t timeouts_ms[] = { 4000, 10000, 30000, 120000 };
-	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-		struct rt_rand r;
-		rt_rand_seed(&r, seed);
-		world = (struct world){ .seed = seed, .timeout_ms = timeouts_ms[seed % 4] };
-		world.count = 1 + (uint32_t)rt_rand_below(&r, ADDRESSES_MAX);
-		int64_t needed_ms = 0;
-		for (uint32_t i = 0; i < world.count; i++) {
-			world.addresses[i] = (enum address)(1 + rt_rand_below(&r, KINDS - 1));
-			needed_ms += (world.addresses[i] == DEAD ? SILENT_MS : REFUSING_MS) +
-				     2 * STEP_MS;
-		}
-		world.until_ready = world.addresses[0];
-		world.addresses[0] = MEMBER;
-
-		struct peer *p = disconnected_client();
-		int64_t stop_ms = cl_session_until_ms(p->cl) -
-				  (int64_t)rt_rand_below(&r, (uint64_t)world.timeout_ms / 3);
-		world.ready_ms = stop_ms - needed_ms;
-		ck_assert_msg(
-			world.ready_ms < p->now_ms || reconnects(p, stop_ms), "seed %d", (int)seed);
-		peer_free(p);
+	unsigned had_time = 0, lost = 0, last_lost = 0;
+	for (unsigned seed = 1; seed <= SEEDS; seed++) {
+		struct situation s = draw(seed, _i != 0);
+		struct verdict v = judge(&s);
+		if (getenv("PANDO_VERDICTS") != NULL)
+			(void)fprintf(stderr,
+				"balanced %d seed %u had_time %d kept %d thefts %u dials %u\n", _i,
+				seed, v.had_time, v.is_kept, v.thefts, v.dials);
+		had_time += v.had_time;
+		lost += v.had_time && !v.is_kept;
+		last_lost = v.had_time && !v.is_kept ? seed : last_lost;
 	}
+	ck_assert_uint_gt(had_time, SEEDS / 5);
+	ck_assert_msg(lost <= (_i ? had_time / 25 : 0), "%u of %u lost, such as seed %u", lost,
+		had_time, last_lost);
 }
 
-TEST(test_a_distant_member_is_reached_within_the_lease)
+static const struct situation known[] = {
+	{ .timeout_ms = 30000,
+		.count = 3,
+		.members = { { REFUSES, 1000, 0 }, { READY, 1000, 0 }, { READY, 1000, 0 } } },
+	{ .timeout_ms = 4000,
+		.count = 3,
+		.members = { { FROZEN, 2, 0 }, { READY, 220, 0 }, { READY, 220, 0 } } },
+	{ .timeout_ms = 4000,
+		.count = 5,
+		.members = { { FROZEN, 2, 0 }, { NO_QUORUM, 2, 0 }, { READY, 2, 0 },
+			{ READY, 2, 0 }, { READY, 2, 0 } } },
+};
+
+TEST(test_slow_links_and_members_without_a_quorum_cost_no_lock, .to = sizeof known / sizeof *known)
 {
-	world = (struct world){ 1, 10000, 3, { DEAD, MEMBER, DEAD }, .round_trip_ms = 700 };
-	struct peer *p = disconnected_client();
-	ck_assert(reconnects(p, p->now_ms + world.timeout_ms / 2));
-	peer_free(p);
+	struct situation s = known[_i];
+	unsigned lost = 0;
+	s.commit_ms = 10;
+	for (s.seed = 1; s.seed <= 100; s.seed++)
+		lost += !judge(&s).is_kept;
+	ck_assert_uint_eq(lost, 0);
+}
+
+static unsigned dials_until(int64_t limit_ms)
+{
+	unsigned before = w.conn_count;
+	while (step(limit_ms))
+		continue;
+	return w.conn_count - before;
 }
 
 TEST(test_a_client_hurries_only_while_that_can_save_its_lease)
 {
-	world = (struct world){ 1, 30000, 3, .addresses = { REFUSES, NOT_SERVING, REFUSES } };
-	struct peer *p = disconnected_client();
-	ck_assert(!reconnects(p, p->now_ms + 10000));
-	ck_assert_uint_lt(world.attempts, 25);
-	ck_assert(!reconnects(p, p->now_ms + 20000));
-	world.attempts = 0;
-	ck_assert(!reconnects(p, p->now_ms + 60000));
-	ck_assert_uint_lt(world.attempts, 25);
-	peer_free(p);
+	begin(&(struct situation){ .timeout_ms = 30000,
+		.count = 3,
+		.members = { { REFUSES, 2, 0 }, { NOT_SERVING, 2, 0 }, { REFUSES, 2, 0 } } });
+	int64_t until_ms = cl_session_until_ms(w.cl);
+	ck_assert_uint_lt(dials_until(until_ms - 20000), 25);
+	ck_assert_uint_gt(dials_until(until_ms), 50);
+	ck_assert_uint_lt(dials_until(until_ms + 60000), 25);
+	cl_free(w.cl);
 }

@@ -101,7 +101,7 @@ TEST(test_a_first_login_that_fails_stops_the_client, .to = 3)
 	ck_assert_int_eq(refusal, refusals[_i][1]);
 	ck_assert_int_eq(got, PANDO_AUTH_FAILED);
 	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CLOSED);
-	ck_assert(!cl_link(p->cl).wanted);
+	ck_assert(!peer_link(p).wanted);
 	peer_free(p);
 }
 

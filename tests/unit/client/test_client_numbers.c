@@ -46,7 +46,6 @@ TEST(test_a_write_that_was_given_up_leaves_no_gap)
 	peer_advance(p, 200);
 	ck_assert_int_eq(g[1].result, PANDO_UNKNOWN);
 	peer_drop(p);
-	peer_advance(p, 1000);
 	peer_accept(p, 7, 1); /* the first was applied, the second was not */
 	ck_assert_int_eq(peer_expect(p, WIRE_OP_SET_DATA).number, 1);
 	r = peer_expect(p, WIRE_OP_SET_DATA);

@@ -90,18 +90,18 @@ static void one_init(struct one *o, int n)
 static void one_turn(struct one *o, bool breaks)
 {
 	cl_tick(o->cl, p->now_ms);
-	struct cl_link link = cl_link(o->cl);
+	struct cl_link link = cl_link(o->cl, cl_slot(o->cl));
 	if (link.id != o->link_id) {
 		if (o->link != NULL)
 			inproc_hang_up(o->link);
 		o->link = link.wanted ? inproc_connect(p, link.server) : NULL;
 		o->link_id = link.id;
 		if (o->link != NULL)
-			cl_opened(o->cl, p->now_ms);
+			cl_opened(o->cl, cl_slot(o->cl), p->now_ms);
 	}
 	const uint8_t *bytes;
 	size_t len;
-	if (o->link != NULL && (len = cl_output(o->cl, &bytes, p->now_ms)) > 0) {
+	if (o->link != NULL && (len = cl_output(o->cl, cl_slot(o->cl), &bytes, p->now_ms)) > 0) {
 		uint8_t first[100];
 		if (plain &&
 			o->link->user ==
@@ -115,30 +115,30 @@ static void one_turn(struct one *o, bool breaks)
 			len = 1 + rt_rand_below(&rnd, len);
 		}
 		inproc_send(o->link, rt_slice_of(bytes, len));
-		cl_sent(o->cl, len);
+		cl_sent(o->cl, cl_slot(o->cl), len);
 	}
-	while (o->link != NULL && cl_link(o->cl).id == o->link_id) {
+	while (o->link != NULL && cl_link(o->cl, cl_slot(o->cl)).id == o->link_id) {
 		struct rt_buf *in = &o->link->received;
 		size_t room, have = in->len - o->link->received_at;
 		if (breaks && chance(300)) {
 			inproc_hang_up(o->link);
 			o->link = NULL;
-			cl_lost(o->cl, p->now_ms);
+			cl_lost(o->cl, cl_slot(o->cl), p->now_ms);
 			return;
 		}
 		if (have == 0)
 			break;
-		uint8_t *to = cl_room(o->cl, &room);
+		uint8_t *to = cl_room(o->cl, cl_slot(o->cl), &room);
 		size_t n = 1 + rt_rand_below(&rnd, have);
 		n = n < room ? n : room;
 		memcpy(to, in->p + o->link->received_at, n);
 		o->link->received_at += n;
-		cl_received(o->cl, n, p->now_ms);
+		cl_received(o->cl, cl_slot(o->cl), n, p->now_ms);
 	}
 	if (o->link != NULL && o->link->conn == NULL &&
 		o->link->received_at == o->link->received.len) {
 		o->link = NULL;
-		cl_lost(o->cl, p->now_ms);
+		cl_lost(o->cl, cl_slot(o->cl), p->now_ms);
 	}
 }
 
@@ -164,7 +164,7 @@ static void sleep_over(struct one *o)
 	}
 	if (o->link != NULL) {
 		o->link = NULL;
-		cl_lost(o->cl, p->now_ms);
+		cl_lost(o->cl, cl_slot(o->cl), p->now_ms);
 	}
 }
 
@@ -189,7 +189,7 @@ static void restart(void)
 		if (ones[i].link == NULL)
 			continue;
 		ones[i].link = NULL;
-		cl_lost(ones[i].cl, p->now_ms);
+		cl_lost(ones[i].cl, cl_slot(ones[i].cl), p->now_ms);
 	}
 	inproc_restart(p);
 }

@@ -43,12 +43,12 @@ static int64_t left_ms(void) { return cl_session_until_ms(p->cl) - p->now_ms; }
 static int64_t wait_for_link(void)
 {
 	int64_t from_ms = p->now_ms;
-	for (uint32_t id = cl_link(p->cl).id; cl_link(p->cl).id == id; cl_tick(p->cl, p->now_ms))
+	for (uint32_t id = peer_link(p).id; peer_link(p).id == id; cl_tick(p->cl, p->now_ms))
 		p->now_ms = cl_due_ms(p->cl) > p->now_ms ? cl_due_ms(p->cl) : p->now_ms;
 	return p->now_ms - from_ms;
 }
 
-static int64_t pause_ms(void) { return cl_link(p->cl).wanted ? 0 : wait_for_link(); }
+static int64_t pause_ms(void) { return peer_link(p).wanted ? 0 : wait_for_link(); }
 
 static void on_done(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -75,18 +75,18 @@ static const struct {
 	bool had_session;
 	int64_t attempts_ms[4];
 } patiences[] = {
-	/* A third of the timeout, or a server's share of it; at least a second, and more in each round. */
-	{ 3, 9000, 0, false, { 3000, 3000, 3000, 6000 } },
+	/* A quarter of the timeout, or a server's share of it. */
+	{ 3, 9000, 0, false, { 2250, 2250, 2250, 2250 } },
 	{ 6, 9000, 0, false, { 1500, 1500, 1500, 1500 } },
-	{ 3, 1500, 0, false, { 1000, 1000, 1000, 2000 } },
-	{ 1, 36000, 0, false, { 12000, 24000, 30000, 30000 } },
+	/* One address gets another handshake after a third. */
+	{ 1, 36000, 0, false, { 12000, 12000, 12000, 12000 } },
+	{ 1, 9000, 600, false, { 3000, 3000, 3000, 3000 } },
 	/* Several servers share the connect timeout. */
-	{ 2, 9000, 600, false, { 300, 300, 600, 600 } },
-	{ 3, 9000, 30, false, { 100, 100, 100, 200 } },
-	{ 1, 9000, 600, false, { 3000, 6000, 9000, 12000 } },
-	{ 3, 9000, 600, true, { 1000, 1000, 2000, 2000 } },
-	/* The others share what is left of the lease. */
-	{ 5, 40000, 0, true, { 8000, 8000, 6000, 4500 } },
+	{ 5, 9000, 600, false, { 120, 120, 120, 120 } },
+	{ 3, 9000, 30, false, { 100, 100, 2800, 100 } },
+	{ 5, 9000, 600, true, { 200, 200, 200, 200 } },
+	/* A sixteenth of what is left of the lease. */
+	{ 5, 40000, 0, true, { 2500, 2343, 2197, 2060 } },
 };
 
 TEST(test_silent_servers_leave_time_for_the_others, .to = COUNT(patiences))
@@ -101,7 +101,7 @@ TEST(test_silent_servers_leave_time_for_the_others, .to = COUNT(patiences))
 	}
 	for (size_t i = 0; i < 4; i++) {
 		pause_ms();
-		cl_opened(p->cl, p->now_ms);
+		cl_opened(p->cl, cl_slot(p->cl), p->now_ms);
 		ck_assert_int_eq(wait_for_link(), patiences[_i].attempts_ms[i]);
 	}
 }
@@ -111,7 +111,7 @@ TEST(test_pauses_double_with_each_round_of_refusals, .to = 8)
 	wanted.seed = (uint64_t)_i;
 	p = peer_new(configure);
 	for (int failures = 0; failures < 30; failures++) {
-		cl_lost(p->cl, p->now_ms);
+		cl_lost(p->cl, cl_slot(p->cl), p->now_ms);
 		int64_t ms = pause_ms(), most_ms = failures <= 3   ? 0
 						   : failures < 21 ? 50 << failures / 3
 								   : 5000;
@@ -128,66 +128,87 @@ TEST(test_pauses_double_from_the_third_session_that_ends_unused, .to = 4)
 		peer_drop(p);
 		peer_accept(p, 0, 0);
 		ck_assert_int_eq(cl_session_until_ms(p->cl), 0);
-		ck_assert_str_eq(cl_link(p->cl).why,
+		ck_assert_str_eq(peer_link(p).why,
 			ended < 3 ? "the session has ended" : "the server ends each new session");
 		int64_t ms = pause_ms(), most_ms = ended < 3 ? 0 : 50 << (ended - 2);
 		ck_assert(ms >= most_ms / 2 && ms <= most_ms);
 	}
 }
 
-/* With _i, the last server fell silent, and a connection takes 20 ms to open. Otherwise none opens any more, and
- * the lease is over. */
-TEST(test_attempts_behind_a_balancer_grow_with_the_time_spent, .to = 2)
+static unsigned count_links(void)
 {
-	wanted.servers = 2;
-	wanted.session_timeout_ms = 60000;
-	p = peer_new(configure);
-	peer_drop(p);
-	cl_lost(p->cl, p->now_ms);
-	pause_ms();
-	cl_opened(p->cl, p->now_ms += 20);
-	peer_accept(p, 7, 0);
-	peer_advance(p, 20000);
-	if (_i)
-		wait_for_link();
-	else
-		cl_lost(p->cl, p->now_ms += 60000);
-	const int64_t lost_ms = p->now_ms, least_ms = _i ? 200 + 3 * 20 : 1000 + 20;
-	for (int i = 0; i < (_i ? 12 : 4); i++) {
-		ck_assert(pause_ms() == 0 || !_i);
-		int64_t share_ms = (p->now_ms - lost_ms) / (_i ? 4 : 1);
-		int64_t opening_ms = _i ? 20 : 0;
-		if (_i)
-			cl_opened(p->cl, p->now_ms += opening_ms);
-		ck_assert_int_eq(
-			opening_ms + wait_for_link(), share_ms > least_ms ? share_ms : least_ms);
-	}
+	unsigned count = 0;
+	for (uint32_t slot = 0; slot < CL_LINKS; slot++)
+		count += cl_link(p->cl, slot).wanted;
+	return count;
 }
 
-static bool wants_receipt(void) { return p->got.p[p->got.len - 1] == 1; }
+/* Leaves a late handshake in slot 0, and a new one in slot 1. */
+static void overlap_handshakes(bool has_session)
+{
+	p = peer_new(configure);
+	if (has_session) {
+		peer_accept(p, 7, 0);
+		peer_drop(p);
+	}
+	wait_for_link();
+	peer_run(p);
+	ck_assert(count_links() == 2 && cl_link(p->cl, 0).is_late);
+}
 
-/* A handshake takes 600 ms. With _i, servers confirm it at once. */
-TEST(test_a_slow_member_behind_a_balancer_gets_its_time, .to = 2)
+TEST(test_an_answer_with_a_rival_renews_the_lease_and_is_dialled_again)
+{
+	overlap_handshakes(true);
+	uint32_t server = peer_link(p).server;
+	peer_advance(p, 30);
+	peer_accept(p, 7, 0);
+	ck_assert(cl_state(p->cl) == PANDO_STATE_SUSPENDED && left_ms() == TIMEOUT - 30);
+	ck_assert(count_links() == 1 && peer_link(p).server == server);
+	peer_accept(p, 7, 0);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_RECONNECTED);
+}
+
+TEST(test_a_read_only_answer_with_a_rival_renews_nothing)
+{
+	wanted.read_only = true;
+	overlap_handshakes(true);
+	int64_t before_ms = left_ms();
+	p->read_only = true;
+	peer_accept(p, 7, -1);
+	ck_assert_int_eq(left_ms(), before_ms);
+}
+
+TEST(test_a_new_session_or_an_expiry_closes_all_rivals, .to = 2)
+{
+	overlap_handshakes(_i);
+	peer_accept(p, _i ? 0 : 7, 0);
+	ck_assert_int_eq(cl_state(p->cl), _i ? PANDO_STATE_EXPIRED : PANDO_STATE_CONNECTED);
+	ck_assert(count_links() == 1 && peer_handshake(p).session_id == 0);
+}
+
+TEST(test_a_busy_address_gets_one_tls_handshake)
 {
 	wanted.servers = 1;
 	p = peer_new(configure);
-	p->features = _i ? WIRE_FEATURE_NOTICES : 0;
-	peer_advance(p, 600);
-	ck_assert(!wants_receipt());
 	peer_accept(p, 7, 0);
-	wait_for_link();
+	cl_lost(p->cl, 0, p->now_ms);
 	pause_ms();
-	cl_opened(p->cl, p->now_ms);
-	ck_assert_int_eq(wait_for_link(), _i ? 200 : 1400);
-	pause_ms();
-	peer_run(p);
-	ck_assert(wants_receipt());
-	uint32_t link = cl_link(p->cl).id;
-	if (_i)
-		peer_frame(p, PEER_RECORD(connect_notice, WIRE_NOTICE_PROPOSED));
-	peer_advance(p, 600);
-	peer_accept(p, 7, 0);
-	ck_assert(cl_link(p->cl).id == link && left_ms() == TIMEOUT - 600);
+	ck_assert_int_eq(wait_for_link(), 200);
+	cl_securing(p->cl, 0, p->now_ms);
+	cl_securing(p->cl, 1, p->now_ms);
+	ck_assert_uint_eq(count_links(), 1);
+	ck_assert_int_ge(wait_for_link(), TIMEOUT / 3);
+}
+
+TEST(test_a_later_release_may_append_to_the_answer)
+{
+	uint8_t frame[1000] = { 0 };
+	p = peer_new(configure);
+	struct rt_slice known = PEER_RECORD(connect_response, .timeout_ms = TIMEOUT, .session_id = 7,
+		.passwd = rt_slice_str("a password of 16"));
+	memcpy(frame, known.p, known.len);
+	peer_frame(p, rt_slice_of(frame, sizeof frame));
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CONNECTED);
 }
 
 TEST(test_a_declined_handshake_keeps_the_session_and_gives_the_reason)
@@ -196,25 +217,25 @@ TEST(test_a_declined_handshake_keeps_the_session_and_gives_the_reason)
 	peer_accept(p, 7, 0);
 	peer_drop(p);
 	peer_frame(p, PEER_RECORD(connect_notice, WIRE_NOTICE_NO_LEADER));
-	ck_assert(cl_link(p->cl).declined && strstr(cl_link(p->cl).why, "no quorum") != NULL);
+	ck_assert(peer_link(p).declined && strstr(peer_link(p).why, "no quorum") != NULL);
 	ck_assert_int_eq(cl_session_id(p->cl), 7);
 }
 
-TEST(test_new_addresses_restart_the_attempt_and_come_before_the_current_one, .to = 6)
+TEST(test_new_addresses_keep_the_attempt_and_come_before_the_current_one, .to = 6)
 {
 	p = peer_new(configure);
-	cl_lost(p->cl, p->now_ms);
+	cl_lost(p->cl, cl_slot(p->cl), p->now_ms);
 	pause_ms();
-	cl_set_servers(p->cl, 6, (uint32_t)_i, p->now_ms += 700);
-	ck_assert(cl_link(p->cl).server == (uint32_t)_i && wait_for_link() == TIMEOUT / 6);
+	cl_set_servers(p->cl, 6, (uint32_t[CL_LINKS]){ (uint32_t)_i });
+	ck_assert(peer_link(p).server == (uint32_t)_i && wait_for_link() == 200);
 	unsigned tried = 1u << _i;
 	for (int i = 0; i < 5; i++, wait_for_link()) {
 		pause_ms();
-		tried |= 1u << cl_link(p->cl).server;
+		tried |= 1u << peer_link(p).server;
 	}
 	ck_assert_uint_eq(tried, 63);
 	peer_memory(1, false);
-	cl_set_servers(p->cl, 9, 0, p->now_ms);
+	cl_set_servers(p->cl, 9, (uint32_t[CL_LINKS]){ 0 });
 	ck_assert_uint_eq(cl_config(p->cl)->servers, 6);
 }
 
@@ -234,9 +255,9 @@ TEST(test_each_announced_feature_is_passed_on_alone)
 		peer_accept(p, 7, 0);
 		ck_assert_uint_eq(
 			cl_features(p->cl), features[i][1] | PANDO_EXACTLY_ONCE | PANDO_ALL_EVENTS);
-		ck_assert(cl_frame_bytes(p->cl) == 1048575 && !cl_link(p->cl).probe);
+		ck_assert(cl_frame_bytes(p->cl) == 1048575 && !cl_probe(p->cl).wanted);
 		peer_drop(p);
-		ck_assert(!cl_link(p->cl).probe);
+		ck_assert(!cl_probe(p->cl).wanted);
 		pause_ms();
 	}
 	peer_accept(p, 7, -1);
@@ -249,7 +270,7 @@ TEST(test_a_flawed_handshake_gives_no_session, .to = 7)
 	p = peer_new(configure);
 	peer_accept(p, 7, -1);
 	peer_drop(p);
-	uint32_t link = cl_link(p->cl).id;
+	uint32_t link = peer_link(p).id;
 	struct rt_slice frame = PEER_RECORD(connect_response, .timeout_ms = _i == 0 ? 0 : TIMEOUT,
 		.session_id = _i == 1 ? 0 : 7,
 		.protocol_version = _i == 2 ? WIRE_PANDO_PROTOCOL : 0,
@@ -257,7 +278,7 @@ TEST(test_a_flawed_handshake_gives_no_session, .to = 7)
 		.has_read_only = true, .read_only = _i == 5);
 	peer_frame(p, rt_slice_of(frame.p, _i == 6 ? 5 : frame.len));
 	ck_assert_int_eq(cl_state(p->cl), _i < 2 ? PANDO_STATE_EXPIRED : PANDO_STATE_SUSPENDED);
-	ck_assert_uint_ne(cl_link(p->cl).id, link);
+	ck_assert_uint_ne(peer_link(p).id, link);
 }
 
 TEST(test_a_shorter_timeout_cuts_the_lease)
@@ -284,11 +305,11 @@ TEST(test_a_read_only_session_after_an_expiry_is_not_resumed)
 	peer_accept(p, 8, -1);
 	ck_assert_int_eq(left_ms(), TIMEOUT);
 	peer_advance(p, 999);
-	ck_assert(!cl_link(p->cl).probe);
+	ck_assert(!cl_probe(p->cl).wanted);
 	peer_advance(p, 1);
-	ck_assert(cl_link(p->cl).probe);
+	ck_assert(cl_probe(p->cl).wanted);
 	peer_drop(p);
-	ck_assert(peer_handshake(p).session_id == 0 && !cl_link(p->cl).probe);
+	ck_assert(peer_handshake(p).session_id == 0 && !cl_probe(p->cl).wanted);
 }
 
 /* The server remembers only the second of three writes. With _i, the program closes the client in that callback. */
@@ -341,10 +362,10 @@ TEST(test_a_session_that_expires_while_it_is_ended_gets_no_successor)
 	peer_drop(p);
 	SUBMIT(&result, end);
 	peer_accept(p, 0, -1);
-	cl_lost(p->cl, p->now_ms);
+	cl_lost(p->cl, cl_slot(p->cl), p->now_ms);
 	peer_advance(p, TIMEOUT);
 	ck_assert(result != PENDING && cl_state(p->cl) == PANDO_STATE_CLOSED &&
-		  !cl_link(p->cl).wanted);
+		  !peer_link(p).wanted);
 }
 
 static void on_watch(struct pando *c, const struct pando_event *event, void *arg)
@@ -364,7 +385,7 @@ TEST(test_watches_end_with_a_refusal_to_renew_them_or_with_the_session, .to = 2)
 	if (_i) {
 		SUBMIT(&result, end);
 		peer_reply(p, peer_expect(p, WIRE_OP_CLOSE_SESSION).xid, 0, rt_slice_str(""));
-		ck_assert(!p->open && !cl_link(p->cl).probe && cl_session_until_ms(p->cl) == 0);
+		ck_assert(!p->open && !cl_probe(p->cl).wanted && cl_session_until_ms(p->cl) == 0);
 	} else {
 		peer_drop(p);
 		peer_accept(p, 7, -1);
