@@ -184,6 +184,8 @@ static void session_change(struct sim *sim, const struct change *ch)
 	x->generation = ch->session.generation;
 	x->timeout_ms = ch->session.timeout_ms;
 	x->number = 0;
+	sim_say(sim, "session %llx is at server %u, with a timeout of %d ms", (unsigned long long)x->id,
+		ch->session.server_id, x->timeout_ms);
 	x->grace_over_us = 0;
 	x->touched_us = sim->check.entries[ch->zxid].made_us;
 }

@@ -432,5 +432,5 @@ bool user_believes(const struct sim_client *c, int64_t session_id)
 {
 	const struct user *u = c->user;
 	return u != NULL && cl_session_id(u->cl) == session_id &&
-	       now_ms(c) <= cl_session_until_ms(u->cl) - check_clocks_ms(c->timeout_ms);
+	       now_ms(c) <= cl_session_until_ms(u->cl) - check_clocks_ms(cl_session_timeout_ms(u->cl));
 }
