@@ -10,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "common/net/lookup.h"
 #include "libclient/loop/lp.h"
 
 enum { PROBE_MS = 5000 };
@@ -17,10 +18,9 @@ enum { PROBE_MS = 5000 };
 int lp_look_up(const char *host, const char *port, bool numeric, struct lp_address *ret,
 	uint32_t *ret_count)
 {
-	struct addrinfo hints = { .ai_socktype = SOCK_STREAM,
-		.ai_flags = numeric ? AI_NUMERICHOST : 0 };
+	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST };
 	struct addrinfo *list;
-	int err = getaddrinfo(host, port, &hints, &list);
+	int err = numeric ? getaddrinfo(host, port, &hints, &list) : lookup_host(host, port, &list);
 	if (err != 0)
 		return err;
 	uint32_t n = 0;

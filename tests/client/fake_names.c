@@ -1,6 +1,7 @@
 /* An LD_PRELOAD module that stands in for the name server. The file $FAKE_NAMES lists the addresses of every name that
  * ends in .test. If it holds "hang" instead, lookups never end, and if it is empty they fail. With "gone" the
- * name does not exist, and with "once" it is gone after the first lookup. */
+ * name does not exist, and with "once" it is gone after the first lookup. Two words depend on AI_ADDRCONFIG:
+ * without it, "drops-aaaa" fails the lookup, and with it, "other-family" hides the addresses that follow. */
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -31,6 +32,10 @@ int fake_lookup(
 	for (char word[64]; fscanf(file, "%63s", word) == 1;) {
 		while (strcmp(word, "hang") == 0)
 			pause();
+		if (strcmp(word, hints->ai_flags & AI_ADDRCONFIG ? "other-family" : "drops-aaaa") == 0) {
+			failure = hints->ai_flags & AI_ADDRCONFIG ? EAI_NONAME : EAI_AGAIN;
+			break;
+		}
 		if (strcmp(word, "gone") == 0)
 			failure = EAI_NONAME;
 		is_gone |= strcmp(word, "once") == 0;

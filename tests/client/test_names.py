@@ -161,6 +161,14 @@ def two_families(t: Runner, names: Names) -> None:
         expect(t, pando("-s", name, "bench", "--count", "10", "--warmup", "0", "get", **names.env), 0)
 
 
+def one_family(t: Runner, names: Names) -> None:
+    with t.server() as server:
+        for name, *words in ("zk", "drops-aaaa"), ("zk", "other-family"), ("localhost", "::1", "other-family"):
+            names.answer(*words, "127.0.0.1")
+            for command in (["ls", "/"], ["status"]):
+                expect(t, pando("-s", "%s.test:%d" % (name, server.port), *command, **names.env), 0)
+
+
 def certificates(t: Runner, names: Names) -> None:
     names.answer("127.0.0.2", "127.0.0.1")
     ca, port = pki.CA(names.directory), free_port()
@@ -189,6 +197,7 @@ def main() -> None:
         runner.run("silent servers share --timeout", shared_timeout)
         runner.run("blanks around servers are ignored", blanks, names)
         runner.run("status shows a host with IPv4 and IPv6 addresses once", two_families, names)
+        runner.run("other address families are asked for only when they are needed", one_family, names)
         runner.run("certificates are checked against the name", certificates, names)
     runner.finish()
 

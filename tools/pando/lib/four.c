@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/net/lookup.h"
 #include "libclient/tls/tls_connect.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/tls_options.h"
@@ -56,11 +57,11 @@ static int by_address(const void *a, const void *b)
 /* Appends a row for each address of one->server, or one that says why it has none. Returns the new count. */
 static int add_addresses(struct four *one, struct four **rows, int n)
 {
-	struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *all = NULL;
+	struct addrinfo *all = NULL;
 	const char *port;
 	int first = n;
 	split_server(one->server, one->to.host, sizeof one->to.host, &port);
-	one->to.lookup_err = getaddrinfo(one->to.host, port, &hints, &all);
+	one->to.lookup_err = lookup_host(one->to.host, port, &all);
 	const struct addrinfo *at = all;
 	do {
 		if (at != NULL) {
