@@ -519,9 +519,11 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 
 static void peek(struct rc_claim *k, const char *prefix)
 {
-	const struct pando_page page = {
-		.prefix = prefix, .limit = 1, .flags = PANDO_PAGE_DATA | PANDO_PAGE_WATCH_FIRST
-	};
+	/* With its size known, the page does not hold up other claims in the client's send window. */
+	const struct pando_page page = { .prefix = prefix,
+		.limit = 1,
+		.max_bytes = NAME_MAX_BYTES + strlen(k->id),
+		.flags = PANDO_PAGE_DATA | PANDO_PAGE_WATCH_FIRST };
 	k->peeks = true;
 	sent(k, pando_children_page_async(k->client, k->dir, &page, k->own, PANDO_FOREVER, peeked, k));
 }

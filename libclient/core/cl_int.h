@@ -70,6 +70,7 @@ enum {
 		64, /* a read that has to see all that was acknowledged before it was made */
 	REQUEST_ACCEPTED = 128, /* an identity that a server has accepted */
 	REQUEST_EPHEMERAL = 256, /* creates an ephemeral node */
+	REQUEST_SMALL_PAGE = 512, /* if the server cuts it */
 };
 
 enum window_kind { WINDOW_REQUESTS, WINDOW_REPLIES, WINDOWS };

@@ -35,6 +35,15 @@ static bool encode_marks(
 	return !w.full;
 }
 
+/* A few names, or one child that the caller expects to be small. */
+static bool is_small(const struct pando_page *page)
+{
+	enum { NAMES_MAX = 8, BYTES_MAX = 4096 };
+	if (page->flags & PANDO_PAGE_DATA)
+		return page->limit == 1 && page->max_bytes > 0 && page->max_bytes <= BYTES_MAX;
+	return page->limit > 0 && page->limit <= NAMES_MAX;
+}
+
 int cl_make_page(const struct cl_config *config, const char *path, const struct pando_page *page,
 	struct pando_watch *watch, struct cl_request **ret)
 {
@@ -64,6 +73,7 @@ int cl_make_page(const struct cl_config *config, const char *path, const struct 
 	if (err == 0) {
 		wire_children_page_request_encode(&w, &body);
 		r->page_len = r->body_len;
+		r->flags |= is_small(page) ? REQUEST_SMALL_PAGE : 0;
 		if (watch_first) {
 			watch_ref(watch); /* the reply gives the watch its path */
 			r->watch = watch;

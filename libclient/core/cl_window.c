@@ -25,8 +25,10 @@ void send_window_begin(struct cl *cl)
 		cl->windows[i] = (struct cl_window){ .since_ms = cl->now_ms };
 }
 
-static bool may_have_large_reply(const struct cl_request *r)
+static bool may_have_large_reply(const struct cl *cl, const struct cl_request *r)
 {
+	if (r->flags & REQUEST_SMALL_PAGE && cl->features & PANDO_PAGES)
+		return false;
 	return r->op == WIRE_OP_GET_DATA || r->op == WIRE_OP_GET_CHILDREN2 ||
 	       r->op == WIRE_OP_MULTI_READ || r->op == WIRE_OP_PANDO_HISTORY_CHANGES ||
 	       r->op == WIRE_OP_PANDO_HISTORY_NODES || r->page_len != 0;
@@ -37,7 +39,7 @@ void send_window_enter(struct cl *cl, struct cl_request *r)
 	for (int i = 0; i < WINDOWS; i++)
 		r->window_at[i] = cl->windows[i].sent;
 	cl->windows[WINDOW_REQUESTS].sent += 1 + r->body_len / BYTES_PER_UNIT;
-	cl->windows[WINDOW_REPLIES].sent += may_have_large_reply(r);
+	cl->windows[WINDOW_REPLIES].sent += may_have_large_reply(cl, r);
 }
 
 static bool has_room(struct cl *cl, enum window_kind kind, int64_t period_ms, int64_t minimum)
@@ -64,6 +66,6 @@ bool send_window_is_open(struct cl *cl, const struct cl_request *r)
 	int64_t period_ms = lease_length_ms(cl) / (syncs ? SYNC_PARTS : PING_PARTS);
 	return has_room(cl, WINDOW_REQUESTS, period_ms,
 		       syncs ? period_ms / SLOWEST_REQUEST_MS : PING_MINIMUM) &&
-	       (!may_have_large_reply(r) ||
+	       (!may_have_large_reply(cl, r) ||
 		       has_room(cl, WINDOW_REPLIES, period_ms, period_ms / SLOWEST_REPLY_MS));
 }

@@ -43,6 +43,8 @@ int main(int argc, char **argv)
 			PANDO_OK)
 		dprintf(STDOUT_FILENO, "ALL\n");
 	items = argc > 3 ? strtol(argv[3], NULL, 10) : 0;
+	if (items > 0 && pando_wait(c, PANDO_FOREVER) != PANDO_OK) /* claims depend on the server */
+		return 1;
 	options.fn = count_item;
 	for (long i = 0; i < items; i++) {
 		char path[40];

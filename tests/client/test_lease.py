@@ -69,6 +69,21 @@ def many_locks(t: Runner, holder: str) -> None:
         t.eq(events(leader), ["TAKEN", "ALL"], "the events")
 
 
+class Unanswered(Proxy):
+    """Passes only the reply to the handshake."""
+
+    def _to_client(self, server: socket.socket, client: socket.socket) -> None:
+        client.sendall(server.recv(65536))
+
+
+def burst_of_claims(t: Runner, holder: str) -> None:
+    """So they can share one sync."""
+    with t.server({"maxSessionTimeout": 40000}) as server, server.client(timeout=40000) as observer, \
+            Unanswered(server.address) as proxy, Program(holder, proxy.hosts, "40000", "64") as leader:
+        wait_until(lambda: observer.err("exists", "/items/63") == 0, "the last claim", 25)
+        t.eq(events(leader), [], "the events")
+
+
 class Slow(Proxy):
     """Passes replies at 16 Mbit/s."""
 
@@ -137,6 +152,7 @@ def main() -> None:
         runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
     else:
         runner.run("a holder whose requests stall while events arrive is told", stalled_requests, options.holder)
+        runner.run("a quiet client sends 64 claims before any is answered", burst_of_claims, options.holder)
         runner.run("a client that is still reading its replies keeps its session", long_pipeline)
     runner.run("a leader loads 30 MB through a slow link, and still leads", large_cache, options.holder)
     runner.finish()
