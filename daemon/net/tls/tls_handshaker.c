@@ -25,6 +25,7 @@
 #define STARTS_A_ROUND 4
 #define STARTED_MAX 1024 /* about 50 KiB each; beyond it the oldest is dropped */
 #define LARGE_MAX 8      /* those of them that may take 220 KiB; likewise */
+#define PROTECTED_MS 3000 /* a started job is not dropped sooner, or a crowd would finish none */
 #define SWEEP_MS 250
 #define BACKGROUND_NICENESS 5
 
@@ -45,6 +46,8 @@ struct tls_handshaker {
 	struct rt_list started;        /* these have a stream */
 	struct rt_list finished;
 	unsigned started_count, large_count;
+	unsigned started_from[QUEUES];
+	bool is_saturated; /* the backlog waits for a started job to finish or grow old */
 	unsigned turn; /* the queue that was served last */
 	bool backlog;  /* false: all queues are empty */
 };
@@ -64,6 +67,7 @@ static void move_to(struct rt_list *list, struct tls_handshake *job)
 static void count_started(struct tls_handshaker *h, const struct tls_handshake *job, int change)
 {
 	h->started_count += (unsigned)change;
+	h->started_from[job->queue] += (unsigned)change;
 	if (job->https == NULL)
 		tls_context_count_stream(h->context, change);
 }
@@ -213,14 +217,27 @@ static struct tls_handshake *next_queued(struct tls_handshaker *h)
 	return NULL;
 }
 
-/* Ends the oldest started job from the newcomer's queue, or else the oldest of all. */
-static void make_way_for(struct tls_handshaker *h, const struct tls_handshake *newcomer)
+/* A queue that has most of the started jobs gets no protection from the others. */
+static bool may_displace(const struct tls_handshaker *h, const struct tls_handshake *newcomer,
+	const struct tls_handshake *job, int64_t now_ms)
+{
+	return now_ms - job->started_ms >= PROTECTED_MS ||
+	       (job->queue != newcomer->queue && h->started_from[job->queue] > STARTED_MAX / 2);
+}
+
+/* Ends the oldest started job from the newcomer's queue, or else the oldest of all. False if both are protected. */
+static bool make_way_for(struct tls_handshaker *h, const struct tls_handshake *newcomer, int64_t now_ms)
 {
 	struct rt_list *link = h->started.next;
 	while (link != &h->started && job_of(link)->queue != newcomer->queue)
 		link = link->next;
-	refuse(h, job_of(link != &h->started ? link : h->started.next), TLS_FAIL_OVERLOAD,
-		"it was the oldest of too many unfinished handshakes");
+	if (link == &h->started || !may_displace(h, newcomer, job_of(link), now_ms))
+		link = h->started.next;
+	if (!may_displace(h, newcomer, job_of(link), now_ms))
+		return false;
+	if (!give_up(h, job_of(link), now_ms))
+		refuse(h, job_of(link), TLS_FAIL_OVERLOAD, "it was the oldest of too many unfinished handshakes");
+	return true;
 }
 
 /* Must not be called during a round of events, which may still name the jobs that this ends. */
@@ -243,7 +260,8 @@ static bool has_hung_up(int fd)
 static void start_some(struct tls_handshaker *h, int64_t now_ms)
 {
 	struct tls_handshake *job;
-	for (int count = 0; count < STARTS_A_ROUND && (job = next_queued(h)) != NULL;) {
+	h->is_saturated = false;
+	for (int count = 0, deferred = 0; count < STARTS_A_ROUND && (job = next_queued(h)) != NULL;) {
 		if (give_up(h, job, now_ms))
 			continue;
 		if (job->role != TLS_CONNECT && has_hung_up(job->fd)) {
@@ -258,8 +276,11 @@ static void start_some(struct tls_handshaker *h, int64_t now_ms)
 				"raise memoryBudgetBytes");
 			continue;
 		}
-		if (full || h->started_count == STARTED_MAX)
-			make_way_for(h, job);
+		if ((full || h->started_count == STARTED_MAX) && !make_way_for(h, job, now_ms)) {
+			h->is_saturated = ++deferred == STARTS_A_ROUND;
+			continue;
+		}
+		job->started_ms = now_ms;
 		job->stream = tls_handshake_begin(
 			job->context, job->fd, job->role == TLS_CONNECT, job->https, job->http2);
 		if (job->stream == NULL) {
@@ -276,7 +297,8 @@ static void handle_events(struct tls_handshaker *h)
 {
 	struct epoll_event events[EVENTS_A_ROUND];
 	int timeout_ms = rt_list_empty(&h->silent) && rt_list_empty(&h->started) ? -1 : SWEEP_MS;
-	int count = epoll_wait(h->epoll_fd, events, EVENTS_A_ROUND, h->backlog ? 0 : timeout_ms);
+	bool can_start = h->backlog && !h->is_saturated;
+	int count = epoll_wait(h->epoll_fd, events, EVENTS_A_ROUND, can_start ? 0 : timeout_ms);
 	int64_t now_ms = run_now_ms();
 	for (int i = 0; i < count; i++) {
 		struct tls_handshake *job = events[i].data.ptr;
@@ -308,12 +330,14 @@ static void *handshaker_main(void *arg)
 		take_submitted(h);
 		int64_t now_ms = run_now_ms();
 		start_some(h, now_ms);
+		unsigned started = h->started_count;
 		trim_large(h);
 		if (now_ms >= sweep_ms) {
 			sweep_ms = now_ms + SWEEP_MS;
 			sweep(h, &h->silent, now_ms);
 			sweep(h, &h->started, now_ms);
 		}
+		h->is_saturated &= h->started_count == started;
 	}
 	return NULL;
 }

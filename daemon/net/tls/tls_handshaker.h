@@ -51,6 +51,7 @@ struct tls_handshake {
 	atomic_bool cancelled;
 	bool watched, large;
 	unsigned queue;
+	int64_t started_ms;
 };
 
 struct tls_handshaker;

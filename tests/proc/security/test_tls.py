@@ -202,6 +202,17 @@ def flood(t, site):
         t.ok(gets_in(site.address(server, site.alice)), "a client gets in")
 
 
+def crowd(t, site):
+    """More handshakes than the smallest budget holds. They time out before they may be displaced."""
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(t.server({**site.settings(), "ioThreads": 1, "handshakeTimeoutMs": 2500,
+                                               "memoryBudgetBytes": "16m"}))
+        for _ in range(80):
+            stack.enter_context(socket.create_connection(secure_port(server))).send(b"\x16")
+        wait_until(lambda: sum(refusals(server).values()) == 80, "their end", pause=0.1)
+        t.eq(refusals(server)["overload"], 0, "displaced handshakes")
+
+
 def memory_budget(t, site):
     """The smallest budget has room for 64 TLS connections."""
     with contextlib.ExitStack() as stack:
@@ -365,6 +376,7 @@ def main():
             runner.run("a client that polls for each reply gets them all", one_frame_for_each_poll, site, server)
             runner.run("stalled handshakes hold up nobody", stalled_handshakes, site, server)
         runner.run("a flood displaces only its own handshakes", flood, site)
+        runner.run("a crowd does not displace the handshakes that have begun", crowd, site)
         runner.run("the memory budget bounds the connections", memory_budget, site)
         runner.run("a handshake has a deadline", late_handshake, site)
         runner.run("clientAuth, port unification, versions and suites", client_auth, site)
