@@ -102,7 +102,7 @@ static struct wire_stat stat_of(const struct mtree_state *node, bool marked)
 void pages_expect(const struct mtree *tree, int64_t zxid,
 	const struct wire_children_page_request *q, bool uncounted, bool marked, struct rt_buf *out)
 {
-	ASSERT(q->max_bytes == 0);
+	ASSERT(q->max_bytes == 0 || q->limit == 1); /* a page has one child at least */
 	bool detailed = q->flags &
 			(WIRE_PAGE_FLAG_STAT | WIRE_PAGE_FLAG_DATA | WIRE_PAGE_FLAG_WATCH_FIRST);
 	int32_t selected;
