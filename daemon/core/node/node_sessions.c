@@ -20,7 +20,7 @@
  *     server may have taken the id of one that runs on. A leader talks to one process for each id, so that predecessor
  *     has had no contact since its successor was admitted, and S4 bounds what it has promised
  * S8  a server answers on a connection until it applies the handshake that replaces it, which may be long after the
- *     leader did. So it answers no question about that handshake before, and then reports those answers as contact */
+ *     leader did. So it claims the client until then, and afterwards reports those answers as contact */
 #include "daemon/core/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -200,10 +200,17 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 /* Whether the session's client is known to be at this server or at a current member (S5). */
 static bool is_located(const struct node *n, const struct clock_session *s)
 {
-	if (s->moved_until_ms != 0 && s->alive_ms <= s->moved_until_ms)
+	if (s->moved_until_ms != 0 && n->now_ms <= s->moved_until_ms)
 		return false;
 	return s->server_id == n->config.server_id ||
 	       members_place(n, s->server_id) < n->member_count;
+}
+
+/* Whether a member that was last heard then fell silent before the first question after the session's move, and the
+ * client has not been heard since. It may never have learnt of the move (S8). */
+static bool may_have_missed_move(const struct clock_session *s, int64_t heard_ms)
+{
+	return s->alive_ms < s->moved_until_ms && heard_ms < s->moved_until_ms - s->timeout_ms / 4;
 }
 
 /* Members whose word is missing, by their place among them (S1). */
@@ -213,8 +220,8 @@ static uint64_t open_questions(const struct node *n, const struct clock_session 
 	struct raft_peer_status p;
 	bool located = is_located(n, s);
 	for (uint32_t i = 0; i < n->member_count; i++)
-		if ((!located || n->members[i] == s->server_id) && !(s->silent >> i & 1) &&
-			raft_peer_status(n->raft, n->members[i], &p) &&
+		if (!(s->silent >> i & 1) && raft_peer_status(n->raft, n->members[i], &p) &&
+			(!located || n->members[i] == s->server_id || may_have_missed_move(s, p.heard_ms)) &&
 			n->now_ms - promised_ms(s, n->members[i], p.heard_ms) <= s->timeout_ms)
 			open |= UINT64_C(1) << i;
 	return open;
@@ -403,7 +410,9 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 		bool same = s != NULL && is_about(s, q.generation);
 		if (s != NULL && !known && !same && s->shard != FEED_NO_SHARD) {
 			ask_shard(n, s, s->generation); /* the connection may be gone */
-			continue; /* S8 */
+			answers[count++] = (struct peer_touch){ /* S8 */
+				.session_id = q.session_id, .generation = q.generation, .here = true };
+			continue;
 		}
 		int64_t heard_ms = s != NULL && last_contact_ms(s) > n->knows_ms ? last_contact_ms(s)
 										 : n->knows_ms; /* S3 */
@@ -445,6 +454,8 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 				answers_until_ms(n->now_ms - more.admitted_ago_ms, s->timeout_ms) + s->timeout_ms);
 		if (!t.here || t.silent)
 			s->silent |= bit;
+		else if (s->moved_until_ms != 0 && h->from != s->server_id) /* S8 */
+			s->moved_until_ms = answers_until_ms(n->now_ms, s->timeout_ms) + s->timeout_ms;
 	}
 	sessions_tick(n);
 }

@@ -295,7 +295,31 @@ TEST(test_a_follower_asks_its_shard_or_says_what_it_remembers)
 	say_ask(1, n->now.term);
 	ck_assert(fx.ask_count == 0 && told(now_ms - admitted_ms).ago_ms == 50);
 	say_ask(2, n->now.term);
-	ck_assert_int_eq(told(now_ms - admitted_ms).ago_ms, now_ms - n->knows_ms);
+	ck_assert_int_eq(told(now_ms - admitted_ms).ago_ms, 50);
+}
+
+TEST(test_a_follower_claims_its_client_until_it_has_applied_the_move)
+{
+	open_at(2);
+	follow_first();
+	say_ask(2, n->now.term);
+	struct peer_touch t = told(now_ms - n->admitted_ms);
+	ck_assert(t.here && t.generation == 2 && t.ago_ms == 0 && fx.ask_count == 1);
+}
+
+/* With _i, it has claimed the client before. */
+TEST(test_a_member_that_falls_silent_after_a_move_may_not_know_of_it, .to = 2)
+{
+	open_at(3);
+	move_to(1);
+	say_touch(1, (struct peer_touch){ .generation = 2 });
+	if (_i) {
+		live(TIMEOUT + 1);
+		say_touch(3, (struct peer_touch){ .generation = 2, .here = true });
+	}
+	live(TIMEOUT * 3 / 4);
+	third_answers = false;
+	ck_assert_int_gt(time_until_expiry(), TIMEOUT * 5 / 4);
 }
 
 TEST(test_a_follower_says_nothing_while_it_has_an_unapplied_handshake)
