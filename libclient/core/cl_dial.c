@@ -23,7 +23,8 @@ enum {
 };
 
 #define each_attempt(cl, a)                                                                        \
-	for (__auto_type a = &(cl)->dial.attempts[0]; (a) < (cl)->dial.attempts + CL_LINKS; (a)++)
+	for (__typeof__ (&(cl)->dial.attempts[0])(a) = &(cl)->dial.attempts[0];                    \
+		(a) < (cl)->dial.attempts + CL_LINKS; (a)++)
 
 static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
 static int64_t most(int64_t a, int64_t b) { return a > b ? a : b; }

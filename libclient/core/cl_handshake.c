@@ -1,4 +1,4 @@
-/* The bytes of an attempt's handshake. Nothing after the answer is read here, so the session's buffers can take over. */
+/* The bytes of an attempt's handshake. What follows the answer is left for the session's buffers. */
 #include "libclient/core/cl_int.h"
 
 void handshake_begin(const struct cl *cl, struct cl_handshake *h)

@@ -55,7 +55,8 @@ void lp_login_event(void *arg, int result, const struct rt_slice *challenge)
 		struct lp_credentials fresh = *lp->credentials;
 		if (lp->sasl_password != NULL)
 			fresh.password = lp_secret_refresh(lp->sasl_password);
-		lp->exchange = lp_exchange_new(&fresh, lp->servers[lp->current->server].host, lp->wake_fd);
+		lp->exchange =
+			lp_exchange_new(&fresh, lp->servers[lp->current->server].host, lp->wake_fd);
 		lp->login_starved = lp->exchange == NULL;
 	}
 }

@@ -85,7 +85,8 @@ static void take_addresses(struct lp *lp, struct cl *cl, struct lp_server *s)
 	uint32_t numbers[CL_LINKS];
 	for (uint32_t slot = 0; slot < CL_LINKS; slot++) {
 		const struct lp_link *k = &lp->links[slot];
-		numbers[slot] = k->is_outdated ? CL_NO_SERVER : slots_before(lp, k->server) + k->address;
+		numbers[slot] = k->is_outdated ? CL_NO_SERVER
+					       : slots_before(lp, k->server) + k->address;
 	}
 	cl_set_servers(cl, slots_before(lp, lp->servers_count), numbers);
 }

@@ -32,8 +32,9 @@ int fake_lookup(
 	for (char word[64]; fscanf(file, "%63s", word) == 1;) {
 		while (strcmp(word, "hang") == 0)
 			pause();
-		if (strcmp(word, hints->ai_flags & AI_ADDRCONFIG ? "other-family" : "drops-aaaa") == 0) {
-			failure = hints->ai_flags & AI_ADDRCONFIG ? EAI_NONAME : EAI_AGAIN;
+		int is_filtered = hints->ai_flags & AI_ADDRCONFIG;
+		if (strcmp(word, is_filtered ? "other-family" : "drops-aaaa") == 0) {
+			failure = is_filtered ? EAI_NONAME : EAI_AGAIN;
 			break;
 		}
 		if (strcmp(word, "gone") == 0)

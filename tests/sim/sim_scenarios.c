@@ -563,7 +563,8 @@ static void disturb_members(struct sim *sim)
 		server_crash(s, SIM_KILLED);
 		server_start(s);
 	} else if (kind == LAG) {
-		net_stall(sim, s->id % sim->plan.servers + 1, s->id, sim->now_us + sim_draw(r, 4 * SECOND));
+		net_stall(sim, s->id % sim->plan.servers + 1, s->id,
+			sim->now_us + sim_draw(r, 4 * SECOND));
 	} else {
 		blocked[s->id] = kind == CUT ? UINT32_MAX : 0;
 		net_cut(sim, blocked, false);

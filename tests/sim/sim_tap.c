@@ -158,7 +158,7 @@ static void check_read(struct exchange *x)
 	rt_buf_init(&due, TAP_BYTES);
 	if (x->told.err == ZK_OK) {
 		struct wire_stat stat = x->client->conn->tap.extended ? mtree_marked_stat(node)
-								: node->stat;
+								      : node->stat;
 		if (x->asked.op == WIRE_OP_GET_DATA) {
 			MAKE(&due, wire_get_data_response, { node->data, stat });
 		} else if (x->asked.op == WIRE_OP_EXISTS) {
@@ -195,8 +195,8 @@ static void check_page(struct exchange *x)
 		wrong(x, "the reply is malformed");
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
-	pages_expect(
-		&x->model->tree, x->told.zxid, &q, a.remaining < 0, x->client->conn->tap.extended, &due);
+	pages_expect(&x->model->tree, x->told.zxid, &q, a.remaining < 0,
+		x->client->conn->tap.extended, &due);
 	expect_body(x, x->reply, make_slice(&due));
 	rt_buf_done(&due);
 }
@@ -332,7 +332,8 @@ void tap_received(struct sim_conn *conn, struct rt_slice bytes)
 		if (tap->is_read_only)
 			continue;
 		if (tap->open && conn != conn->client->conn)
-			sim_fail(conn->server->sim, "client %u uses two connections", conn->client->id);
+			sim_fail(conn->server->sim, "client %u uses two connections",
+				conn->client->id);
 		if (tap->open)
 			reply_received(conn->client, &frame);
 		else if (rt_left(&frame) != WIRE_CONNECT_NOTICE_BYTES)

@@ -62,7 +62,8 @@ void terminate_check_end(struct sim *sim, const struct check_session *x)
 
 void terminate_check_reply(struct sim_client *c, int64_t zxid)
 {
-	const struct model_session *s = model_session(&c->sim->check.model, c->conn->tap.session_id);
+	const struct model_session *s =
+		model_session(&c->sim->check.model, c->conn->tap.session_id);
 	if (s != NULL && s->terminated != 0 && zxid >= s->terminated)
 		sim_fail(c->sim,
 			"client %u is answered at %lld, although the super user ended its session at %lld",

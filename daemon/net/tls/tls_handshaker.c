@@ -23,8 +23,8 @@
 #define EVENTS_A_ROUND 16 /* each can make a handshake large */
 #define QUEUES 1024u
 #define STARTS_A_ROUND 4
-#define STARTED_MAX 1024 /* about 50 KiB each; beyond it the oldest is dropped */
-#define LARGE_MAX 8      /* those of them that may take 220 KiB; likewise */
+#define STARTED_MAX 1024  /* about 50 KiB each; beyond it the oldest is dropped */
+#define LARGE_MAX 8       /* those of them that may take 220 KiB; likewise */
 #define PROTECTED_MS 3000 /* a started job is not dropped sooner, or a crowd would finish none */
 #define SWEEP_MS 250
 #define BACKGROUND_NICENESS 5
@@ -48,8 +48,8 @@ struct tls_handshaker {
 	unsigned started_count, large_count;
 	unsigned started_from[QUEUES];
 	bool is_saturated; /* the backlog waits for a started job to finish or grow old */
-	unsigned turn; /* the queue that was served last */
-	bool backlog;  /* false: all queues are empty */
+	unsigned turn;     /* the queue that was served last */
+	bool backlog;      /* false: all queues are empty */
 };
 
 static struct tls_handshake *job_of(struct rt_list *link)
@@ -226,7 +226,8 @@ static bool may_displace(const struct tls_handshaker *h, const struct tls_handsh
 }
 
 /* Ends the oldest started job from the newcomer's queue, or else the oldest of all. False if both are protected. */
-static bool make_way_for(struct tls_handshaker *h, const struct tls_handshake *newcomer, int64_t now_ms)
+static bool make_way_for(
+	struct tls_handshaker *h, const struct tls_handshake *newcomer, int64_t now_ms)
 {
 	struct rt_list *link = h->started.next;
 	while (link != &h->started && job_of(link)->queue != newcomer->queue)
@@ -236,7 +237,8 @@ static bool make_way_for(struct tls_handshaker *h, const struct tls_handshake *n
 	if (!may_displace(h, newcomer, job_of(link), now_ms))
 		return false;
 	if (!give_up(h, job_of(link), now_ms))
-		refuse(h, job_of(link), TLS_FAIL_OVERLOAD, "it was the oldest of too many unfinished handshakes");
+		refuse(h, job_of(link), TLS_FAIL_OVERLOAD,
+			"it was the oldest of too many unfinished handshakes");
 	return true;
 }
 
@@ -261,7 +263,8 @@ static void start_some(struct tls_handshaker *h, int64_t now_ms)
 {
 	struct tls_handshake *job;
 	h->is_saturated = false;
-	for (int count = 0, deferred = 0; count < STARTS_A_ROUND && (job = next_queued(h)) != NULL;) {
+	for (int count = 0, deferred = 0;
+		count < STARTS_A_ROUND && (job = next_queued(h)) != NULL;) {
 		if (give_up(h, job, now_ms))
 			continue;
 		if (job->role != TLS_CONNECT && has_hung_up(job->fd)) {

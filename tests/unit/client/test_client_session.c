@@ -204,8 +204,8 @@ TEST(test_a_later_release_may_append_to_the_answer)
 {
 	uint8_t frame[1000] = { 0 };
 	p = peer_new(configure);
-	struct rt_slice known = PEER_RECORD(connect_response, .timeout_ms = TIMEOUT, .session_id = 7,
-		.passwd = rt_slice_str("a password of 16"));
+	struct rt_slice known = PEER_RECORD(connect_response, .timeout_ms = TIMEOUT,
+		.session_id = 7, .passwd = rt_slice_str("a password of 16"));
 	memcpy(frame, known.p, known.len);
 	peer_frame(p, rt_slice_of(frame, sizeof frame));
 	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CONNECTED);
@@ -364,8 +364,8 @@ TEST(test_a_session_that_expires_while_it_is_ended_gets_no_successor)
 	peer_accept(p, 0, -1);
 	cl_lost(p->cl, cl_slot(p->cl), p->now_ms);
 	peer_advance(p, TIMEOUT);
-	ck_assert(result != PENDING && cl_state(p->cl) == PANDO_STATE_CLOSED &&
-		  !peer_link(p).wanted);
+	ck_assert(
+		result != PENDING && cl_state(p->cl) == PANDO_STATE_CLOSED && !peer_link(p).wanted);
 }
 
 static void on_watch(struct pando *c, const struct pando_event *event, void *arg)
