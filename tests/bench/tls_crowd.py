@@ -46,7 +46,7 @@ def run_clients(options: argparse.Namespace, port: int, parent: Connection) -> N
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("library")
-    parser.add_argument("--processes", type=int, default=12, help="of 250 clients each (default: %(default)s)")
+    parser.add_argument("--processes", type=int, default=6, help="of 250 clients each (default: %(default)s)")
     parser.add_argument("--session-ms", type=int, default=30000, help="(default: %(default)s)")
 
 

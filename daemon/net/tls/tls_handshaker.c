@@ -166,6 +166,7 @@ static unsigned queue_of(int fd)
 static void enqueue(struct tls_handshaker *h, struct tls_handshake *job)
 {
 	job->queue = queue_of(job->fd);
+	job->queued_ms = run_now_ms();
 	move_to(&h->queued[job->queue], job);
 	h->backlog = true;
 }
@@ -259,12 +260,21 @@ static bool has_hung_up(int fd)
 	return poll(&(struct pollfd){ .fd = fd, .events = POLLRDHUP }, 1, 0) > 0;
 }
 
+/* Otherwise every job of a crowd would reach the head of its queue just before its deadline, and none would end. */
+static void excuse_wait(struct tls_handshake *job, int64_t now_ms)
+{
+	if (job->deadline_ms != INT64_MAX)
+		job->deadline_ms += now_ms - job->queued_ms;
+	job->queued_ms = now_ms;
+}
+
 static void start_some(struct tls_handshaker *h, int64_t now_ms)
 {
 	struct tls_handshake *job;
 	h->is_saturated = false;
 	for (int count = 0, deferred = 0;
 		count < STARTS_A_ROUND && (job = next_queued(h)) != NULL;) {
+		excuse_wait(job, now_ms);
 		if (give_up(h, job, now_ms))
 			continue;
 		if (job->role != TLS_CONNECT && has_hung_up(job->fd)) {

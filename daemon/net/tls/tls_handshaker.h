@@ -33,7 +33,7 @@ enum tls_outcome {
 struct tls_handshake {
 	int fd;
 	enum tls_role role;
-	int64_t deadline_ms; /* monotonic */
+	int64_t deadline_ms; /* monotonic; postponed by the time that the job waits for its turn */
 	void *owner;         /* never touched by the thread */
 	/* NULL, or for an HTTPS port its own rule on client certificates. Such a port bounds its streams
 	 * itself, so they do not count in the context, and cannot crowd out those of the client port. */
@@ -51,7 +51,7 @@ struct tls_handshake {
 	atomic_bool cancelled;
 	bool watched, large;
 	unsigned queue;
-	int64_t started_ms;
+	int64_t queued_ms, started_ms;
 };
 
 struct tls_handshaker;

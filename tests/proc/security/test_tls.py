@@ -209,7 +209,13 @@ def crowd(t, site):
                                                "memoryBudgetBytes": "16m"}))
         for _ in range(80):
             stack.enter_context(socket.create_connection(secure_port(server))).send(b"\x16")
-        wait_until(lambda: sum(refusals(server).values()) == 80, "their end", pause=0.1)
+        select.select([], [], [], 0.6)
+        later = stack.enter_context(socket.create_connection(secure_port(server)))
+        select.select([], [], [], 0.6)
+        were_queued = not any(refusals(server).values())
+        wait_until(lambda: sum(refusals(server).values()) >= 80, "their end", pause=0.05)
+        if were_queued:
+            t.ok(select.select([later], [], [], 0)[0], "those that had to queue outlive a later connection")
         t.eq(refusals(server)["overload"], 0, "displaced handshakes")
 
 
