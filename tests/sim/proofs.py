@@ -74,8 +74,6 @@ REGRESSIONS = [
      "daemon/core/node/node.c", "\ttimeouts_propose(n, payload, bytes);\n", ""),
     (scenario("late-handshake"), "still believes", "a member forgets its answers on an earlier connection",
      "daemon/core/node/node_sessions.c", "if (before != NULL) /* S8 */", "if (false)"),
-    (scenario("handshakes"), "still believes", "a lease counts from the answer to a handshake",
-     "libclient/core/cl_session.c", "cl->spoke_ms = attempt->since_ms;", "cl->spoke_ms = cl->now_ms;"),
     (scenario("stalled-holder"), "is not told", "a holder is told of its loss only once its connection fails"),
     (scenario("paused-waiter"), "gets the lock after", "who slept through its session is told of a lock that it had",
      "recipes/grant.c", "\tif (pando_session_left(g->client) == 0) {", "\tif (false) {"),
@@ -196,6 +194,8 @@ INVARIANTS = {
          "atomic_load(&sh->watching)", "false"),
     ],
     "A session does not expire before its timeout": [
+        (seeds(options=["--scenario", "handshakes"]), "still believes", "a lease counts from the answer to a handshake",
+         "libclient/core/cl_session.c", "cl->spoke_ms = attempt->since_ms;", "cl->spoke_ms = cl->now_ms;"),
         (ANY, "although it was heard", *EARLY_EXPIRY),
         (ANY, "still believes in it", *EARLY_EXPIRY),
         (ANY, "in the model (it changes it|event)", "the end of a session hides its deletions",

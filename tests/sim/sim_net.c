@@ -684,13 +684,25 @@ static void note_touch(struct sim_server *s, struct sim_conn *c)
 		check_touch(s->sim, client_session(c->client));
 }
 
+/* Sometimes it is the last that the client hears, so that its lease rests on the handshake alone. */
+static void delay_answer(struct sim_conn *c)
+{
+	struct sim *sim = c->server->sim;
+	c->down_us = c->answer_us;
+	if (c->client != NULL && !sim->plan.healed && sim_draw(&sim->faults, 2)) {
+		c->up_us = sim->now_us + 30 * SECOND;
+		c->client->unreachable = UINT32_MAX;
+	}
+}
+
 void net_flush(struct sim_server *s)
 {
 	rt_list_each (&s->conns, it, next) {
 		struct sim_conn *c = rt_list_entry(it, struct sim_conn, link);
 		note_touch(s, c);
 		if (c->there != NULL && c->there->received.len > 0) {
-			c->down_us = c->down_us ?: c->answer_us;
+			if (c->down_us == 0 && c->answer_us > s->sim->now_us)
+				delay_answer(c);
 			post(c, &c->down_us,
 				rt_slice_of(c->there->received.p, c->there->received.len),
 				run_down);
