@@ -36,8 +36,8 @@ struct sim_conn *tap_connect(struct sim_client *c, uint32_t server)
 {
 	struct world_client *client = &world.clients[c->id];
 	leaks_may_refuse = false; /* the network and the server cannot do without memory */
-	if (client->refused ||
-		client->conn.there != NULL) /* this network has one for each client */
+	/* This network has one connection for each client. */
+	if (client->refused || client->conn.there != NULL)
 		return NULL;
 	client->conn = (struct sim_conn){ .client = c, .there = inproc_connect(world.server, 0) };
 	client->greeted = false;
