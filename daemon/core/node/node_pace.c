@@ -110,8 +110,7 @@ static int64_t duration_us(
  * hurried, and so is measured again. */
 void pace_note_slice(struct flush_pacer *p, const struct flush_slice *slice)
 {
-	if (slice->seeks <=
-		(uint64_t)SHARED_SPEED_MAX * SHARED_SEQUENTIAL_SLICES * DISK_SLICE_SEEKS)
+	if (slice->seeks < MEASURED_SEEKS_MIN)
 		return;
 	p->reference_us += duration_us(slice, VOLUME_REQUESTS_PER_S, VOLUME_BYTES_PER_S);
 	p->worked_us += slice->worked_us;
