@@ -9,7 +9,7 @@
  * D3  a handshake moves the session, and closing its connection does not recall it. So an answer that arrives while
  *     another handshake is unanswered only renews the lease. Its server is dialled again when the rivals have had
  *     their time. If the lease is too short for that, the connection is used, and dialled again only if a rival
- *     does take the session away
+ *     does take the session away. That needs pandod, where no write fails for it
  * D4  a connection that carries the session is the only one, as G1 in daemon/core/node/node_grace.c requires */
 #include "libclient/core/cl_int.h"
 
@@ -316,7 +316,7 @@ bool dial_yields(struct cl *cl, struct cl_attempt *answered)
 		.server = answered->link.server, .took_ms = took_ms, .at_ms = cl->now_ms
 	};
 	/* The rivals get twice that time, and the next attempt has up to three stages. */
-	if (lease_left_ms(cl) - 5 * took_ms < lease_length_ms(cl) / 2)
+	if (cl->extended && lease_left_ms(cl) - 5 * took_ms < lease_length_ms(cl) / 2)
 		return false;
 	answer->rivals_until_ms = cl->now_ms + 2 * took_ms;
 	each_attempt (cl, a)

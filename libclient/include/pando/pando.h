@@ -139,7 +139,8 @@ int pando_set_linearizable(struct pando *c, bool on);
 int pando_set_renew(struct pando *c, bool renew);
 
 /* Resumes a session that another client, in any process, has lost or left with pando_leave, given its id and its
- * 16-byte password. PANDO_STATE_CONNECTED follows if it is alive, and PANDO_STATE_EXPIRED if not. */
+ * 16-byte password. PANDO_STATE_CONNECTED follows if it is alive, and PANDO_STATE_EXPIRED if not. pandod never
+ * shortens the timeout of a session that is resumed. */
 int pando_set_session(struct pando *c, int64_t id, const void *passwd);
 
 /* The total size of outstanding requests in bytes. The default is 64 MiB. A request that would exceed it fails with

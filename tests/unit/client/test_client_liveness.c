@@ -36,7 +36,7 @@ struct situation {
 	uint32_t count;
 	struct member members[MEMBERS_MAX];
 	int64_t commit_ms;
-	bool is_balanced, has_tls;
+	bool is_balanced, has_tls, is_zookeeper;
 };
 
 enum event { CONNECTED, OPENED, RECEIPT, APPLIED, ACCEPTED, DECLINED, PONG, CLOSED, EVENTS };
@@ -116,7 +116,7 @@ static void take_handshake(struct conn *c, bool wants_receipt)
 		return;
 	}
 	at_ms = most(at_ms, ready_ms(m));
-	c->due_ms[RECEIPT] = wants_receipt ? at_ms + way_ms : 0;
+	c->due_ms[RECEIPT] = wants_receipt && !w.s.is_zookeeper ? at_ms + way_ms : 0;
 	c->due_ms[APPLIED] = at_ms + (c == conns ? 2 : w.s.commit_ms);
 	c->due_ms[ACCEPTED] = c->due_ms[APPLIED] + way_ms;
 }
@@ -166,6 +166,12 @@ static void happen(struct conn *c, enum event event)
 		cl_lost(w.cl, c->slot, w.now_ms);
 	else if (event == PONG)
 		send_frame(c, PEER_RECORD(reply_header, .xid = WIRE_XID_PING), nothing);
+	else if (event == ACCEPTED && w.s.is_zookeeper)
+		send_frame(c,
+			PEER_RECORD(connect_response, .timeout_ms = w.s.timeout_ms,
+				.session_id = SESSION, .passwd = rt_slice_str("a password of 16"),
+				.has_read_only = true),
+			nothing);
 	else if (event == ACCEPTED)
 		send_frame(c,
 			PEER_RECORD(connect_response, .protocol_version = WIRE_PANDO_PROTOCOL,
@@ -357,6 +363,21 @@ TEST(test_slow_links_and_members_without_a_quorum_cost_no_lock, .to = sizeof kno
 	for (s.seed = 1; s.seed <= 100; s.seed++)
 		lost += !judge(&s).is_kept;
 	ck_assert_uint_eq(lost, 0);
+}
+
+/* There, the writes in flight fail when a connection loses its session. */
+TEST(test_a_client_of_slow_zookeepers_does_not_steal_its_own_session)
+{
+	struct situation s = { .timeout_ms = 10000,
+		.count = 3,
+		.members = { { REFUSES, 2, 0 }, { READY, 2, 0 }, { READY, 2, 0 } },
+		.commit_ms = 1000,
+		.is_zookeeper = true };
+	for (s.seed = 1; s.seed <= 100; s.seed++) {
+		struct verdict v = judge(&s);
+		ck_assert_uint_eq(v.thefts, 0);
+		ck_assert(v.is_kept);
+	}
 }
 
 static unsigned dials_until(int64_t limit_ms)
