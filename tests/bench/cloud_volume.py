@@ -83,6 +83,8 @@ def measure(run: figures.Run, tree: Tree, kind: str) -> Round:
             found["steady_p99"] = write(run, group, tree, run.options.seconds, "--rate", 2000)["p99"]
             figures.settle([server], 120, 2)
         found |= write(run, group, tree, run.options.seconds, "--in-flight", 1)
+        if tree.shape != "random":
+            return found
         server.kill9()
         begun = time.monotonic()
         if not server.start().probe():
@@ -93,9 +95,10 @@ def measure(run: figures.Run, tree: Tree, kind: str) -> Round:
 def table(run: figures.Run, title: str, tree: Tree) -> list[str]:
     sides = run.alternate(title, partial(measure, run, tree), {kind: kind for kind in CLASSES}, rounds=1)
     rows = [("Writes, 64 clients", "/s", "per_second"), ("Their p99 latency", "ms", "p99"),
-            ("The longest", "ms", "max"), ("A restart after `kill -9` under that load", "s", "restart_s")]
+            ("The longest", "ms", "max")]
     if tree.shape == "random":
-        rows.append(("2,000 writes/s: p99 latency", "ms", "steady_p99"))
+        rows += [("A restart after `kill -9` under that load", "s", "restart_s"),
+                 ("2,000 writes/s: p99 latency", "ms", "steady_p99")]
     body = [figures.row(name, unit, *figures.values(sides, key)) for name, unit, key in rows]
     return figures.markdown([title, "pando", compare_report.zookeeper(), "vs. ZooKeeper"], body)
 
