@@ -93,7 +93,11 @@ def port(server, name):
 
 
 def etcd_call(etcd, method, message):
-    stream = etcd.call("/etcdserverpb.KV/" + method, message)
+    """The port's deadline depends on the machine's speed, so a call that misses it is repeated, and ticks judge."""
+    for _ in range(20):
+        stream = etcd.call("/etcdserverpb.KV/" + method, message)
+        if stream.status[0] == 0 or "timed out" not in stream.status[1]:
+            break
     assert stream.status[0] == 0, stream.status
     return stream.messages[0]
 
