@@ -49,7 +49,12 @@ def upgrading(t, s):
     s.must(upgrade)
     newest = re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1]
     until("the newest feature version", lambda: set(s.metrics("zk_pando_entry_level")) == {newest})
-    expect(t, s.run("prod/install old/*.deb"), 1, "Keeping a way back")
+    if old_versions[0] == newest:
+        s.must("prod/install old/*.deb")
+        t.eq(s.must("pando status").count(RELEASE), 3, "all have gone back without entryLevel")
+        s.must(upgrade)
+    else:
+        expect(t, s.run("prod/install old/*.deb"), 1, "Keeping a way back")
     t.ok(RELEASE not in s.must("pando status"), "all are upgraded")
     s.members[1].must("pando status", USER)
     s.check("the upgrade")

@@ -135,6 +135,7 @@ proc_tests = {
   'scheduling': ['command/test_scheduling.py'],
   'habits': ['command/test_habits.py'],
   'edit-find': ['command/test_edit_find.py', ['quick']],
+  'script-checks': ['command/test_script_checks.py', ['quick']],
   'install-here': ['command/test_install_here.py', ['big', 'slow']],
   'install-here-all': ['command/test_install_here.py', ['long'], ['--all']],
   'install-mishaps': ['command/test_install_mishaps.py', ['big', 'slow']],

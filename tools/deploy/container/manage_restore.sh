@@ -251,6 +251,14 @@ check_template() {
 		die "no ready member has the latest change of statefulset/$name; roll that out, or take it back"
 }
 
+# A pod on a dead node still reads Running, and would never stop. Other errors, as from a container that keeps
+# crashing, come from a node that works.
+require_node_answers() {
+	local error no_route='dialing backend|error sending request|proxy error|dial tcp|i/o timeout|deadline exceeded'
+	error=$(kubectl exec "$1" -- true 2>&1 </dev/null) || ! [[ $error =~ $no_route ]] ||
+		unreachable "$1" "is on a node that does not answer (${error##*$'\n'})"
+}
+
 # The planner checks each member that takes part, before its first other step.
 step_check() {
 	if [ -z "$members" ]; then
@@ -259,6 +267,7 @@ step_check() {
 	fi
 	members+=" $1"
 	kubectl get "pvc/data-$1" >/dev/null || unreachable "$1" "has no volume"
+	require_node_answers "$1"
 	! $creates_pods || { require_admission member_pod "$1" && require_admission volume_pod "$1"; }
 }
 

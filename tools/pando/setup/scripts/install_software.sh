@@ -1,9 +1,20 @@
 # Installs Debian packages or a static archive, on a host and as root. A part of install_host.sh.
 # shellcheck shell=sh disable=SC2154
 
-refuse_downgrade() {
-	grep -q '^entryLevel' "$etc/pando.conf" || $force ||
-		die "these packages are older than those installed, and entryLevel is not set." \
+# features_of VERSION: the same for releases that share a feature version. An older pandod cannot be asked for its own.
+features_of() {
+	case $1 in
+	0.7.0~*) echo "$1" ;;
+	0.[789].* | 0.10.*) echo 10 ;;
+	*) echo "$1" ;;
+	esac
+}
+
+# check_downgrade PRESENT OLDER
+check_downgrade() {
+	[ "$(features_of "$1")" = "$(features_of "$2")" ] || grep -q '^entryLevel' "$etc/pando.conf" || $force ||
+		die "cannot go back from $1 to $2, which may lack features that the data use by now. Stay on $1, or" \
+			"restore a backup from before the upgrade into a new ensemble." \
 			"See \"Keeping a way back\" in docs/operate/upgrading.md"
 }
 
@@ -85,7 +96,7 @@ install_archive() {
 	unpack_archive "$@"
 	if ! cmp -s "$top/sbin/pandod" $pandod; then
 		[ ! -e $pandod ] || { version_of $pandod && version_of "$top/sbin/pandod"; } | sort -CV ||
-			refuse_downgrade
+			check_downgrade "$(version_of $pandod)" "$(version_of "$top/sbin/pandod")"
 		require_restart_is_safe "the archive"
 		: >"$pending/restart"
 		say "installing ${top##*/} in /usr/local"
@@ -108,7 +119,7 @@ check_package() {
 		die "the package $name is for another CPU; name those for $(dpkg --print-architecture)"
 	next=$(dpkg-deb -f "$1" Version) present=''
 	! has_package "$name" || present=$(dpkg-query -W -f '${Version}' "$name")
-	dpkg --compare-versions "$present" le "$next" || refuse_downgrade
+	dpkg --compare-versions "$present" le "$next" || check_downgrade "$present" "$next"
 	! $dry_run || [ "$present" = "$next" ] || is_surplus "$1" || say "would install $name $next"
 	[ "$name" != pando-server ] || [ "$present" = "$next" ] || new_server="the package"
 }

@@ -1,0 +1,50 @@
+#!/usr/bin/env python3
+"""Refusals of the operator's scripts, with shell functions in place of the host's and the cluster's tools."""
+
+import pathlib
+import re
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+
+import pandotest  # noqa: E402
+from command import expect  # noqa: E402
+
+ROOT = pathlib.Path(pandotest.ROOT)
+
+
+def call(file, script, *arguments):
+    done = subprocess.run(["bash", "-ec", f'die() {{ echo "$*"; exit 1; }}; . "$0"; {script}', ROOT / file, *arguments],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    return done.returncode, done.stdout
+
+
+def going_back_needs_the_same_features(t):
+    file = "tools/pando/setup/scripts/install_software.sh"
+    script = 'force=false etc=/nonexistent; check_downgrade "$@"'
+    for versions in ("0.9.0", "0.8.0"), ("0.10.0~dev", "0.9.0-1"), ("0.10.0", "0.7.0"):
+        expect(t, call(file, script, *versions), 0)
+    for versions in ("0.7.0", "0.6.0"), ("0.10.0", "0.1.0"), ("99.0.0", "0.9.0"), ("0.8.0", "0.7.0~dev"):
+        expect(t, call(file, script, *versions), 1, "from %s to %s" % versions)
+    version = re.search(r"^  version: '(.*)'", (ROOT / "meson.build").read_text(), re.M)[1]
+    level = re.search(r"const LEVEL (\d+)", (ROOT / "schema/disk.def").read_text())[1]
+    t.eq(call(file, "features_of " + version), (0, level + "\n"), "this release in features_of, in " + file)
+
+
+def a_restore_asks_each_pod_first(t):
+    script = """said=$1 members=pando-0 creates_pods=false
+        kubectl() { [ "$1" != exec ] || [ -z "$said" ] || { echo "$said" >&2; return 1; }; }
+        step_check pando-1"""
+    for error, status in (("", 0), ('error: unable to upgrade connection: container not found ("pandod")', 0),
+                          ('Error from server (NotFound): pods "pando-1" not found', 0),
+                          ("Error from server: error dialing backend: dial tcp 192.0.2.1:10250: i/o timeout", 1)):
+        expect(t, call("tools/deploy/container/manage_restore.sh", script, error), status, "--lost pando-1" * status)
+
+
+if __name__ == "__main__":
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    for test in going_back_needs_the_same_features, a_restore_asks_each_pod_first:
+        runner.run(test.__name__.replace("_", " "), test)
+    runner.finish()
