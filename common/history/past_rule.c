@@ -131,6 +131,15 @@ bool past_may_be_for_ephemeral(const struct pando_change *change)
 	return past_is_bare_create(change) && !names_its_nodes(change);
 }
 
+/* As for the key of etcd's tokens. A client that is the super user also has the identity that made it so. */
+static bool is_created_by_server(const struct pando_change *change)
+{
+	const struct pando_acl *who = change->identities;
+	return change->kind == PANDO_CHANGE_CREATED && change->session_id == 0 && who != NULL &&
+	       who[0].scheme != NULL && strcmp(who[0].scheme, POLICY_SUPER) == 0 &&
+	       who[1].scheme == NULL;
+}
+
 unsigned past_system_of(const struct pando_change *change)
 {
 	const char *path = change->path;
@@ -141,7 +150,7 @@ unsigned past_system_of(const struct pando_change *change)
 	if (path_is_within(rt_slice_str(path), rt_slice_str(KEYSPACES_PATH)))
 		return PAST_KEYSPACES;
 	if (strcmp(path, ACCOUNTS_PATH) == 0)
-		return PAST_ACCOUNTS;
+		return is_created_by_server(change) ? 0 : PAST_ACCOUNTS;
 	if (strcmp(path, POLICY_PATH) == 0)
 		return PAST_ROLES;
 	return strcmp(path, "/zookeeper/purges") == 0 ? PAST_PURGES : PAST_OTHER_SYSTEM;

@@ -85,6 +85,18 @@ def refusals(t):
         t.eq(c.goaway, 0, "the GOAWAY of Go's client, which names a stream of its own, is no error")
 
 
+def undo_across_the_first_login(t):
+    with serving(t, {logins.SUPER_DIGEST: logins.digest_id("super:s")}) as (server, _), server.client() as client:
+        undo = "undo", "-y", "--since", hex(client.call("create", "/a", b"right").zxid), "/"
+        token = post(server, "auth/authenticate", name="super", password="s").json["token"]
+        for login in {}, {"PANDO_AUTH": "digest:super:s"}:
+            client.must("set", "/a", b"wrong")
+            command.expect(t, command.pando(server, *undo, **login), 0, "undone with 1 write")
+        t.eq(post(server, "auth/user/add", {"Authorization": token}, name="ann", password="a" * 20).status, 200, "add")
+        command.expect(t, command.pando(server, *undo), 7, "may not read 1")
+        command.expect(t, command.pando(server, *undo, **login), 5, "a change in /zookeeper")
+
+
 def required_login(t):
     with serving(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}) as (server, c):
         token = post(server, "auth/authenticate", name="ann", password="a").json["token"]
@@ -181,7 +193,8 @@ def ensemble(t):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in later_releases, refusals, required_login, snapshots, local_scripts, hashes_differ, ensemble:
+    for test in (later_releases, refusals, required_login, undo_across_the_first_login, snapshots, local_scripts,
+                 hashes_differ, ensemble):
         t.run(test.__name__.replace("_", " "), test)
     t.finish()
 

@@ -229,6 +229,16 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 	return true;
 }
 
+/* The server does that in its own name, at the first login on etcd's port. An undo misses nothing by not seeing it. */
+static bool creates_token_key(const struct wire_history_change *c)
+{
+	struct rt_reader r = rt_reader_of_vec(c->identities);
+	struct wire_client_info who;
+	return c->kind == WIRE_HISTORY_KIND_CREATED && c->session_id == 0 &&
+	       rt_slice_is(c->path, ACCOUNTS_PATH) && c->identities.count == 1 &&
+	       wire_client_info_decode(&r, &who) == 0 && rt_slice_is(who.auth_scheme, POLICY_SUPER);
+}
+
 int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, struct rt_buf *out)
 {
 	struct rt_reader asked = rt_reader_of(q->request.p, q->request.len);
@@ -271,7 +281,7 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 		if (is_shown) {
 			RT_APPEND(&shown, wire_history_change, &change);
 			count++;
-		} else {
+		} else if (!creates_token_key(&change)) {
 			a.hidden++;
 		}
 	}
