@@ -184,6 +184,7 @@ pando_sources = files(
   'pando/tree/condition.c',
   'pando/tree/conflicts.c',
   'pando/tree/copy.c',
+  'pando/tree/du.c',
   'pando/tree/dump_check.c',
   'pando/tree/edit.c',
   'pando/tree/find.c',

@@ -31,7 +31,7 @@ def fill_tree(s):
 def shrink_tree(t, s):
     page = Procedure("The disk is full")
     s.must(page["pando top"] + " -n 1 -d 100ms")
-    if s.run(page["pando count"].replace("PATH", "/junk"))[0] == 0:
+    if s.run(page["pando du"].replace("PATH", "/junk"))[0] == 0:
         s.must(page["delete -r"].replace("PATH", "/junk"))
     expect(t, s.run(page["delete -r"].replace("PATH", "/junk")), 3, "/junk")
     s.until("head -c 100000 /dev/zero | tr '\\0' x | xargs pando create /fits; pando delete /fits")
@@ -115,7 +115,7 @@ def the_memory_budget_is_used_up(t, s):
         fill_tree(s)
         s.logs(host, page.message("used up"))
         s.reports(host, page["memory_full"])
-        s.finds("the memory for the tree", "delete nodes, or raise memoryBudgetBytes")
+        s.finds("the memory for the tree", "delete nodes (see `pando du`), or raise memoryBudgetBytes")
         s.alerts("PandoMemoryFilling", "PandoMemoryFull")
 
     s.works_thrice(cause, lambda: shrink_tree(t, s))

@@ -23,6 +23,7 @@ SERVICE = "zookeeper/127.0.0.1"
 TEAM = """
 pando create /app/a 1; pando set /app/a 2; pando put /app/b 1; VISUAL='sed -i s/2/3/' pando edit /app/a
 pando ls /app; pando tree /app; pando find /app; pando count /app; pando sync /app; pando ephemerals /app
+pando du /app
 pando get /app/a; pando stat /app/a; pando check /app/a; pando whoami; pando acl get /app
 pando cp /app/a /app/c; pando mv /app/c /app/d; echo 'delete /app/d' | pando multi; echo 'ls /app' | pando shell
 pando delete /app/b; pando undo -y /app/b; pando acl set /app/b world:anyone:cdrwa

@@ -14,8 +14,8 @@ static void log_change(
 	if (now->verdict.full && !before->full)
 		say(RUN_CONF_ERROR,
 			"the memory budget is used up: the tree takes %llu bytes and %.*s can hold %llu; writes that "
-			"grow the tree are refused, deletes still work; delete nodes, or give that server more "
-			"memory (memoryBudgetBytes)",
+			"grow the tree are refused, deletes still work; delete nodes (see `pando du`), or give "
+			"that server more memory (memoryBudgetBytes)",
 			tree, (int)whose.len, (const char *)whose.p, limit);
 	else if (before->full && !now->verdict.full)
 		say(RUN_CONF_INFO,
@@ -24,7 +24,7 @@ static void log_change(
 	else if (now->verdict.low && !before->low)
 		say(RUN_CONF_WARN,
 			"the memory budget is nearly used up: the tree takes %llu bytes and %.*s can hold %llu; "
-			"delete nodes, or give that server more memory (memoryBudgetBytes)",
+			"delete nodes (see `pando du`), or give that server more memory (memoryBudgetBytes)",
 			tree, (int)whose.len, (const char *)whose.p, limit);
 	rt_buf_done(&whose);
 }

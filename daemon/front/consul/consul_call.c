@@ -199,7 +199,7 @@ static struct refusal refusal_of_status(uint8_t status)
 			"A key may have at most 32768 bytes and 128 slashes" },
 		[KEYS_STATUS_TOO_MANY_KEYS] = { 413,
 			"One write may examine or delete at most 100000 keys and 32 MiB; use longer "
-			"prefixes" },
+			"prefixes, or `pando delete -r`" },
 		[KEYS_STATUS_ANSWER_TOO_LARGE] = { 413,
 			"The transaction was not applied, because its reply is too large for the memory "
 			"budget; ask for fewer values, or raise memoryBudgetBytes" },

@@ -50,7 +50,7 @@ static const struct etcd_status of_keys[] = {
 		"pando: a key may have at most 32768 bytes and 128 slashes" },
 	[KEYS_STATUS_TOO_MANY_KEYS] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: one write may examine or delete at most 100000 keys and 32 MiB; use smaller "
-		"ranges" },
+		"ranges, or `pando delete -r`" },
 	[KEYS_STATUS_ANSWER_TOO_LARGE] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: the write was not applied, because its reply is too large for the memory "
 		"budget; ask for fewer values, or raise memoryBudgetBytes" },

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""pando edit, find and help."""
+"""pando edit, find, du and help."""
 
+import json
 import os
 import pathlib
 import re
@@ -90,6 +91,30 @@ def find_applies_every_test(t, tool, client):
     t.eq(tool.fails(7, "/f/b", "find", "/f", "--older", "1d"), b"", "which is not taken for an old one")
 
 
+def du_lists_the_largest_first(t, tool, client):
+    sizes = {"/du": 1, "/du/a": 0, "/du/a/x": 5000, "/du/a/x/y": 7, "/du/b": 9000,
+             **{f"/du/n{i}": i * 37 % 101 for i in range(100)}}
+    for path, size in sizes.items():
+        client.must("create", path, bytes(size))
+
+    def line(top):
+        paths = [path for path in sizes if (path + "/").startswith(top + "/")]
+        data = sum(map(sizes.get, paths))
+        return {"path": top, "nodes": len(paths), "bytes": data + len("".join(paths)), "dataBytes": data,
+                "unreadable": 0}
+
+    for depth, count in (0, 9), (1, 7), (2, 1000), (9, 1):
+        lines = sorted((line(path) for path in sizes if path.count("/") <= depth + 1),
+                       key=lambda one: (-one["bytes"], one["path"]))
+        found = tool.must("-o", "json", "du", "/du", f"-d{depth}", f"-n{count}")
+        t.eq(list(map(json.loads, found.splitlines())), lines[:count], f"depth {depth}")
+    t.ok(b"largest of 103 subtrees" in tool.run("du", "/du")[2], "what is left out")
+    tool.must("acl", "set", "/du/a/x", "world:anyone:a")
+    t.ok(b"/du/a  (incomplete)" in tool.fails(7, "/du/a/x", "du", "/du/a"), "what it could not read")
+    tool.fails(3, "/nothing", "du", "/nothing")
+    tool.fails(2, "-d x", "du", "-d", "x")
+
+
 def help_leads_to_every_command(t, tool, _):
     overview = tool.must("--help")
     t.ok(len(overview.splitlines()) < 24 and max(map(len, overview.splitlines())) <= 80, "one screen:\n" + overview)
@@ -110,7 +135,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
         for test in (edit_saves_the_text, edit_loses_nobodys_text, find_applies_every_test,
-                     help_leads_to_every_command):
+                     du_lists_the_largest_first, help_leads_to_every_command):
             runner.run(test.__name__, test, Tool(runner, server), client)
     runner.finish()
 

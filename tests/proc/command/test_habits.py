@@ -34,7 +34,7 @@ def since_is_from(t, tool):
 
 
 def other_tools_words(t, tool):
-    for line, advice in {"cat /a": "`get", "du": "`ls -lR", "diff /a /b": "--from", "move-leader 2": "members --leader",
+    for line, advice in {"cat /a": "`get", "diff /a /b": "--from", "move-leader 2": "members --leader",
                          "export /a": "`dump", "kv put a b": "`put", "kv": "/consul/KEY", "user get a": "use `user",
                          "get --prefix /a": "ls --data", "help txn": "`multi", "snapshot save f": "`backup"}.items():
         tool.fails(2, advice, *line.split())

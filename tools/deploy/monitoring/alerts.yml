@@ -76,7 +76,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full."
-          description: "Free up space, enlarge the volume, or delete nodes."
+          description: "Free up space, enlarge the volume, or delete nodes (see pando du)."
           runbook: "docs/operate/incidents.md#the-disk-is-full"
       - alert: PandoMemoryFilling
         expr: max by (job) (pando_memory_tree_bytes / (pando_memory_tree_limit_bytes > 0)) > 0.8
@@ -84,13 +84,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The tree takes {{ $value | humanizePercentage }} of its memory limit."
-          description: "Delete nodes, or raise memoryBudgetBytes on every member."
+          description: "Delete nodes (see pando du), or raise memoryBudgetBytes on every member."
       - alert: PandoMemoryFull
         expr: max by (job) (pando_memory_full) == 1
         labels: {severity: critical}
         annotations:
           summary: "Writes that grow the tree are refused for lack of memory."
-          description: "Delete nodes, or give every member more memory."
+          description: "Delete nodes (see pando du), or give every member more memory."
           runbook: "docs/operate/incidents.md#the-memory-budget-is-used-up"
       - alert: PandoSlowLogSync
         expr: histogram_quantile(0.99, rate(pando_write_stage_duration_seconds_bucket{stage="log_sync"}[5m])) > 0.25

@@ -218,7 +218,7 @@ static const struct budget {
 } budgets[] = {
 	{ "the memory for the tree", "zk_pando_memory_tree_bytes",
 		"zk_pando_memory_tree_limit_bytes",
-		"delete nodes, or raise memoryBudgetBytes on every member" },
+		"delete nodes (see `pando du`), or raise memoryBudgetBytes on every member" },
 	{ "the memory for clients", "zk_pando_client_bytes", "zk_pando_client_limit_bytes",
 		"raise maxClientBytes, or make the clients set fewer watches" },
 	{ "the session limit", "zk_global_sessions", "zk_pando_session_limit",

@@ -18,7 +18,6 @@ static const struct {
 	{ "copy", "use `cp`" },
 	{ "move,rename", "use `mv`" },
 	{ "list,dir,ll,summary", "use `ls -l PATH`" },
-	{ "du", "use `ls -lR PATH` for sizes, `find PATH --larger SIZE` for large nodes, or `count PATH`" },
 	{ "child_count,wc", "use `count PATH`" },
 	{ "exists", "use `check PATH` or `stat PATH`" },
 	{ "grep,igrep,ifind,child_matches,search",

@@ -18,6 +18,7 @@
 #include "tools/pando/lib/tree/watching.h"
 #include "tools/pando/lib/tree/write_rules.h"
 #include "tools/pando/tree/copy.h"
+#include "tools/pando/tree/du.h"
 #include "tools/pando/tree/edit.h"
 #include "tools/pando/tree/find.h"
 #include "tools/pando/tree/ls.h"
@@ -713,6 +714,8 @@ static const struct cmd cmds[] = {
 	{ "get", "PATH", "print a node's data", get_opts, get, CMD_KEY | CMD_READS },
 	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, CMD_SUBTREE | CMD_READS },
 	{ "count", "[PATH]", "count a node's descendants", NULL, count, CMD_HERE | CMD_SUBTREE | CMD_READS },
+	{ "du", "[PATH]", "list the largest subtrees, with their nodes and bytes", du_opts, du_run,
+		CMD_HERE | CMD_SUBTREE | CMD_READS },
 	{ "set", "PATH [DATA]", "set a node's data", node_set_opts, set, CMD_KEY },
 	{ "put", "PATH [DATA]", "set a node's data, or create it with its parents", upsert_opts,
 		upsert_run, CMD_SLASH },
