@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/wire_gen.h"
 
 enum {
 	RARE_MAX = 3,      /* alike changesets that are listed one by one */
@@ -132,10 +133,21 @@ static void take(void *listing, const struct past_changeset *c)
 	rt_buf_done(&name);
 }
 
+size_t past_listing_weight(const struct past_listing *l, const struct pando_change *change)
+{
+	bool is_sample = l->skips_locks && change->before != NULL &&
+			 change->kind != PANDO_CHANGE_ACL && change->fold == NULL &&
+			 change->before->stat->ephemeral_owner != 0 &&
+			 change->path[strlen(change->path) - 1] != '=';
+	return is_sample ? WIRE_HISTORY_SAMPLE : 1;
+}
+
 bool past_listing_wants(struct past_listing *l, const struct pando_change *change, size_t bytes_max)
 {
 	const struct past_changesets *found = &l->changesets;
-	if (found->count == 0 || ++l->read % TRAILING_MAX != 0)
+	size_t weight = found->count > 0 ? past_listing_weight(l, change) : 0;
+	l->read += weight;
+	if (l->read % TRAILING_MAX >= weight)
 		return true;
 	/* The changesets that are wanted may still grow, so their own changes cost nothing. */
 	size_t size = 0;

@@ -19,7 +19,8 @@ struct past_listing {
 	bool is_ungrouped;    /* the newest changesets, one by one */
 	bool only_candidates; /* see past_changeset_is_candidate */
 	bool is_thorough;
-	bool has_start; /* the changes are those since some point, and all count as recent */
+	bool has_start;   /* the changes are those since some point, and all count as recent */
+	bool skips_locks; /* they come from a query with that flag */
 
 	struct past_changesets changesets; /* the newest, and those that are not grouped yet */
 
@@ -37,6 +38,8 @@ struct past_listing {
 	size_t kept; /* changesets, when they were last grouped */
 };
 
+/* How many changes the server has read for this one. */
+size_t past_listing_weight(const struct past_listing *listing, const struct pando_change *change);
 /* Whether the search should go on to this change, given a bound on past_listing_bytes. Call it once for each. */
 bool past_listing_wants(
 	struct past_listing *listing, const struct pando_change *change, size_t bytes_max);

@@ -320,7 +320,8 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 	rt_buf_init(&p.changes, SIZE_MAX);
 	rt_buf_init(&p.folds, SIZE_MAX);
 	tombstones_begin(h, q, &p.tombstones);
-	if (!scan_run(h, &p.scan))
+	bool skips_locks = backwards && (request.flags & WIRE_HISTORY_FLAG_SKIP_LOCKS) != 0;
+	if (!(skips_locks ? scan_without_locks(h, &p.scan, request.path) : scan_run(h, &p.scan)))
 		p.stop = p.has_met_fold ? WIRE_HISTORY_STOP_GAP : WIRE_HISTORY_STOP_MORE;
 	else if (backwards && p.stop == WIRE_HISTORY_STOP_END && begins_in_fold(h, &p))
 		p.stop = WIRE_HISTORY_STOP_GAP;

@@ -486,6 +486,11 @@ struct scan {
 /* True if the range is done. False if visit stopped it, h->work_bytes ran out, or the file failed. */
 bool scan_run(struct history *h, struct scan *scan);
 
+/* ---- history_locks.c ---- */
+
+/* Like scan_run, backwards, but visits only folds, and the subtree's changes that SKIP_LOCKS leaves. */
+bool scan_without_locks(struct history *h, struct scan *scan, struct rt_slice top);
+
 /* ---- history_changes.c, history_nodes.c: each sets q->answer, and returns a ZK_ code ---- */
 
 /* The newest zxid that a query may be told of. */

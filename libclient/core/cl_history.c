@@ -5,7 +5,8 @@
 
 enum {
 	KNOWN_FLAGS = PANDO_WITH_DATA | PANDO_WITH_ACL | PANDO_NEWEST_FIRST | PANDO_PARTIAL |
-		      PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS | PANDO_WITH_COMMANDS
+		      PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS | PANDO_WITH_COMMANDS |
+		      PANDO_SKIP_LOCKS
 };
 
 static int history_request_new(const struct cl_config *config, int32_t op, size_t len,

@@ -81,9 +81,10 @@ static call_reply_fn on_changes;
 static void ask_changes(struct call *call, struct pando_position to)
 {
 	struct rt_buf *body = call_body(call);
+	commands_of(call)->listing.skips_locks = true;
 	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE,
 		.flags = WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL |
-			 HISTORY_PLAN_FLAGS,
+			 WIRE_HISTORY_FLAG_SKIP_LOCKS | HISTORY_PLAN_FLAGS,
 		.path = rt_slice_str(call->path), .to = { to.zxid, to.index });
 	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_changes);
 }

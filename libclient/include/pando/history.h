@@ -46,7 +46,10 @@ enum pando_history_flag {
 	/* With that, also set is_contender. Likewise for a server without PANDO_AMEND. */
 	PANDO_WITH_CONTENDERS = 32,
 	/* Set each change's command. Likewise for a server without PANDO_COMMANDS. */
-	PANDO_WITH_COMMANDS = 64
+	PANDO_WITH_COMMANDS = 64,
+	/* Only for a subtree, with PANDO_NEWEST_FIRST: leave out most changes of ephemeral nodes, and of the parents
+	 * that are made for them. A server before release 0.10.0 answers PANDO_BAD_ARGUMENTS. */
+	PANDO_SKIP_LOCKS = 128
 };
 
 /* Set `size` to the size of the struct, and unused fields to zero. Later versions may add fields at the end. */

@@ -5,6 +5,7 @@
 #include "common/policy/policy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/origin.h"
+#include "tools/pando/cli/progress.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/history/restore.h"
 #include "tools/pando/history/reversal.h"
@@ -167,13 +168,12 @@ static int warn_of_hidden(
 	return r;
 }
 
-/* Whether to read this change. *inout_read counts the changes of a search for the caller's last command. */
-static bool goes_on(
-	struct changeset_search *s, const struct pando_change *change, size_t *inout_read)
+/* Whether to read this change. `read` counts the changes so far. */
+static bool goes_on(struct changeset_search *s, const struct pando_change *change, size_t read)
 {
 	const struct past_changeset *newest = past_changesets_newest(&s->listing.changesets);
 	if (s->only_last_own)
-		return newest == NULL && ++*inout_read < PAST_THOROUGH_MAX;
+		return newest == NULL && read < PAST_THOROUGH_MAX;
 	if (s->listing.changesets.count > 0 && s->reach_ms > 0 &&
 		change->time_ms < newest->first_ms - s->reach_ms)
 		return false;
@@ -184,7 +184,8 @@ static struct history_scan scan_of(const struct changeset_search *s, const char 
 {
 	return (struct history_scan){ .query = { .path = path,
 					      .scope = PANDO_SCOPE_SUBTREE,
-					      .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
+					      .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL |
+						       PANDO_SKIP_LOCKS,
 					      .from = position_after(s->since > 0 ? s->since : -1),
 					      .to = position_after(s->base) },
 		.may_be_denied = s->area->is_confined };
@@ -216,8 +217,18 @@ int changesets_find(struct app *a, struct changeset_search *s)
 	int r = OK;
 	for (size_t i = 0; r == OK && i < count; i++)
 		r = history_next(a, &all[i].scan, &all[i].change);
-	while (r == OK && (c = newest_of(all, count)) != NULL && goes_on(s, c->change, &read))
+	struct progress progress;
+	progress_begin(&progress, a, "searched", 0);
+	progress.unit = "changes";
+	while (r == OK && (c = newest_of(all, count)) != NULL) {
+		s->listing.skips_locks = (c->scan.query.flags & PANDO_SKIP_LOCKS) != 0;
+		read += past_listing_weight(&s->listing, c->change);
+		if (!goes_on(s, c->change, read))
+			break;
+		progress_show(&progress, read);
 		r = take_change(a, s, c->change) ?: history_next(a, &c->scan, &c->change);
+	}
+	progress_end(&progress);
 	past_listing_end(&s->listing);
 	for (size_t i = 0; i < count; i++) {
 		if (r == OK && i < subtrees && !s->only_last_own)

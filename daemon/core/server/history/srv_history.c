@@ -45,7 +45,9 @@ static int32_t prepare_changes(
 	if (wire_history_changes_request_decode(&r, &request) != 0)
 		return ZK_MARSHALLING_ERROR;
 	if (request.scope > WIRE_HISTORY_SCOPE_WRITER ||
-		(request.flags & ~(FLAGS | WIRE_HISTORY_FLAG_BACKWARDS)) != 0 ||
+		((request.flags & WIRE_HISTORY_FLAG_SKIP_LOCKS) != 0 &&
+			(request.scope != WIRE_HISTORY_SCOPE_SUBTREE ||
+				(request.flags & WIRE_HISTORY_FLAG_BACKWARDS) == 0)) ||
 		!position_valid(request.from) || !position_valid(request.to) || request.limit < 0 ||
 		request.wait_ms < 0)
 		return ZK_BAD_ARGUMENTS;

@@ -76,26 +76,32 @@ static int ask_once(struct app *a, struct pando *client, struct question *q)
 	return r;
 }
 
+/* An older server refuses the flags that it does not know. False if that cannot be the cause. */
+static bool drop_newest_flag(struct question *q)
+{
+	if (q->result != PANDO_BAD_ARGUMENTS || q->query == NULL)
+		return false;
+	unsigned flag = (q->query->flags & PANDO_SKIP_LOCKS) ?: q->query->flags & PANDO_PARTIAL;
+	q->query->flags &= ~flag;
+	return flag != 0;
+}
+
 /* Returns the status of the wait; the server's verdict is q->result. */
 static int ask_member(struct app *a, struct pando *client, struct question *q)
 {
 	int64_t give_up_ms = app_now() + a->timeout_ms;
 	int r;
 	while ((r = ask_once(a, client, q)) == OK &&
-		(q->result == PANDO_SESSION_EXPIRED ||
+		(q->result == PANDO_SESSION_EXPIRED || drop_newest_flag(q) ||
 			(q->result == PANDO_THROTTLED_OP && app_now() < give_up_ms))) {
+		if (q->result == PANDO_BAD_ARGUMENTS)
+			continue;
 		/* The server has less room for queries that wait, so wait here instead. */
 		int wait_ms = q->query != NULL ? q->query->wait_ms : 0;
 		if (wait_ms > 0)
 			q->query->wait_ms = 0;
 		if ((r = app_turn(a, wait_ms + RETRY_MS, -1)) != OK)
 			break;
-	}
-	if (r == OK && q->result == PANDO_BAD_ARGUMENTS && q->query != NULL &&
-		q->query->flags & PANDO_PARTIAL) {
-		/* An older server does not know this flag. */
-		q->query->flags &= ~(unsigned)PANDO_PARTIAL;
-		r = ask_once(a, client, q);
 	}
 	return r == OK ? OK : app_stopped(a, r);
 }
@@ -501,6 +507,7 @@ static int next_page(struct app *a, struct history_scan *scan, bool *ret_ended)
 		r = ask_or_fail(a, &q);
 	else if (stop != PANDO_STOP_END)
 		r = cross(a, scan, &q);
+	scan->query.flags &= query.flags | ~(unsigned)PANDO_SKIP_LOCKS;
 	*ret_ended = q.history == NULL;
 	if (q.history == NULL)
 		return r;

@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+"""history and undo beside a service that takes locks on many paths."""
+
+import json
+import pathlib
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+
+import pandotest  # noqa: E402
+from command import Tool  # noqa: E402
+
+PERSISTENT, EPHEMERAL, CONTAINER = 0, 1, 4
+AT_ONCE = 20
+
+
+def take_locks(client, numbers, parent_kind):
+    for first in numbers[::AT_ONCE]:
+        paths = [f"/app/locks/{first + i}" for i in range(AT_ONCE)]
+        requests = [client.encode("create", path, flags=parent_kind) for path in paths]
+        requests += [client.encode("create", path + "/lock-1", flags=EPHEMERAL) for path in paths]
+        requests += [client.encode("delete", path + "/lock-1") for path in paths]
+        client.send_bytes(b"".join(requests))
+        assert not any(client.recv().err for _ in requests)
+
+
+def received(server):
+    return int(server.word("mntr").split("zk_packets_received")[1].split()[0])
+
+
+def locks_are_not_fetched(t, parent_kind):
+    with t.server({"unsafeNoFsync": "yes"}) as server, server.client(timeout=40000) as client:
+        tool = Tool(t, server)
+        tool.must("create", "/app", "a")
+        tool.must("create", "/app/config", "right")
+        client.must("create", "/app/locks")
+        client.must("create", "/app/early")
+        tool.must("set", "/app/config", "wrong")
+        take_locks(client, range(25000), parent_kind)
+        client.must("create", "/app/early/lock-1", flags=EPHEMERAL)
+        before = received(server)
+        lines = map(json.loads, tool.must("-o", "json", "history", "/app").splitlines())
+        requests = received(server) - before
+        t.eq([(line["verb"], line["path"]) for line in lines],
+             [("set", "/app/config"), ("create", "/app/config"), ("create", "/app")], "no parent of a lock is listed")
+        t.ok(requests < 45, f"{requests} requests, where all changes would fill 75 pages")
+        t.eq((tool.run("undo", "-y", "/app")[0], tool.must("get", "/app/config")), (0, "right"), "the undo")
+
+
+if __name__ == "__main__":
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    runner.run("parents as Curator makes them", locks_are_not_fetched, CONTAINER)
+    runner.run("parents as kazoo makes them", locks_are_not_fetched, PERSISTENT)
+    runner.finish()
