@@ -27,6 +27,7 @@ NOTES = {
     "ENSEMBLE": "Not on a standalone server.",
     "LEADER": "Only on the leader.",
     "EACH": "Only on the leader, for each other member.",
+    "LINK": "On every member, for each other one.",
     "METRIC_AUDIT": "Only with an audit log.",
     "ETCD": "Only with `etcdAddress`.",
 }

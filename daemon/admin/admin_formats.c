@@ -62,13 +62,14 @@ static void visit_rows(const struct metric *rows, size_t count, struct metric_in
 		}
 		return;
 	}
-	if (!(rows->flags & METRIC_EACH_MEMBER)) {
+	if (!(rows->flags & (METRIC_EACH_MEMBER | METRIC_EACH_LINK))) {
 		while (visit_one(rows, &in, visit, arg) && (rows->flags & METRIC_HISTOGRAMS))
 			in.index++;
 		return;
 	}
+	uint32_t self = st->role == NODE_LEADER ? st->leader : (uint32_t)in.report->conf->server_id;
 	for (in.member = st->members; in.member < st->members + st->member_count; in.member++)
-		for (size_t i = 0; i < count && in.member->server_id != st->leader; i++)
+		for (size_t i = 0; i < count && in.member->server_id != self; i++)
 			visit_one(&rows[i], &in, visit, arg);
 }
 

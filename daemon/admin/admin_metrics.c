@@ -165,6 +165,31 @@ static void fsync_p99_ms(const struct metric_input *in, struct metric_value *ret
 	ret->decimals = 3;
 }
 
+VALUE(recent_fsyncs, histogram_count(&in->report->recent.fsyncs))
+VALUE(recent_fsync_max_ms, in->report->recent.fsync_us_max / 1000)
+
+static void recent_fsync_avg_ms(const struct metric_input *in, struct metric_value *ret)
+{
+	const struct histogram *fsyncs = &in->report->recent.fsyncs;
+	average(fsyncs->sum_us, 1000, histogram_count(fsyncs), ret);
+}
+
+static void recent_fsync_p99_ms(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->number = (int64_t)histogram_percentile_us(&in->report->recent.fsyncs, 99);
+	ret->decimals = 3;
+}
+
+static struct admin_link link_of(const struct metric_input *in)
+{
+	struct admin_link link = in->report->recent.links[in->member - in->status->members];
+	return link.server_id == in->member->server_id ? link : (struct admin_link){ 0 };
+}
+
+VALUE_IF(link_state, in->member->link != NODE_LINK_UNKNOWN, in->member->link)
+VALUE(link_sent_packets, link_of(in).sent_packets)
+VALUE(link_lost_packets, link_of(in).lost_packets)
+
 static void request_durations(const struct metric_input *in, struct metric_value *ret)
 {
 	ret->absent = in->index == SRV_OP_KINDS;
@@ -220,6 +245,7 @@ static void stage_durations(const struct metric_input *in, struct metric_value *
 #define ENSEMBLE METRIC_ENSEMBLE
 #define LEADER METRIC_LEADER
 #define EACH METRIC_EACH_MEMBER
+#define LINK (METRIC_EACH_LINK | METRIC_ENSEMBLE)
 #define PROCESS METRIC_PROCESS
 #define ETCD METRIC_ETCD_NAME
 #define HANDLED(name, code, help)                                                                  \
@@ -307,6 +333,9 @@ static const struct metric metrics[] = {
 	{ "zk_pando_stalled_ms", "pando_stalled_seconds_total",
 		"Time during which the process did not run. It does not count toward session timeouts.",
 		MS, STATUS(stalled_ms) },
+	{ "zk_pando_recent_stalled_ms", "pando_recent_stalled_seconds",
+		"An estimate of how long the process was paused or throttled in the last minute. Unlike "
+		"zk_pando_stalled_ms, it includes stalls as short as 30 ms.", MS, REPORT(recent.stalled_ms) },
 	{ "zk_stale_sessions_expired", "pando_sessions_expired_total",
 		"Sessions that timed out, also early.", 0, STATUS(expired_sessions) },
 	{ "zk_pando_grace_sessions_expired", "pando_sessions_grace_expired_total",
@@ -324,6 +353,15 @@ static const struct metric metrics[] = {
 		ENSEMBLE | MS, STATUS(round_trip_ms) },
 	{ "zk_pando_election_timeout_ms", "pando_election_timeout_seconds", "The election timeout in force.",
 		ENSEMBLE | MS, STATUS(election_ms) },
+	{ "zk_pando_link_N_state", "pando_link_state",
+		"0 if the two members hear each other, 1 while this one has just started and is connecting, and 2 "
+		"after six seconds of silence in either direction. Absent between observers.", LINK, FN(link_state) },
+	{ "zk_pando_link_N_round_trip_ms", "pando_link_round_trip_seconds",
+		"Round-trip time to a reachable member.", LINK | MS, FN(member_round_trip_ms) },
+	{ "zk_pando_link_N_recent_packets", "pando_link_recent_packets",
+		"Packets sent to a member in the last minute; 0 before Linux 4.19.", LINK, FN(link_sent_packets) },
+	{ "zk_pando_link_N_recent_lost_packets", "pando_link_recent_lost_packets",
+		"Packets to a member that TCP had to send again in the last minute.", LINK, FN(link_lost_packets) },
 
 	/* The other members. */
 	{ "zk_pando_member_N_skew_ms", "pando_member_clock_skew_seconds",
@@ -446,6 +484,13 @@ static const struct metric metrics[] = {
 	{ "zk_avg_fsynctime", NULL, "The average time to write and sync the log.", 0, FN(fsync_avg_ms) },
 	{ "zk_pando_fsync_p99_ms", NULL,
 		"An upper bound on the 99th percentile of the time to write and sync the log.", 0, FN(fsync_p99_ms) },
+	{ "zk_pando_recent_fsyncs", NULL, "Syncs of the log in the last minute.", 0, FN(recent_fsyncs) },
+	{ "zk_pando_recent_fsync_avg_ms", NULL, "zk_avg_fsynctime for the last minute.", 0, FN(recent_fsync_avg_ms) },
+	{ "zk_pando_recent_fsync_max_ms", NULL, "zk_max_fsynctime for the last minute.", 0, FN(recent_fsync_max_ms) },
+	{ "zk_pando_recent_fsync_p99_ms", NULL,
+		"zk_pando_fsync_p99_ms for the last minute.", 0, FN(recent_fsync_p99_ms) },
+	{ "zk_pando_fsync_pending_ms", "pando_log_sync_pending_seconds",
+		"How long the log's current sync has taken so far, or 0.", MS, REPORT(recent.fsync_pending_ms) },
 
 	/* Resources, and their budgets. */
 	{ "zk_open_file_descriptor_count", "process_open_fds", "Open file descriptors.", PROCESS, FN(open_files) },

@@ -30,11 +30,12 @@ enum metric_flags {
 	METRIC_TEXT = 16, /* Prometheus gets 1, with the text in the label that `name` ends with */
 	/* One histogram for each index, up to the first that is absent. `name` ends with the label. */
 	METRIC_HISTOGRAMS = 32,
-	METRIC_CLIENT_TLS = 64, /* only with a certificate for clients */
-	METRIC_PEER_TLS = 128,  /* only if the peer port takes TLS */
-	METRIC_ETCD_NAME = 256, /* only with etcdAddress, and served there too */
-	METRIC_PROCESS = 512,   /* also served there */
-	METRIC_AUDIT = 1024,    /* only with an audit log */
+	METRIC_CLIENT_TLS = 64,  /* only with a certificate for clients */
+	METRIC_PEER_TLS = 128,   /* only if the peer port takes TLS */
+	METRIC_ETCD_NAME = 256,  /* only with etcdAddress, and served there too */
+	METRIC_PROCESS = 512,    /* also served there */
+	METRIC_AUDIT = 1024,     /* only with an audit log */
+	METRIC_EACH_LINK = 2048, /* like METRIC_EACH_MEMBER, but on every member */
 };
 
 /* METRIC_OF_ROLE: one sample for each role with limits, whose name replaces the N that ends `mntr`. */

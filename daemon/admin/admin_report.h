@@ -12,6 +12,19 @@
 #include "daemon/net/http/http_stats.h"
 #include "daemon/net/tls/tls_stats.h"
 
+/* The last minute. */
+struct admin_recent {
+	struct histogram fsyncs;
+	uint64_t fsync_us_max;
+	uint64_t fsync_pending_ms; /* of the one in progress */
+	uint64_t stalled_ms;
+	/* By the places in node_status at the last sample, so one may be another server's. */
+	struct admin_link {
+		uint32_t server_id;
+		uint64_t sent_packets, lost_packets;
+	} links[NODE_MEMBERS_MAX];
+};
+
 /* Counters since the start, and gauges. admin_metrics.c has the metric's name of each. */
 struct admin_counters {
 	uint64_t fsyncs, fsync_us, fsync_us_max;
@@ -53,6 +66,7 @@ struct admin_report {
 	const char *etcd_fault, *consul_fault; /* why that port is unusable (static), or NULL */
 	const char *peer_fault;                /* likewise */
 	struct admin_counters counters;
+	struct admin_recent recent;
 	struct etcd_totals etcd_totals;
 	struct histogram stages[STAGES];
 	struct http_stats http; /* only in reports that the HTTP thread makes */

@@ -9,9 +9,7 @@ const uint32_t histogram_bounds_us[HISTOGRAM_BOUNDS] = { 25, 50, 100, 250, 500, 
 
 void histogram_observe(struct histogram *h, uint64_t us, uint64_t count)
 {
-	unsigned i = 0;
-	while (i < HISTOGRAM_BOUNDS && us > histogram_bounds_us[i])
-		i++;
+	unsigned i = histogram_bucket(us);
 	INCREASE(h->buckets[i], count);
 	INCREASE(h->sum_us, us * count);
 }

@@ -15,6 +15,15 @@ struct histogram {
 	uint64_t sum_us;
 };
 
+/* The index of the bucket for that duration. */
+static inline unsigned histogram_bucket(uint64_t us)
+{
+	unsigned i = 0;
+	while (i < HISTOGRAM_BOUNDS && us > histogram_bounds_us[i])
+		i++;
+	return i;
+}
+
 /* Records `count` durations of that length. */
 void histogram_observe(struct histogram *h, uint64_t us, uint64_t count);
 /* Adds `one`, which may be being observed, to `sum`, which is the caller's own. */

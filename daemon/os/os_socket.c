@@ -16,6 +16,9 @@
 /* Where Linux 5.4 has put tcpi_snd_wnd and tcpi_notsent_bytes, which glibc's struct tcp_info lacks, in words. */
 #define TCP_INFO_SND_WND 57
 #define TCP_INFO_NOTSENT_BYTES 36
+/* Likewise tcpi_data_segs_out, and tcpi_dsack_dups of Linux 4.19. */
+#define TCP_INFO_DATA_SEGS_OUT 39
+#define TCP_INFO_DSACK_DUPS 54
 
 /* From <linux/sock_diag.h>, which a musl toolchain may lack. */
 enum { MEMINFO_RMEM_ALLOC = 0, MEMINFO_RCVBUF, MEMINFO_WMEM_QUEUED = 5, MEMINFO_COUNT };
@@ -96,6 +99,21 @@ struct os_socket_peer os_socket_peer(int fd)
 				info.tcp.tcpi_last_ack_recv < UNREACHABLE_MS,
 		.unacknowledged_ms = info.tcp.tcpi_last_ack_recv,
 		.silence_ms = info.tcp.tcpi_last_data_recv };
+}
+
+bool os_socket_packets(int fd, struct os_socket_packets *ret)
+{
+	union {
+		uint32_t words[TCP_INFO_DSACK_DUPS + 1];
+		struct tcp_info tcp;
+	} info;
+	socklen_t len = sizeof info;
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0 || len < sizeof info.words)
+		return false;
+	*ret = (struct os_socket_packets){ .sent = info.words[TCP_INFO_DATA_SEGS_OUT],
+		.resent = info.tcp.tcpi_total_retrans,
+		.duplicates = info.words[TCP_INFO_DSACK_DUPS] };
+	return true;
 }
 
 void os_socket_set_reset(int fd, bool resets)

@@ -34,6 +34,14 @@ struct os_socket_peer {
 };
 struct os_socket_peer os_socket_peer(int fd);
 
+/* Packets with data since the connection opened. The counts wrap around. */
+struct os_socket_packets {
+	uint32_t sent, resent;
+	uint32_t duplicates; /* resent, although the first had arrived */
+};
+/* False if the kernel does not count them. */
+bool os_socket_packets(int fd, struct os_socket_packets *ret);
+
 /* Whether closing it resets the connection. Otherwise the kernel keeps its output, for minutes if nobody reads. */
 void os_socket_set_reset(int fd, bool resets);
 

@@ -278,7 +278,9 @@ static bool end_iteration(void *arg, const struct node_status *st)
 	tell_standing(r, st);
 	memory_guard_check(&r->core->memory, r->data.node, st->memory.tree_bytes);
 	stages_end_turn(&r->stages, st);
-	standing_tell(&r->core->teller, st, run_now_ms());
+	int64_t now_ms = run_now_ms();
+	standing_tell(&r->core->teller, st, now_ms);
+	recent_sample_links(r, st, now_ms);
 	bool released = data_core_end_turn(r->data_core, st);
 	history_thread_end_turn(r->history);
 	return audit_thread_end_turn(r->audit) || released;

@@ -38,6 +38,7 @@
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_keyspaces.h"
 #include "daemon/run/run_messages.h"
+#include "daemon/run/run_recent.h"
 #include "daemon/run/run_stages.h"
 
 /* What every reading thread writes in each turn has cache lines of its own. CPUs fetch them in pairs. */
@@ -120,6 +121,7 @@ struct run {
 	struct run_standing standing;
 	struct run_counters counters;
 	struct run_stages stages;
+	struct run_recent recent;
 	struct run_port plain_port, secure_port;
 	struct run_tls tls;
 	_Atomic uint64_t setup_revision; /* its digest, as of the start or the last SIGHUP */

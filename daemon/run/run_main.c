@@ -270,7 +270,7 @@ static void *signals_main(void *arg)
 	sigset_t set;
 	awaited_signals(&set);
 	int sig = 0;
-	while (sigwait(&set, &sig) != 0 || sig == SIGHUP) {
+	while ((sig = recent_await_signal(&r->recent, &set)) == SIGHUP) {
 		run_tls_reload(&r->tls);
 		read_setup_revision(r);
 	}

@@ -58,6 +58,7 @@ static void fill_report(struct run *r, struct admin_report *ret)
 		.uptime_ms = (uint64_t)(run_now_ms() - r->start_ms) };
 	run_standing(r, &ret->status);
 	fill_counters(r, &ret->counters);
+	recent_report(r, ret->now_ms, &ret->recent);
 	ret->etcd_totals = etcd_totals();
 	ret->peer_fault = atomic_load(&r->has_peer_fault) ? r->peer_fault.text : NULL;
 	ret->etcd_fault = atomic_load(&r->standing.etcd.fault);

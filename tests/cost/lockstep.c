@@ -186,6 +186,15 @@ WRAP(int, sigwait, const sigset_t *set, int *ret)
 		pause();
 }
 
+/* Likewise, unless it only looks. */
+WRAP(int, sigtimedwait, const sigset_t *set, siginfo_t *ret, const struct timespec *wait)
+{
+	if (wait->tv_sec > 0 || wait->tv_nsec > 0)
+		return wrap_sigwait(set, NULL);
+	errno = EAGAIN;
+	return -1;
+}
+
 /* ---- clocks and waits ---- */
 
 WRAP(int, clock_gettime, clockid_t clock, struct timespec *ret)

@@ -71,6 +71,7 @@ unit_tests = {
   'run/test_http_handlers': [[http_dep, transport_dep]],
   'run/test_logins': [[auth_dep, conf_dep, server_dep]],
   'run/test_peers': [[transport_dep], 'threads'],
+  'run/test_window': [[base_dep]],
   'run/test_standing': [[admin_dep]],
   'run/test_threads': [[run_module], 'threads'],
   'run/test_timing': [[run_module]],

@@ -275,6 +275,14 @@ enum node_role {
 
 #define NODE_MEMBERS_MAX 64u
 
+/* Whether this server and another member hear each other. The numbers are those of a metric. */
+enum node_link_state {
+	NODE_LINK_UP,
+	NODE_LINK_CONNECTING, /* not yet, but this server has only just started, or learned of the member */
+	NODE_LINK_DOWN,
+	NODE_LINK_UNKNOWN, /* or of no use, as between two observers */
+};
+
 struct node_member {
 	uint32_t server_id;
 	bool votes;
@@ -285,6 +293,7 @@ struct node_member {
 	bool behind;
 	uint64_t match; /* durable there */
 	/* Known to every member, by probes: */
+	enum node_link_state link;
 	bool measured; /* it has answered a probe lately, so the next two are current */
 	int64_t round_trip_ms;
 	int64_t skew_ms; /* its wall clock is at least this far ahead of this server's; negative: behind */

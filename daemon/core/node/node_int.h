@@ -454,6 +454,9 @@ struct node_probes {
 		int64_t skew_ms;       /* see node_member */
 		int64_t sent_ms, answered_ms, due_ms;
 		int64_t heard_ms; /* when any bytes last came from it */
+		bool is_deaf;      /* its latest word is that nothing reaches it from here */
+		int64_t worked_ms; /* when it was last heard without that, or else this record was made */
+		int64_t known_ms;  /* when this record was made */
 		uint32_t pad_bytes; /* for the next probe */
 		bool padded;        /* the latest one was */
 		int64_t padded_ms;  /* its round trip, plus 1; 0 if unknown */

@@ -9,6 +9,10 @@
 #define DEAF_MS 3000 /* without a byte from a member */
 /* A member does not count if it has not answered for this long plus two round trips. */
 #define STALE_MS 3000
+/* A member that waits for a reply may send nothing for PROBE_LOST_MS. */
+#define LINK_DOWN_MS (PROBE_LOST_MS + PROBE_EVERY_MS)
+/* From this level on, no member is of the first release, whose followers send each other nothing. */
+#define PROBES_LEVEL 3
 #define WALL_LIMIT_MS (INT64_C(1) << 60)
 
 /* A member's last quorum contact is this many round trips and heartbeats old at worst: see raft_lead.c. */
@@ -43,7 +47,9 @@ static void follow_members(struct node *n)
 		const struct probe_peer *known = find(&before, n->members[i]);
 		now->peers[i] = known != NULL ? *known
 					      : (struct probe_peer){ .server_id = n->members[i],
-							.heard_ms = n->now_ms };
+							.heard_ms = n->now_ms,
+							.worked_ms = n->now_ms,
+							.known_ms = n->now_ms };
 	}
 }
 
@@ -113,8 +119,19 @@ void probe_connected(struct node *n, uint32_t server_id)
 void probe_heard(struct node *n, uint32_t server_id)
 {
 	struct probe_peer *p = find(&n->probes, server_id);
+	if (p == NULL)
+		return;
+	p->heard_ms = n->now_ms;
+	if (!p->is_deaf)
+		p->worked_ms = n->now_ms;
+}
+
+static void note_deafness(struct node *n, uint32_t server_id, bool is_deaf)
+{
+	struct probe_peer *p = find(&n->probes, server_id);
 	if (p != NULL)
-		p->heard_ms = n->now_ms;
+		p->is_deaf = is_deaf;
+	probe_heard(n, server_id);
 }
 
 void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader *r)
@@ -122,6 +139,8 @@ void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader
 	struct peer_probe m;
 	if (peer_probe_decode(r, &m) != 0 || members_place(n, h->from) == n->member_count)
 		return;
+	struct peer_probe_more more;
+	note_deafness(n, h->from, peer_probe_more_decode(r, &more) == 0 && more.deaf);
 	struct rt_writer w = letter_begin(n, h->from, PEER_MESSAGE_PROBED, PEER_PROBED_BYTES);
 	peer_probed_encode(&w, &(struct peer_probed){ m.clock, n->time.wall_ms });
 }
@@ -135,6 +154,7 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 		m.clock < n->now_ms - LIMIT_ELECTION_MAX_MS || m.wall_ms < 0 ||
 		m.wall_ms > WALL_LIMIT_MS)
 		return;
+	note_deafness(n, h->from, false);
 	if (p->samples > 0 && m.clock != p->sent_ms)
 		return;
 	int64_t sample_ms = n->now_ms - m.clock;
@@ -176,11 +196,24 @@ int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded)
 	return padded ? p->padded_ms - 1 : p->round_trip_ms;
 }
 
+/* Any bytes count, since a reply may wait behind minutes of backlog on a link that works. */
+static enum node_link_state link_state(const struct node *n, const struct probe_peer *p, bool votes)
+{
+	if ((!votes && !n->votes) || (p->samples == 0 && n->level < PROBES_LEVEL))
+		return NODE_LINK_UNKNOWN;
+	if (p->samples == 0 && n->now_ms - p->known_ms < 2 * LINK_DOWN_MS)
+		return NODE_LINK_CONNECTING;
+	return n->now_ms - p->worked_ms < LINK_DOWN_MS + 2 * p->round_trip_ms ? NODE_LINK_UP
+									      : NODE_LINK_DOWN;
+}
+
 void probe_status(const struct node *n, struct node_member *ret)
 {
 	uint32_t i = members_place(n, ret->server_id);
+	ret->link = NODE_LINK_UNKNOWN;
 	if (i >= n->probes.count || n->probes.peers[i].server_id != ret->server_id)
 		return;
+	ret->link = link_state(n, &n->probes.peers[i], ret->votes);
 	ret->measured = is_fresh(n, &n->probes.peers[i]);
 	ret->round_trip_ms = n->probes.peers[i].round_trip_ms;
 	ret->skew_ms = n->probes.peers[i].skew_ms;

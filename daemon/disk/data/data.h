@@ -24,7 +24,7 @@
 
 #include <stdatomic.h>
 
-#include "daemon/base/histogram.h"
+#include "daemon/base/window.h"
 #include "daemon/conf/conf.h"
 #include "daemon/core/node/members/node_admit.h"
 #include "daemon/core/node/node_flow.h"
@@ -98,6 +98,8 @@ struct data_gauges {
 	atomic_ullong pending_log_bytes_max; /* that the disk has space for; 0: not known yet */
 	atomic_ullong fsyncs, fsync_us, fsync_us_max;
 	struct histogram fsync_durations;
+	struct window_histogram recent_fsyncs;
+	atomic_llong fsync_began_us; /* 0 unless the log is being synced */
 
 	/* Written by the store worker; the first two by the core as well. */
 	atomic_bool disk_full; /* this server's; when it is alone the tree may not grow then */

@@ -291,7 +291,10 @@ static void note_sync(struct log_worker *t, int64_t us)
 /* Whether all that was appended is durable. A copy-on-write filesystem may be too full for that. */
 static bool flush(struct log_worker *t)
 {
+	atomic_llong *began_us = &t->data->gauges.fsync_began_us;
+	atomic_store_explicit(began_us, run_now_us(), memory_order_relaxed);
 	int rc = store_log_flush(t->data->log);
+	atomic_store_explicit(began_us, 0, memory_order_relaxed);
 	t->flush_refused = rc == PANDO_ENOSPC && !store_log_failed(t->data->log);
 	if (t->flush_refused)
 		wait_for_room(t);
@@ -317,6 +320,8 @@ static void persist(struct log_worker *t)
 	struct sync_sample sync = { from_us, run_now_us(), st.entries - t->entries,
 		st.written_bytes - t->written_bytes };
 	note_sync(t, sync.ended_us - from_us);
+	window_observe(&r->gauges.recent_fsyncs, sync.ended_us / 1000,
+		(uint64_t)(sync.ended_us - from_us));
 	t->marked = false;
 	struct core_durable *done = rt_calloc(1, sizeof *done);
 	done->letter.kind = CORE_DURABLE;

@@ -267,6 +267,27 @@ bool pr_status(const struct pr *p, uint32_t id, struct pr_status *ret)
 	return true;
 }
 
+/* Late replies would not tell loss from load or distance. Retransmissions do, except those that a busy receiver
+ * provokes by acknowledging late, and it reports these as duplicates. */
+struct pr_loss pr_sample_loss(struct pr *p, uint32_t id, int64_t now_ms)
+{
+	struct peer *e = pr_find(p, id);
+	struct os_socket_packets now;
+	if (e == NULL)
+		return (struct pr_loss){ 0 };
+	if (e->state == PEER_OPEN && os_socket_packets(e->conn->fd, &now)) {
+		struct os_socket_packets *before = &e->conn->packets;
+		window_add(&e->sent_packets, now_ms, now.sent - before->sent);
+		window_add(&e->resent_packets, now_ms, now.resent - before->resent);
+		window_add(&e->duplicate_packets, now_ms, now.duplicates - before->duplicates);
+		*before = now;
+	}
+	uint64_t resent = window_total(&e->resent_packets, now_ms).sum;
+	uint64_t duplicates = window_total(&e->duplicate_packets, now_ms).sum;
+	return (struct pr_loss){ window_total(&e->sent_packets, now_ms).sum,
+		resent > duplicates ? resent - duplicates : 0 };
+}
+
 /* Ends the oldest connection without a hello. One from the newcomer's address goes first, so that a
  * flood from one machine cannot cut short the handshakes of members. */
 static void make_way_for(const struct conn *newcomer)

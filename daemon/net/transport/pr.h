@@ -156,4 +156,10 @@ struct pr_status {
 /* False when there is no peer of that number. */
 bool pr_status(const struct pr *p, uint32_t id, struct pr_status *ret);
 
+struct pr_loss {
+	uint64_t sent_packets, lost_packets;
+};
+/* What was sent to that server in the last minute; zeros if it is unknown. Call it about once a second. */
+struct pr_loss pr_sample_loss(struct pr *p, uint32_t id, int64_t now_ms);
+
 #endif

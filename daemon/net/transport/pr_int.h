@@ -7,10 +7,12 @@
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
+#include "daemon/base/window.h"
 #include "daemon/net/tls/tls_handshaker.h"
 #include "daemon/net/transport/pr.h"
 #include "daemon/net/transport/pr_name.h"
 #include "daemon/net/transport/pr_queue.h"
+#include "daemon/os/os_socket.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_rand.h"
@@ -39,6 +41,7 @@ struct conn {
 	int64_t by_ms; /* to be open; then see conn_is_silent */
 	int64_t calm_ms; /* when the kernel was last told not to answer each message */
 	int64_t progress_ms; /* when the hook `receiving` was last called */
+	struct os_socket_packets packets; /* as of the last pr_sample_loss */
 	/* what was read and not handed out is [begin, end) */
 	uint8_t *in;
 	size_t in_cap, in_begin, in_end;
@@ -90,6 +93,7 @@ struct peer {
 	bool blocked; /* the kernel takes no more for now */
 
 	uint64_t sent_bytes, received_bytes, connects;
+	struct window sent_packets, resent_packets, duplicate_packets;
 	char address[64]; /* of the last attempt */
 };
 

@@ -221,3 +221,25 @@ TEST(test_silent_member_may_still_be_serving_its_own_sessions, .to = 2)
 	ck_assert_int_gt(lifetime_ms, TIMEOUT * 4 / 3);
 	ck_assert_int_lt(lifetime_ms, TIMEOUT * 3 / 2);
 }
+
+static enum node_link_state link_after_probe(int64_t ms, bool deaf)
+{
+	struct rt_buf message;
+	now_ms += ms;
+	begin_message(&message, 1, PEER_MESSAGE_PROBE, 0);
+	MAKE(&message, peer_probe, { now_ms });
+	MAKE(&message, peer_probe_more, { deaf });
+	deliver(&message, 1);
+	return status().members[0].link;
+}
+
+TEST(test_a_link_is_down_after_silence_in_either_direction)
+{
+	probe(1, 1, 0);
+	ck_assert_int_eq(link_after_probe(5000, false), NODE_LINK_UP);
+	ck_assert_int_eq(status().members[2].link, NODE_LINK_UP);
+	ck_assert_int_eq(link_after_probe(5000, true), NODE_LINK_UP);
+	ck_assert_int_eq(status().members[2].link, NODE_LINK_DOWN);
+	ck_assert_int_eq(link_after_probe(7000, true), NODE_LINK_DOWN);
+	ck_assert_int_eq(link_after_probe(1, false), NODE_LINK_UP);
+}
