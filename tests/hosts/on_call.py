@@ -32,7 +32,7 @@ FAULTS = """[Service]
 Environment=LD_PRELOAD=/opt/faulty_disk.so:/opt/shifted_clock.so PANDO_FAULTS=/opt/faults PANDO_CLOCK_SHIFT=/opt/clock
 """
 # These depend on the machine's speed, or outlast their cause. They count only in the cases that cause them.
-INCIDENTAL = re.compile("^(log-sync|round-trips|clocks|clients): |what a gap hides")
+INCIDENTAL = re.compile("^(log-sync|stalls|links|round-trips|clocks|clients): |what a gap hides")
 
 
 def name_of(host):

@@ -13,8 +13,11 @@ import threading
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
 
+import cgroups  # noqa: E402
 import datadir  # noqa: E402
+import machines  # noqa: E402
 import on_call  # noqa: E402
+import wires  # noqa: E402
 from administrator import USER, blocks, drop_in  # noqa: E402
 from command import expect  # noqa: E402
 from on_call import DATA, Procedure, disk_fault, fill_disk, name_of, systemctl, while_stopped  # noqa: E402
@@ -236,6 +239,36 @@ def a_link_is_congested(t, s):
         s.change("leaderPriority", host=host)
 
 
+def links_are_faulty(t, s):
+    page = Procedure("A link is down or loses packets")
+    leader, second, third = s.members
+    restart = page["--restart"].replace("HOST", name_of(leader))
+    route = "blackhole " + machines.address(third.name)
+    s.lead(leader)
+    second.must("ip route add " + route)
+    s.finds("between servers 2 and 3 is down", "open the peer port in both directions")
+    s.alerts("PandoLinkDown")
+    expect(t, s.run(page["--strict"]), 11, "between servers 2 and 3")
+    before = s.pids()
+    t.ok("between servers 2 and 3" in s.run(restart)[1] and s.pids() == before, "the leader is not restarted")
+    second.must("ip route delete " + route)
+    s.recovered()
+    with wires.losing(["nsenter", f"--net=/proc/{on_call.pid_of(leader)}/ns/net"], 10):
+        s.finds("the links of server 1 lost", "check the network there")
+        s.alerts("PandoPacketLoss")
+        s.lead(leader)
+        s.finds("server 1 leads", "restart it, without any leaderPriority")
+    s.must(restart)
+    s.recovered()
+
+
+def a_member_stalls(t, s):
+    with cgroups.throttled(on_call.pid_of(s.members[2])):
+        s.finds("server 3 stalls", "check its CPU limit")
+        s.alerts("PandoStalling")
+    s.recovered()
+
+
 def open_files_run_out(t, s):
     victim = s.members[2]
     resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
@@ -298,4 +331,5 @@ def deploy(site):
 if __name__ == "__main__":
     on_call.main(__doc__, [the_log_fills_the_disks, the_disks_are_full, the_memory_budget_is_used_up,
                            another_program_fills_a_disk, the_history_has_a_gap, the_state_files_are_slow,
-                           a_link_is_congested, open_files_run_out, the_audit_log_is_blocked, a_log_is_slow], deploy)
+                           a_link_is_congested, links_are_faulty, a_member_stalls, open_files_run_out,
+                           the_audit_log_is_blocked, a_log_is_slow], deploy)

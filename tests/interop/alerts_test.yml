@@ -12,6 +12,14 @@ tests:
       - {series: 'pando_serving{job="pando2",instance="a"}', values: 0x40}
       # PandoMemberAway
       - {series: 'pando_member_state{job="pando3",instance="a",member="2"}', values: 2x40}
+      # PandoLinkDown
+      - {series: 'pando_link_state{job="pando41",instance="a",member="2"}', values: 2x40}
+      - {series: 'pando_server_id{job="pando41",instance="b"}', values: 2x40}
+      # PandoPacketLoss
+      - {series: 'pando_link_recent_lost_packets{job="pando42",instance="a",member="2"}', values: 100x40}
+      - {series: 'pando_link_recent_packets{job="pando42",instance="a",member="2"}', values: 1000x40}
+      # PandoStalling
+      - {series: 'pando_recent_stalled_seconds{job="pando43",instance="a"}', values: 30x40}
       # PandoMemberLagging
       - {series: 'pando_member_state{job="pando4",instance="a",member="2"}', values: 0x40}
       - {series: 'pando_member_lag_entries{job="pando4",instance="a",member="2"}', values: 200000x40}
@@ -86,6 +94,9 @@ tests:
           - {labels: '{alertname="PandoServerDown",job="pando1"}', value: 1}
           - {labels: '{alertname="PandoNotServing",job="pando2"}', value: 1}
           - {labels: '{alertname="PandoMemberAway",job="pando3"}', value: 1}
+          - {labels: '{alertname="PandoLinkDown",job="pando41"}', value: 1}
+          - {labels: '{alertname="PandoPacketLoss",job="pando42"}', value: 1}
+          - {labels: '{alertname="PandoStalling",job="pando43"}', value: 1}
           - {labels: '{alertname="PandoMemberLagging",job="pando4"}', value: 1}
           - {labels: '{alertname="PandoFrequentElections",job="pando5"}', value: 1}
           - {labels: '{alertname="PandoDiverged",job="pando6"}', value: 1}
@@ -120,6 +131,14 @@ tests:
       - {series: 'pando_serving{job="pando2",instance="a"}', values: 1x28 0 1x10}
       # PandoMemberAway
       - {series: 'pando_member_state{job="pando3",instance="a",member="2"}', values: 0x28 2x10}
+      # PandoLinkDown
+      - {series: 'pando_link_state{job="pando41",instance="a",member="2"}', values: 2x40}
+      - {series: 'pando_server_id{job="pando41",instance="b"}', values: 3x40}
+      # PandoPacketLoss
+      - {series: 'pando_link_recent_lost_packets{job="pando42",instance="a",member="2"}', values: 10x40}
+      - {series: 'pando_link_recent_packets{job="pando42",instance="a",member="2"}', values: 1000x40}
+      # PandoStalling
+      - {series: 'pando_recent_stalled_seconds{job="pando43",instance="a"}', values: 2x40}
       # PandoMemberLagging
       - {series: 'pando_member_state{job="pando4",instance="a",member="2"}', values: 0x40}
       - {series: 'pando_member_lag_entries{job="pando4",instance="a",member="2"}', values: 500x40}

@@ -171,6 +171,8 @@ proc_tests = {
   'consul-port': ['consul/test_consul_port.py', ['quick', 'threads', 'asan']],
 
   'http-doctor': ['monitoring/test_doctor.py', ['quick']],
+  'incidents': ['monitoring/test_incidents.py', ['big', 'slow'], bad_disk],
+  'incidents-link': ['monitoring/test_incidents.py', [], ['--only', 'link'] + bad_disk],
   'http-monitoring': ['monitoring/test_monitoring.py', ['quick', 'threads', 'asan']],
   'http-probes': ['monitoring/test_probes.py', ['quick']],
 }

@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
 
@@ -73,3 +74,14 @@ def create(controller: str, configure: Callable[[Cgroup], None]) -> Iterator[Cgr
 def container(size: int) -> contextlib.AbstractContextManager[Cgroup]:
     """One with so many bytes of memory and no swap."""
     return create("memory", lambda group: group.limit(size))
+
+
+@contextlib.contextmanager
+def throttled(pid: int) -> Iterator[None]:
+    """Lets the process run only briefly in each 100 ms, like a CPU quota that it always uses up."""
+    script = "trap 'kill -CONT $0; exit' TERM; while kill -STOP $0; do sleep 0.1; kill -CONT $0; sleep 0.005; done"
+    with subprocess.Popen(["sh", "-c", script, str(pid)]) as loop:
+        try:
+            yield
+        finally:
+            loop.terminate()

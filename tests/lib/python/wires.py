@@ -66,6 +66,15 @@ def add_loopback_address(address):
     _ip("addr replace %s/32 dev lo" % address)
 
 
+@contextlib.contextmanager
+def losing(prefix, percent):
+    """Drops that share of what arrives in the namespace that these words enter."""
+    rule = "type filter hook input priority 0; iif != lo numgen random mod 100 < %d drop;" % percent
+    subprocess.run([*prefix, "nft", "table inet loss { chain input { %s }; }" % rule], check=True)
+    yield
+    subprocess.run([*prefix, "nft", "delete table inet loss"], check=True)
+
+
 def _hardware(number):
     return "02:00:00:00:00:%02x" % (number or 254)
 

@@ -14,7 +14,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
 
 import pandotest  # noqa: E402
-from command import expect, pando  # noqa: E402
+from command import Tool, expect, pando  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 
 DAY = 86400
@@ -22,6 +22,7 @@ DAY = 86400
 WELL = {"zk_avg_fsynctime": 1, "zk_pando_fsync_p99_ms": 5, "zk_cnt_fsynctime": 9, "zk_pando_round_trip_ms": 1,
         "zk_pando_clock_skew_ms": 0, "zk_pando_disk_free_bytes": 1 << 40, "zk_pando_access_mode": 2,
         "zk_pando_accounts_required": 1,
+        "zk_pando_recent_fsyncs": None, "zk_pando_recent_stalled_ms": 0, "zk_pando_fsync_pending_ms": 0,
         "zk_pando_backup_age_ms": 1000, "clientPort": None, "sslQuorum": "yes", "maxSessions": 7,
         "zk_pando_entry_level": 99, "zk_pando_disk_full": 0, "zk_pando_lines_differ": 0,
         "4lw.commands.whitelist": "srvr,mntr,conf"}
@@ -31,6 +32,8 @@ CASES = [
     ({"zk_avg_fsynctime": 25}, "log-sync", "warning", "25.00 ms on average"),
     ({"zk_pando_fsync_p99_ms": 500, "zk_max_fsynctime": 900}, "log-sync", "warning", "99% within 500 ms"),
     ({"zk_avg_fsynctime": 300}, "log-sync", "failed", "300.00 ms"),
+    ({"zk_pando_recent_fsyncs": 50, "zk_pando_recent_fsync_avg_ms": 1000}, "log-sync", "failed", "50 in the last"),
+    ({"zk_pando_fsync_pending_ms": 9000}, "log-sync", "warning", "not ended after 9 s"),
     ({"zk_cnt_fsynctime": 0}, "log-sync", "unknown", "no sync"),
     ({"zk_pando_member_8_round_trip_ms": 80}, "round-trips", "warning", "server 8: 80 ms"),
     ({"zk_pando_round_trip_ms": 900}, "round-trips", "failed", "a majority: 900 ms"),
@@ -86,7 +89,7 @@ class Replay(socketserver.TCPServer):
     def __init__(self, server):
         super().__init__(("127.0.0.1", 0), self.Handler)
         self.answers = {word: server.word(word) for word in ("srvr", "mntr", "conf", "cons")}
-        self.answers["mntr"] = re.sub(r"(?m)^zk_pando_member_.*\n", "", self.answers["mntr"])
+        self.answers["mntr"] = re.sub(r"(?m)^zk_pando_(member|link)_.*\n", "", self.answers["mntr"])
         self.changes, self.asked = {}, set()
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
 
@@ -112,6 +115,30 @@ def real(t, e):
     expect(t, pando("-s", "127.0.0.1:%d" % pandotest.free_port(), "doctor"), 8, "failed", "Remedy: ")
 
 
+def recent_faults(t, problems, leader, follower):
+    def loss(to, lost, sent=1000):
+        return {f"zk_pando_link_{to}_recent_lost_packets": lost, f"zk_pando_link_{to}_recent_packets": sent}
+
+    link = "servers %d and %d" % tuple(sorted((leader, follower)))
+    stalls, down = {"zk_pando_recent_stalled_ms": 30000}, {f"zk_pando_link_{follower}_state": 2}
+    for at_leader, everywhere, expected in (
+            (down, {}, [link + " is down"]),
+            (down, {f"zk_pando_link_{leader}_state": 1}, []),
+            ({"zk_pando_link_8_state": 2}, {}, []),
+            (loss(follower, 100), {}, [link + " lost 10%"]),
+            (loss(follower, 20), {}, []),
+            (loss(follower, 4, 10), {}, []),
+            ({}, loss(follower, 100), [f"links of server {follower}"]),
+            ({}, loss(leader, 100), [f"links of server {leader}", "leads"]),
+            (stalls, {}, [f"server {leader} stalls", "leads"]),
+            ({**stalls, **down}, {}, ["stalls", "is down"]),
+            ({}, stalls, ["stalls"] * 3),
+            ({"zk_pando_recent_fsyncs": 1, "zk_pando_recent_fsync_avg_ms": 300}, {}, [])):
+        status, found = problems(at_leader, everywhere)
+        t.ok(status == 0 and len(found) == len(expected) and all(x in f["message"] for x, f in zip(expected, found)),
+             f"{at_leader}, {everywhere}: {found}")
+
+
 def replayed(t, e):
     with contextlib.ExitStack() as stack:
         leader = e.wait_whole()
@@ -132,7 +159,21 @@ def replayed(t, e):
                 t.eq((status, [(f["check"], f["verdict"], text in f["message"]) for f in found]),
                      (11 if verdict == "failed" else 0, [(check, verdict, True)]), "%s: %s" % (change, found))
         t.eq(problems(CASES[0][0], {}, "--strict")[0], 11, "--strict")
+        recent_faults(t, problems, leader.number, e.others(leader)[0].number)
         t.eq(replays[0].asked, {"srvr", "mntr", "conf", "cons"}, "it only reads")
+
+
+def planned_restarts(t, e):
+    """Server 1 is to restart, and the others report these links."""
+    for voters, links, expected in (("123", {}, "--safe"), ("123", {2: "link-down 3"}, "servers 2 and 3"),
+                                    ("123", {2: "link-down 1"}, "--safe"), ("12", {2: "link-down 1"}, "--safe"),
+                                    ("123", {2: "link-down 3", 3: "connecting 2"}, "wait "),
+                                    ("12345", {2: "link-down 3 4 5", 3: "link-down 4"}, "--safe"),
+                                    ("12345", {2: "link-down 4 5", 3: "link-down 4 5"}, "--unsafe")):
+        facts = "".join(f"host h{n}\nid {n}\nstate serving\nvoters {','.join(voters)}\n{links.get(int(n), '')}\n"
+                        for n in voters)
+        plan = Tool(t, e[1]).must("setup-plan", data=f"goal restart\n{facts}host h1\ntarget\n".encode())
+        t.ok(expected in plan, f"{voters}, {links}: {plan}")
 
 
 def causes(t, e):
@@ -162,6 +203,7 @@ def main():
         e.wait_whole()
         runner.run("a real ensemble", real, e)
         runner.run("each verdict", replayed, e)
+        runner.run("restarts while links are down", planned_restarts, e)
         runner.run("dead servers and whitelists", causes, e)
     runner.finish()
 

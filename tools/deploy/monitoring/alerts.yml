@@ -27,6 +27,32 @@ groups:
           summary: "The leader has lost contact with server {{ $labels.member }}."
           description: "Start that member, and check that its peer port is open in both directions."
           runbook: "docs/operate/incidents.md#a-member-is-down"
+      - alert: PandoLinkDown
+        expr: >-
+          pando_link_state == 2 and on (job, member) count_values by (job) ("member", pando_server_id)
+          unless on (job, member) pando_member_state == 2
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link between {{ $labels.instance }} and server {{ $labels.member }} is down."
+          description: "Open the peer port in both directions before you stop any member."
+          runbook: "docs/operate/incidents.md#a-link-is-down-or-loses-packets"
+      - alert: PandoPacketLoss
+        expr: (pando_link_recent_lost_packets >= 5) / pando_link_recent_packets >= 0.03
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} loses packets on its link to server {{ $labels.member }}."
+          description: "Check the network of the member or link that pando doctor names."
+          runbook: "docs/operate/incidents.md#a-link-is-down-or-loses-packets"
+      - alert: PandoStalling
+        expr: pando_recent_stalled_seconds >= 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not run for {{ $value | humanizeDuration }} of the last minute."
+          description: "Check its CPU limit, steal time and swap."
+          runbook: "docs/operate/incidents.md#sessions-expire"
       - alert: PandoMemberLagging
         expr: pando_member_state == 1 or (pando_member_lag_entries > 100000 and pando_member_state == 0)
         for: 10m

@@ -6,6 +6,7 @@
 #include "tools/pando/admin/doctor.h"
 #include "tools/pando/admin/end_session.h"
 #include "tools/pando/admin/health.h"
+#include "tools/pando/admin/links.h"
 #include "tools/pando/admin/mismatch.h"
 #include "tools/pando/admin/top.h"
 #include "tools/pando/admin/voters.h"
@@ -140,7 +141,7 @@ static void status_table(struct out *o, const struct health *h)
 		out_fmt(o, "%s\n", text);
 }
 
-static int warn_of_mismatch(struct app *a, const struct call *c, const struct health *h, int status)
+static bool warn_of_mismatch(struct app *a, const struct health *h)
 {
 	struct rt_buf text;
 	rt_buf_init(&text, 4096);
@@ -148,7 +149,22 @@ static int warn_of_mismatch(struct app *a, const struct call *c, const struct he
 	if (mismatch)
 		app_warn(a, "%.*s", (int)text.len, (const char *)text.p);
 	rt_buf_done(&text);
-	return mismatch && status == OK && call_has(c, 'S') ? DEGRADED : status;
+	return mismatch;
+}
+
+static bool warn_of_links(struct app *a, const struct health *h)
+{
+	struct faulty_links links = links_find_faulty(h);
+	bool has_warned = false;
+	for (size_t i = 0; i < links.count; i++) {
+		if (!links.all[i].is_down)
+			continue;
+		app_warn(a, LINK_DOWN_FORMAT "; repair it before you stop any member", links.all[i].a,
+			links.all[i].b);
+		has_warned = true;
+	}
+	rt_free(links.all);
+	return has_warned;
 }
 
 static int status(struct app *a, const struct call *c)
@@ -165,8 +181,11 @@ static int status(struct app *a, const struct call *c)
 	} else if (r == OK) {
 		status_table(o, &h);
 	}
-	if (r == OK)
-		r = warn_of_mismatch(a, c, &h, health_status(&h));
+	if (r == OK) {
+		bool has_warned = warn_of_mismatch(a, &h);
+		has_warned |= warn_of_links(a, &h);
+		r = health_status(&h) ?: has_warned && call_has(c, 'S') ? DEGRADED : OK;
+	}
 	health_done(&h);
 	return r;
 }
@@ -399,7 +418,7 @@ static const struct opt members_opts[] = {
 };
 
 static const struct opt status_opts[] = {
-	{ 'S', "strict", NULL, "also fail if a member's server lines differ from the member list" },
+	{ 'S', "strict", NULL, "also fail if a link is down, or a member's server lines differ" },
 	{ 0 },
 };
 

@@ -30,6 +30,8 @@ static const struct {
 	{ "members", check_members },
 	{ "setup", check_setup },
 	{ "log-sync", check_log_sync },
+	{ "stalls", check_stalls },
+	{ "links", check_links },
 	{ "round-trips", check_round_trips },
 	{ "clocks", check_clocks },
 	{ "versions", check_versions },

@@ -44,6 +44,10 @@ void check_clients(struct doctor *d);
 void check_backups(struct doctor *d);
 void check_history(struct doctor *d);
 
+/* doctor_links.c: likewise. */
+void check_links(struct doctor *d);
+void check_stalls(struct doctor *d);
+
 /* doctor_config.c: likewise. */
 void check_versions(struct doctor *d);
 void check_configuration(struct doctor *d);

@@ -7,6 +7,7 @@
 
 enum { SERVER_ID_MAX = 255 };
 enum { SYNC_WARN_MS = 20, SYNC_P99_WARN_MS = 250, SYNC_FAIL_MS = 200 };
+enum { RECENT_SYNCS_MIN = 10, SYNC_HANGS_MS = 5000 };
 enum { ROUND_TRIP_WARN_MS = 50, ROUND_TRIP_FAIL_MS = 500 };
 enum { SKEW_WARN_MS = 1000, SKEW_FAIL_MS = 60000 };
 enum { BUDGET_WARN_PERCENT = 80, BUDGET_FAIL_PERCENT = 95 };
@@ -114,35 +115,58 @@ void check_members(struct doctor *d)
 	check_size(d);
 }
 
+/* The metrics of the log's syncs over some period. */
+static const struct sync_metrics {
+	const char *count, *average, *p99, *most;
+} all_syncs = { "zk_cnt_fsynctime", "zk_avg_fsynctime", "zk_pando_fsync_p99_ms",
+	"zk_max_fsynctime" },
+  recent_syncs = { "zk_pando_recent_fsyncs", "zk_pando_recent_fsync_avg_ms",
+	  "zk_pando_recent_fsync_p99_ms", "zk_pando_recent_fsync_max_ms" };
+
+/* One slow sync of a nearly idle server says little about its disk. */
+static const struct sync_metrics *syncs_to_judge(const struct doctor *d, int server)
+{
+	double count, average;
+	doctor_metric(d, server, recent_syncs.count, &count);
+	doctor_metric(d, server, recent_syncs.average, &average);
+	return count >= RECENT_SYNCS_MIN || count * average >= SYNC_HANGS_MS ? &recent_syncs
+									     : &all_syncs;
+}
+
 void check_log_sync(struct doctor *d)
 {
+	static const char remedy[] =
+		"give the log an SSD of its own; " SEE_INCIDENT("Writes are slow");
 	for (int i = 0; i < d->health.n; i++) {
 		double count, average, p99, most;
 		if (!has_mntr(d, i)) {
 			doctor_note_no_reply(d, i, "mntr");
 			continue;
 		}
-		if (!doctor_metric(d, i, "zk_cnt_fsynctime", &count) || count == 0) {
+		if (doctor_metric(d, i, "zk_pando_fsync_pending_ms", &most) &&
+			most >= SYNC_HANGS_MS)
+			doctor_note(d, VERDICT_WARNING, i, remedy,
+				"the disk hangs: a sync has not ended after %.0f s", most / 1000);
+		const struct sync_metrics *syncs = syncs_to_judge(d, i);
+		if (!doctor_metric(d, i, syncs->count, &count) || count == 0) {
 			doctor_note(d, VERDICT_UNKNOWN, i, "try again after a write",
 				"no sync of the log has been measured");
 			continue;
 		}
-		doctor_metric(d, i, "zk_avg_fsynctime", &average);
-		doctor_metric(d, i, "zk_max_fsynctime", &most);
+		doctor_metric(d, i, syncs->average, &average);
+		doctor_metric(d, i, syncs->most, &most);
 		enum verdict verdict = judge(average, SYNC_WARN_MS, SYNC_FAIL_MS);
 		char tail[60] = "";
-		bool has_p99 = doctor_metric(d, i, "zk_pando_fsync_p99_ms", &p99);
+		bool has_p99 = doctor_metric(d, i, syncs->p99, &p99);
 		most += 1;                     /* it was rounded down */
 		p99 = p99 < most ? p99 : most; /* p99 was rounded up to a bucket's bound */
 		if (has_p99)
 			(void)snprintf(tail, sizeof tail, ", 99%% within %g ms", p99);
 		if (verdict == VERDICT_OK && p99 > SYNC_P99_WARN_MS)
 			verdict = VERDICT_WARNING;
-		doctor_note(d, verdict, i,
-			unless_ok(verdict,
-				"give the log an SSD of its own; " SEE_INCIDENT("Writes are slow")),
-			"%.2f ms on average%s, at most %.0f ms (%.0f since the start)", average,
-			tail, most, count);
+		doctor_note(d, verdict, i, unless_ok(verdict, remedy),
+			"%.2f ms on average%s, at most %.0f ms (%.0f %s)", average, tail, most,
+			count, syncs == &all_syncs ? "since the start" : "in the last minute");
 	}
 }
 
@@ -157,13 +181,25 @@ static bool of_member(const struct doctor *d, int id, const char *what, double *
 	return false;
 }
 
+/* A leader that is near a majority is in the right place, however far the other members are. */
+static bool leader_is_far(const struct doctor *d)
+{
+	double ms;
+	for (int i = 0; i < d->health.n; i++)
+		if (strcmp(d->health.servers[i].mode, "leader") == 0 &&
+			doctor_metric(d, i, "zk_pando_round_trip_ms", &ms))
+			return ms >= ROUND_TRIP_WARN_MS;
+	return true;
+}
+
 static void note_round_trip(struct doctor *d, int server, const char *to, double ms)
 {
 	enum verdict verdict = judge(ms, ROUND_TRIP_WARN_MS, ROUND_TRIP_FAIL_MS);
 	doctor_note(d, verdict, server,
 		unless_ok(verdict,
-			"look for loss or load on that link, or keep the leader near a majority "
-			"with leaderPriority"),
+			leader_is_far(d) ? "look for loss or load on that link, or keep the leader "
+					   "near a majority with leaderPriority"
+					 : "look for loss or load on that link"),
 		"%s: %s%.0f ms", to, ms < 1 ? "under " : "", ms < 1 ? 1 : ms);
 }
 

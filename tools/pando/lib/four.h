@@ -49,4 +49,9 @@ void four_done(struct four *servers, int n);
 void four_field(const struct four *f, const char *key, char *ret, size_t size);
 double four_number(const struct four *f, const char *key);
 
+/* The values of zk_pando_link_N_state. */
+enum { LINK_UP, LINK_CONNECTING, LINK_DOWN };
+/* The metric zk_pando_link_ID_`what`. It is 0, and so LINK_UP, if it is missing or f is NULL. */
+int64_t four_link(const struct four *f, int id, const char *what);
+
 #endif

@@ -34,6 +34,11 @@ static void print_members(struct out *o, const struct four *reply)
 {
 	print_if_known(o, "voters", value_of(reply, "zk_pando_voters"));
 	print_if_known(o, "synced", value_of(reply, "zk_pando_leader"));
+	for (int id = 0; id < PLAN_IDS; id++) {
+		int64_t state = four_link(reply, id, "state");
+		if (state != LINK_UP)
+			out_fmt(o, "%s %d\n", state == LINK_DOWN ? "link-down" : "connecting", id);
+	}
 	if (!has_value(reply, "zk_server_state", "leader"))
 		return;
 	out_str(o, "leads\n");

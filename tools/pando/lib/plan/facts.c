@@ -131,6 +131,8 @@ static const struct field host_fields[] = {
 	{ OF_HOST(id), IDS, NULL },
 	{ OF_HOST(voters), IDS, NULL },
 	{ OF_HOST(synced), IDS, NULL },
+	{ OF_HOST(link_down), IDS, NULL },
+	{ OF_HOST(connecting), IDS, NULL },
 	{ OF_HOST(leads), FLAG, NULL },
 	{ OF_HOST(term), NUMBER, NULL },
 	{ OF_HOST(index), NUMBER, NULL },

@@ -59,10 +59,11 @@ struct plan_host {
 	const char *reason; /* why it does not serve */
 	bool expendable;    /* it is an observer or standalone */
 	uint64_t zxid;
-	const char *tree;     /* the ensemble's id */
-	struct id_set id;     /* its own, alone */
-	struct id_set voters; /* who votes now */
-	struct id_set synced; /* whom it knows to be serving */
+	const char *tree;                    /* the ensemble's id */
+	struct id_set id;                    /* its own, alone */
+	struct id_set voters;                /* who votes now */
+	struct id_set synced;                /* whom it knows to be serving */
+	struct id_set link_down, connecting; /* the members to which its link is in that state */
 	bool leads;
 
 	/* The data that the step `stop` has found, with `tree`. A term of 0 means that none are usable. */

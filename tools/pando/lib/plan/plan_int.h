@@ -39,8 +39,17 @@ struct survey survey_of(const struct plan_facts *f, const struct plan_host *memb
 bool survey_serves(const struct survey *s, const struct plan_host *host);
 /* Whether a majority of the voters serves. */
 bool survey_has_quorum(const struct survey *s);
-/* Whether this member may be restarted. */
+/* Whether enough voters serve for this member to be restarted. */
 bool survey_can_spare(const struct survey *s, int id);
+/* A link that the ensemble would need. */
+struct missing_link {
+	int from, to;
+	bool is_connecting; /* some such link is, so the answer may soon change */
+};
+/* Whether the voters that serve, without that id, are a majority of which none reaches a majority. A link that neither
+ * end reports is up. */
+bool survey_lacks_link(const struct plan_facts *f, const struct survey *s, int without_id,
+	struct missing_link *ret);
 /* A member that serves and can be reached, if possible not the one with this id. NULL if there is none. */
 const struct plan_host *survey_contact(
 	const struct plan_facts *f, const struct survey *s, int avoided_id);

@@ -342,6 +342,15 @@ static bool must_retire(const struct change *c, const struct member *m)
 	return owns_old_host(c, m) && !m->from->unreachable && !m->from->bare && !m->from->retired;
 }
 
+static void check_links_without(const struct change *c, int id)
+{
+	struct missing_link link;
+	if (survey_lacks_link(c->f, &c->then, id, &link) && !link.is_connecting)
+		hold(c, "the link between servers %d and %d is down, so there is no quorum without server %d. "
+			"Repair it",
+			link.from, link.to, id);
+}
+
 /* For a member that is still listed at its old host. */
 static void stop_old_host(struct change *c, const struct member *m)
 {
@@ -351,6 +360,7 @@ static void stop_old_host(struct change *c, const struct member *m)
 			"the others have no quorum without server %d. Start those that are down, or add the new host "
 			"with an id of its own",
 			m->id);
+	check_links_without(c, m->id);
 	if (m->from->unreachable && owns_old_host(c, m) &&
 		(host_answers(m->from) || survey_serves(&c->now, m->from)))
 		hold(c, "%s cannot be reached, but its pandod runs. Stop it with `systemctl disable --now pandod`",
@@ -380,6 +390,8 @@ static void model_edit(struct change *c, const struct member *m)
 			"the other voters have no quorum without server %d. Start those that are down, or remove "
 			"them first",
 			m->id);
+	if (!m->wanted.votes)
+		check_links_without(c, m->id);
 	if (c->f->dry_run && m->to == NULL)
 		plan_addf(c->p, STEP_SAY, NULL, "server %d: would be removed", m->id);
 	else if (c->f->dry_run)

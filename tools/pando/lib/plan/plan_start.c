@@ -45,11 +45,23 @@ void plan_bootstrap(struct plan *p)
 }
 
 /* P2. A member that is stopped now may be running by the time of the step, so its host has to judge that case. */
-static bool may_restart(const struct survey *s, const struct plan_host *host)
+static bool may_restart(struct plan *p, const struct survey *s, const struct plan_host *host)
 {
 	if (host->state == HOST_EMPTY || host->state == HOST_WAITING || host->expendable)
 		return true;
-	return host_id(host) >= 0 && survey_can_spare(s, host_id(host));
+	if (host_id(host) < 0 || !survey_can_spare(s, host_id(host)))
+		return false;
+	struct missing_link link;
+	if (!survey_lacks_link(p->facts, s, host_id(host), &link))
+		return true;
+	if (link.is_connecting)
+		plan_addf(p, STEP_WAIT, NULL, "%d the other members are still connecting",
+			ELECTION_S);
+	else
+		plan_addf(p, STEP_SAY, NULL,
+			"The link between servers %d and %d is down, so there is no quorum without server %d.",
+			link.from, link.to, host_id(host));
+	return false;
 }
 
 /* Whether --restart starts a voter of an ensemble that serves. */
@@ -70,7 +82,7 @@ void plan_restart(struct plan *p)
 		bool serves = survey_serves(&s, h);
 		if (!f->begun)
 			plan_addf(p, STEP_INSTALL, h, "%s",
-				f->yes || may_restart(&s, h) ? "--safe" : "--unsafe");
+				f->yes || may_restart(p, &s, h) ? "--safe" : "--unsafe");
 		if (!f->begun && (serves || will_serve(f, &s, h)))
 			plan_add(p, STEP_LOOK, NULL);
 		if (f->begun && !serves)

@@ -131,6 +131,50 @@ bool survey_can_spare(const struct survey *s, int id)
 	       (s->knows_voters && survey_has_quorum(&without));
 }
 
+static bool is_active_voter(const struct survey *s, int id)
+{
+	return id_set_has(&s->voters, id) && id_set_has(&s->serving, id);
+}
+
+/* Notes the link in *missing unless it is up. */
+static bool is_link_up(const struct plan_facts *f, const struct survey *s, int a, int b,
+	struct missing_link *missing)
+{
+	bool is_up = true;
+	FOR_HOSTS (h, f) {
+		int other = host_id(h) == a ? b : host_id(h) == b ? a : -1;
+		if (other < 0 || !serves_with(h, s->witness) ||
+			(!id_set_has(&h->link_down, other) && !id_set_has(&h->connecting, other)))
+			continue;
+		*missing = (struct missing_link){ a < b ? a : b, a < b ? b : a,
+			missing->is_connecting || id_set_has(&h->connecting, other) };
+		is_up = false;
+	}
+	return is_up;
+}
+
+bool survey_lacks_link(const struct plan_facts *f, const struct survey *s, int without_id,
+	struct missing_link *ret)
+{
+	struct survey rest = *s;
+	struct missing_link missing = { 0 };
+	int voters = id_set_common(&s->voters, &s->voters);
+	id_set_put(&rest.serving, without_id, false);
+	if (!survey_has_quorum(&rest))
+		return false;
+	for (int a = 0; a < PLAN_IDS; a++) {
+		if (!is_active_voter(&rest, a))
+			continue;
+		for (int b = 0, reached = 0; b < PLAN_IDS; b++) {
+			reached += is_active_voter(&rest, b) && is_link_up(f, s, a, b, &missing);
+			if (2 * reached > voters)
+				return false;
+		}
+	}
+	*ret = missing;
+	return true;
+}
+
 const struct plan_host *survey_contact(
 	const struct plan_facts *f, const struct survey *s, int avoided_id)
 {

@@ -50,13 +50,21 @@ look_from_here() {
 	done
 }
 
+# plan_here LINES: sets `planned` to the steps, and fails if they are to wait.
+plan_here() {
+	planned=$(look_from_here "$1" | pando setup-plan) || true
+	! echo "$planned" | grep -q '^wait '
+}
+
 # Before 0.8.0, pando has no planner. Every member must then be well.
 judge_here() {
 	judged=true
 	lines=$(own_lines) || return
 	! serves_here "$lines" || served=true
 	if pando setup-plan --help >/dev/null 2>&1; then
-		! look_from_here "$lines" | pando setup-plan | grep -q '^install .* --safe$' || safe=true
+		wait_until 30 plan_here "$lines" || true
+		echo "$planned" | sed -n 's/^say - //p' >&2
+		! echo "$planned" | grep -q '^install .* --safe$' || safe=true
 	elif echo "$lines" | while read -r line; do ask_peer "$line" status >/dev/null || exit; done; then
 		safe=true
 	fi
