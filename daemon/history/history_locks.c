@@ -24,6 +24,7 @@ struct filter {
 		uint64_t key;
 		int64_t seen;
 		uint32_t held;
+		uint64_t acl; /* a hash */
 	} witnesses[WITNESSES];
 	uint64_t *beyond; /* L1: the keys of those beyond the start */
 	size_t beyond_count, beyond_cap;
@@ -73,11 +74,11 @@ static bool has_witness_beyond(const struct filter *f, uint64_t key)
 	return false;
 }
 
-/* False if the path has a witness already. */
+/* False if the path has a witness already. One with another ACL does not count, as the caller may not see it. */
 static bool add_witness(struct filter *f, struct witness new)
 {
 	struct witness *w = &f->witnesses[new.key % WITNESSES];
-	if (w->key != new.key) {
+	if (w->key != new.key || w->acl != new.acl) {
 		*w = new;
 		return true;
 	}
@@ -112,8 +113,9 @@ static bool skips(struct filter *f, const struct wire_history_change *c)
 	if (c->kind == WIRE_HISTORY_KIND_CREATED && owner == 0)
 		return skips_parent(f, c);
 	if (c->kind == WIRE_HISTORY_KIND_CREATED)
-		return !add_witness(f, (struct witness){ key_of(owner, path_parent(c->path)),
-					       f->seen, f->held_count });
+		return !add_witness(
+			f, (struct witness){ key_of(owner, path_parent(c->path)), f->seen,
+				   f->held_count, rt_hash(c->after.acl.p, c->after.acl.bytes, 0) });
 	if (owner == 0)
 		return c->cause == WIRE_CAUSE_CONTAINER;
 	if (f->seen - f->kept_count < f->sampled + WIRE_HISTORY_SAMPLE)

@@ -9,9 +9,11 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import pandotest  # noqa: E402
+import zkwire  # noqa: E402
 from command import Tool  # noqa: E402
 
 PERSISTENT, EPHEMERAL, CONTAINER = 0, 1, 4
+ADMIN = 16
 AT_ONCE = 20
 
 
@@ -39,8 +41,9 @@ def locks_are_not_fetched(t, parent_kind):
         tool.must("set", "/app/config", "wrong")
         take_locks(client, range(25000), parent_kind)
         client.must("create", "/app/early/lock-1", flags=EPHEMERAL)
+        client.must("create", "/app/early/secret", flags=EPHEMERAL, acl=zkwire.acl_world(ADMIN))
         before = received(server)
-        lines = map(json.loads, tool.must("-o", "json", "history", "/app").splitlines())
+        lines = map(json.loads, tool.run("-o", "json", "history", "/app")[1].splitlines())
         requests = received(server) - before
         t.eq([(line["verb"], line["path"]) for line in lines],
              [("set", "/app/config"), ("create", "/app/config"), ("create", "/app")], "no parent of a lock is listed")
