@@ -34,6 +34,16 @@ struct window_total window_total(const struct window *w, int64_t now_ms)
 	return total;
 }
 
+int64_t window_latest_ms(const struct window *w)
+{
+	int64_t latest = 0;
+	for (const struct window_slot *slot = w->slots; slot < w->slots + WINDOW_SLOTS; slot++) {
+		int64_t period = LOAD(slot->period);
+		latest = period > latest ? period : latest;
+	}
+	return latest * WINDOW_SLOT_MS;
+}
+
 void window_observe(struct window_histogram *w, int64_t now_ms, uint64_t us)
 {
 	window_add(&w->buckets[histogram_bucket(us)], now_ms, 1);

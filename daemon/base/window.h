@@ -24,6 +24,8 @@ struct window {
 void window_add(struct window *w, int64_t now_ms, uint64_t value);
 /* The sum and the largest of the values that still count. */
 struct window_total window_total(const struct window *w, int64_t now_ms);
+/* About when the latest value was recorded. */
+int64_t window_latest_ms(const struct window *w);
 
 struct window_histogram {
 	struct window buckets[HISTOGRAM_BOUNDS + 1], us;

@@ -43,8 +43,10 @@ void recent_report(struct run *r, int64_t now_ms, struct admin_recent *ret)
 {
 	const struct window_histogram *fsyncs = &r->data.gauges.recent_fsyncs;
 	int64_t began_ms = atomic_load(&r->data.gauges.fsync_began_us) / 1000;
-	ret->fsyncs = window_durations(fsyncs, now_ms);
-	ret->fsync_us_max = window_total(&fsyncs->us, now_ms).max;
+	/* Idle time says nothing about the disk, so it neither raises nor clears a finding. */
+	int64_t synced_ms = window_latest_ms(&fsyncs->us);
+	ret->fsyncs = window_durations(fsyncs, synced_ms);
+	ret->fsync_us_max = window_total(&fsyncs->us, synced_ms).max;
 	ret->fsync_pending_ms = began_ms > 0 && now_ms > began_ms ? (uint64_t)(now_ms - began_ms)
 								  : 0;
 	ret->stalled_ms = window_total(&r->recent.stalled_ms, now_ms).sum;

@@ -133,6 +133,10 @@ def recent_faults(t, problems, leader, follower):
             (stalls, {}, [f"server {leader} stalls", "leads"]),
             ({**stalls, **down}, {}, ["stalls", "is down"]),
             ({}, stalls, ["stalls"] * 3),
+            ({"zk_pando_recent_fsyncs": 11, "zk_pando_recent_fsync_avg_ms": 230, "zk_pando_recent_fsync_max_ms": 2500,
+              "zk_pando_recent_fsync_p99_ms": 2500}, {}, []),
+            ({"zk_pando_recent_fsyncs": 2, "zk_pando_recent_fsync_avg_ms": 1, "zk_pando_recent_fsync_p99_ms": 1,
+              "zk_avg_fsynctime": 30}, {}, []),
             ({"zk_pando_recent_fsyncs": 1, "zk_pando_recent_fsync_avg_ms": 300}, {}, [])):
         status, found = problems(at_leader, everywhere)
         t.ok(status == 0 and len(found) == len(expected) and all(x in f["message"] for x, f in zip(expected, found)),

@@ -129,8 +129,9 @@ static const struct sync_metrics *syncs_to_judge(const struct doctor *d, int ser
 	double count, average;
 	doctor_metric(d, server, recent_syncs.count, &count);
 	doctor_metric(d, server, recent_syncs.average, &average);
-	return count >= RECENT_SYNCS_MIN || count * average >= SYNC_HANGS_MS ? &recent_syncs
-									     : &all_syncs;
+	bool is_telling = count >= RECENT_SYNCS_MIN || count * average >= SYNC_HANGS_MS ||
+			  (count > 0 && average < SYNC_WARN_MS);
+	return is_telling ? &recent_syncs : &all_syncs;
 }
 
 void check_log_sync(struct doctor *d)
@@ -155,18 +156,23 @@ void check_log_sync(struct doctor *d)
 		}
 		doctor_metric(d, i, syncs->average, &average);
 		doctor_metric(d, i, syncs->most, &most);
-		enum verdict verdict = judge(average, SYNC_WARN_MS, SYNC_FAIL_MS);
+		/* In a quiet minute, one hiccup would decide the average, and be the 99th percentile. */
+		bool is_quiet = syncs == &recent_syncs && count >= RECENT_SYNCS_MIN && count <= 100;
+		enum verdict verdict =
+			judge(is_quiet ? (count * average - most) / (count - 1) : average,
+				SYNC_WARN_MS, SYNC_FAIL_MS);
 		char tail[60] = "";
 		bool has_p99 = doctor_metric(d, i, syncs->p99, &p99);
 		most += 1;                     /* it was rounded down */
 		p99 = p99 < most ? p99 : most; /* p99 was rounded up to a bucket's bound */
 		if (has_p99)
 			(void)snprintf(tail, sizeof tail, ", 99%% within %g ms", p99);
-		if (verdict == VERDICT_OK && p99 > SYNC_P99_WARN_MS)
+		if (verdict == VERDICT_OK && !is_quiet && p99 > SYNC_P99_WARN_MS)
 			verdict = VERDICT_WARNING;
 		doctor_note(d, verdict, i, unless_ok(verdict, remedy),
 			"%.2f ms on average%s, at most %.0f ms (%.0f %s)", average, tail, most,
-			count, syncs == &all_syncs ? "since the start" : "in the last minute");
+			count,
+			syncs == &all_syncs ? "since the start" : "in the last minute with writes");
 	}
 }
 
