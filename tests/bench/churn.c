@@ -2,8 +2,8 @@
  *
  *     churn clickhouse|pulsar UNITS SECONDS PORT
  *
- * With 0 seconds it creates the tree. Otherwise 64 sessions change a tree that is as it was created, each with one write
- * in flight. It prints one line of JSON, and fails at any error.
+ * With 0 seconds it creates the tree. Otherwise 64 sessions change a tree that is as it was created, each with one
+ * write in flight. It prints one line of JSON, and fails at any error.
  *
  * clickhouse  A unit is a table of 1,540 small nodes. An insert is four writes that add a part, a block and a log
  *             entry, and every eighth also removes the oldest.

@@ -30,7 +30,7 @@ uint64_t pace_checkpoint_bytes(uint64_t file_bytes);
 /* A flush that hurries takes all of a slow volume, and each sync of the log waits behind it. One that keeps to a share
  * takes longer, so the next has more rows. Those share more pages, until flushes keep up. Starts as zeros. */
 struct flush_pacer {
-	/* How many times as fast as the reference volume this one is; 0 if it is unknown, or too fast to need pacing. */
+	/* How many times as fast as the reference volume this one is; 0 if unknown, or too fast to need pacing. */
 	uint32_t speed;
 	/* Of the slices that have been measured since. */
 	int64_t reference_us, worked_us;

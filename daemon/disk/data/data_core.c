@@ -598,7 +598,8 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	c->nears_limits = v.nears_limits;
 	atomic_store(&r->gauges.behind, v.behind);
 	atomic_store(&r->gauges.slice_period_us, v.slice_period_us);
-	atomic_store(&r->gauges.flush_is_urgent, v.is_urgent || c->pauses_apply || c->marked || st->state_bytes > 0 || c->install != INSTALL_IDLE);
+	atomic_store(&r->gauges.flush_is_urgent,
+		v.is_urgent || c->pauses_apply || c->marked || st->state_bytes > 0 || c->install != INSTALL_IDLE);
 	atomic_store(&r->gauges.awaited_index, c->awaited_index);
 	if (v.news) {
 		atomic_fetch_add(&r->gauges.writes_held, 1);

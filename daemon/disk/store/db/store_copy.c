@@ -149,7 +149,7 @@ static bool read_page(struct store_copy *c, uint64_t page, uint8_t *ret)
 	sqlite3_file *file = frame != 0 ? store_db_vfs_wal(c->db->vfs) : store_db_vfs_main(c->db->vfs);
 	int rc = file->pMethods->xRead(file, ret, (int)PAGE,
 		frame != 0 ? frame_offset(frame) + FRAME_HEADER_BYTES : (sqlite3_int64)(page * PAGE));
-	/* SQLite never writes its lock page, or a new page that it frees at once, so the file may not reach those yet. */
+	/* SQLite never writes its lock page, or a new page that it frees at once, so the file may lack those. */
 	if (rc == SQLITE_OK || (rc == SQLITE_IOERR_SHORT_READ && c->frames != NULL && frame == 0))
 		return true;
 	if (c->db->vfs->changed_file != NULL)
