@@ -226,14 +226,17 @@ static bool may_displace(const struct tls_handshaker *h, const struct tls_handsh
 	       (job->queue != newcomer->queue && h->started_from[job->queue] > STARTED_MAX / 2);
 }
 
-/* Ends the oldest started job from the newcomer's queue, or else the oldest of all. False if both are protected. */
+/* Ends the oldest started job from the newcomer's queue, or else the oldest of all, if its queue has more. False if
+ * both are protected. */
 static bool make_way_for(
 	struct tls_handshaker *h, const struct tls_handshake *newcomer, int64_t now_ms)
 {
 	struct rt_list *link = h->started.next;
 	while (link != &h->started && job_of(link)->queue != newcomer->queue)
 		link = link->next;
-	if (link == &h->started || !may_displace(h, newcomer, job_of(link), now_ms))
+	bool has_fewer =
+		h->started_from[newcomer->queue] < h->started_from[job_of(h->started.next)->queue];
+	if (link == &h->started || (has_fewer && !may_displace(h, newcomer, job_of(link), now_ms)))
 		link = h->started.next;
 	if (!may_displace(h, newcomer, job_of(link), now_ms))
 		return false;
