@@ -366,13 +366,14 @@ static bool abandons_flush(struct store_worker *t, const struct store_db_status 
 }
 
 /* Whoever waits for the next transaction needs it only in the WAL, which takes no seeks. One checkpoint then covers
- * both. The WAL's size bounds how often in a row that happens. */
+ * both. The WAL's size bounds how often in a row that happens. A backup must still have room once the
+ * reserve has grown by that WAL. */
 static bool postpones_checkpoint(struct store_worker *t, const struct store_db_status *st)
 {
 	struct data *r = t->data;
 	return t->may_postpone && t->pacer.speed != 0 && st->written_index < atomic_load(&r->gauges.awaited_index) &&
 	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) &&
-	       st->wal_pending_bytes < 2 * st->file_bytes && backups_have_room(r, st->wal_pending_bytes);
+	       st->wal_pending_bytes < 2 * st->file_bytes && backups_have_room(r, 2 * st->wal_pending_bytes);
 }
 
 static bool shares_volume(struct store_worker *t, const struct store_db_status *st)
@@ -381,7 +382,8 @@ static bool shares_volume(struct store_worker *t, const struct store_db_status *
 	t->backlog.dirty_rows = atomic_load(&r->gauges.fold_rows);
 	t->backlog.file_bytes = st->file_bytes;
 	return pace_shares_volume(&t->pacer, &t->backlog) && !atomic_load(&r->gauges.flush_is_urgent) &&
-	       st->written_index >= atomic_load(&r->gauges.awaited_index) && !data_space_shares(r).is_low;
+	       st->written_index >= atomic_load(&r->gauges.awaited_index) && !data_space_shares(r).is_low &&
+	       backups_have_room(r, 2 * t->backlog.wal_bytes);
 }
 
 /* Including those who ask for their first part. */
