@@ -234,8 +234,8 @@ static bool make_way_for(
 	struct rt_list *link = h->started.next;
 	while (link != &h->started && job_of(link)->queue != newcomer->queue)
 		link = link->next;
-	bool has_fewer =
-		h->started_from[newcomer->queue] < h->started_from[job_of(h->started.next)->queue];
+	bool has_fewer = h->started_from[newcomer->queue] <
+			 h->started_from[job_of(h->started.next)->queue];
 	if (link == &h->started || (has_fewer && !may_displace(h, newcomer, job_of(link), now_ms)))
 		link = h->started.next;
 	if (!may_displace(h, newcomer, job_of(link), now_ms))

@@ -346,7 +346,8 @@ static void check_links_without(const struct change *c, int id)
 {
 	struct missing_link link;
 	if (survey_lacks_link(c->f, &c->then, id, &link) && !link.is_connecting)
-		hold(c, "the link between servers %d and %d is down, so there is no quorum without server %d. "
+		hold(c,
+			"the link between servers %d and %d is down, so there is no quorum without server %d. "
 			"Repair it",
 			link.from, link.to, id);
 }
