@@ -9,7 +9,6 @@
 #include "tests/lib/c/zk_client.h"
 
 #define STEP_MS 100
-#define WINDOW_WRITES 200 /* more than a leader sends without an acknowledgement */
 
 static struct ensemble e;
 static struct ensemble_server *leader, *follower, *third;
@@ -64,6 +63,17 @@ static void write_some(int count)
 	}
 }
 
+/* More than a leader sends without an acknowledgement. */
+static void overfill_window(void)
+{
+	static char value[LIMIT_APPEND_WINDOW_BYTES / 16];
+	memset(value, 'x', sizeof value - 1);
+	for (int i = 0; i < 18; i++) {
+		zk_set(writer, "/", value);
+		ensemble_settle(&e);
+	}
+}
+
 static void live(int64_t ms)
 {
 	for (; ms > 0; ms -= STEP_MS) {
@@ -78,7 +88,7 @@ static void live(int64_t ms)
 static void freeze_follower(void)
 {
 	follower->disk_stalled = true;
-	write_some(WINDOW_WRITES);
+	overfill_window();
 	ck_assert_uint_lt(applied_at(follower), applied_at(leader));
 }
 
@@ -151,7 +161,7 @@ TEST(test_nobody_is_sent_away_when_all_disks_stall, .to = 3)
 {
 	follower->disk_stalled = _i == 1;
 	leader->disk_stalled = _i == 2;
-	write_some(WINDOW_WRITES);
+	overfill_window();
 	leader->disk_stalled = follower->disk_stalled = third->disk_stalled = true;
 	write_some(1);
 	live(40000);
