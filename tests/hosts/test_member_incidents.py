@@ -78,6 +78,10 @@ def a_member_has_fallen_behind(t, s):
     def cause():
         s.lead(leader)
         disk_fault(victim, "sync /log/ hang")
+        with s.client(leader) as client:
+            client.call("create", "/big")
+            datadir.pour(client, 12, 500000, window=4)  # more than it can apply from memory
+            client.must("delete", "/big")
         s.logs(victim, page.message("fallen behind"))
         s.finds("fallen behind", "see its log, and docs/operate/incidents.md")
 

@@ -505,6 +505,8 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 			.step = hook_step,
 			.backup_reply = hook_backup_reply });
 	r->budget.key_history_bytes = (uint64_t)d->conf.key_history_bytes; /* its callers need no port */
+	if (scenario_has_small_window(s->sim))
+		r->budget.window_bytes = 24 << 10;
 	r->vfs = d->vfs.name;
 	sim_archive_open(s, r);
 	recorder_open(s, r);

@@ -810,6 +810,12 @@ const struct sim_scenario *scenario_find(const char *name)
 	return NULL;
 }
 
+bool scenario_has_small_window(const struct sim *sim)
+{
+	const struct sim_scenario *s = sim->part->scenario;
+	return s != NULL && (s->play == saturated_disks || s->play == all_stall);
+}
+
 bool scenario_has_keys(const struct sim *sim)
 {
 	return sim->part->scenario != NULL && sim->part->scenario->workload == SCENARIO_KEYS;

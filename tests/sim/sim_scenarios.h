@@ -16,6 +16,8 @@ struct sim_scenario {
 const struct sim_scenario *scenario_find(const char *name);
 /* Whether the run is a scenario whose clients use a keyspace of etcd's. */
 bool scenario_has_keys(const struct sim *sim);
+/* Whether the run is a scenario in which few writes must leave a follower with a stalled disk behind. */
+bool scenario_has_small_window(const struct sim *sim);
 /* Replaces plan_draw in a scripted run. */
 void scenario_plan(struct sim *sim);
 
