@@ -198,7 +198,7 @@ def plant(stack, server, situation):
                 bulk.write(client, "create", batch)
 
         for first in range(0, DOOMED_KEYS if situation.fault == "prefix deleted" else 0, TXN_OPS):
-            etcd_call(etcd, "Txn", [(2, [(2, [(1, b"doomed/%0200d" % n), (2, b"v" * 100)])])
+            etcd_call(etcd, "Txn", [(2, [(2, [(1, b"/doomed/%0200d" % n), (2, b"v" * 100)])])
                                     for n in range(first, first + TXN_OPS)])
         limit = server.metric("zk_pando_memory_tree_limit_bytes")
         while situation.fault == "sessions end" and server.metric("zk_pando_memory_tree_bytes") < limit / 2:
@@ -228,7 +228,7 @@ def strike(fault, e, target, other, owners):
             owner.send("close")
     elif fault == "prefix deleted":
         with grpc_wire.Connection(port(target, "etcd")) as etcd:
-            etcd_call(etcd, "DeleteRange", [(1, b"doomed/"), (2, b"doomed0")])
+            etcd_call(etcd, "DeleteRange", [(1, b"/doomed/"), (2, b"/doomed0")])
 
 
 def start_members(t, stack):
