@@ -236,12 +236,13 @@ static bool begins_in_fold(struct history *h, struct page *p)
 	struct wire_history_position from = p->request->from;
 	if (from.zxid == 0 || p->request->scope == WIRE_HISTORY_SCOPE_COMMAND)
 		return false;
-	struct scan earlier = { .keys = is_by_author(p->request) ? keys_of_folds(h) : p->scan.keys,
+	struct scan earlier = { .keys = p->scan.keys,
 		.from = folds_start(h, from.zxid - 1),
 		.to = from,
 		.backwards = true,
 		.visit = visit_earlier,
 		.arg = p };
+	earlier.keys.needs_fold = true;
 	h->work_bytes = (int64_t)h->options.work_bytes;
 	if (scan_run(h, &earlier))
 		return false;

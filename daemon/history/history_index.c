@@ -56,7 +56,7 @@ struct keys keys_of_subtree(const struct history *h, struct rt_slice path)
 
 struct keys keys_of_folds(const struct history *h)
 {
-	return (struct keys){ { session_key(h, KEY_FOLD, 0) }, 1 };
+	return (struct keys){ .v = { session_key(h, KEY_FOLD, 0) }, .count = 1 };
 }
 
 /* ---- the open segment ---- */
@@ -384,7 +384,7 @@ struct wire_history_position folds_start(struct history *h, int64_t zxid)
 	return (struct wire_history_position){ head.last_zxid, head.last_index + 1 };
 }
 
-void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
+static void find_any(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
 	struct candidates *ret)
 {
 	const struct segment *s = sealed_segment_of(&h->index, block);
@@ -400,4 +400,17 @@ void index_find(struct history *h, int64_t block, int64_t lowest, const struct k
 		else
 			find_open(h, lowest, keys->v[i], ret);
 	}
+}
+
+void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
+	struct candidates *ret)
+{
+	find_any(h, block, lowest, keys, ret);
+	if (!keys->needs_fold)
+		return;
+	struct keys folds = keys_of_folds(h);
+	struct candidates folded;
+	find_any(h, block, lowest, &folds, &folded);
+	for (size_t i = 0; i < sizeof ret->bits / sizeof *ret->bits; i++)
+		ret->bits[i] &= folded.bits[i];
 }

@@ -355,6 +355,7 @@ enum key_kind {
 struct keys {
 	uint32_t v[4];
 	uint32_t count;
+	bool needs_fold; /* a block must also have a fold */
 };
 
 /* These add one key; there has to be room. */

@@ -181,6 +181,27 @@ TEST(test_a_flood_keeps_the_state_before_it_and_its_authors)
 	ck_assert_str_eq(log_of("/app", 0), "605+0 1+0 1+0 END");
 }
 
+TEST(test_a_flood_elsewhere_does_not_hide_a_long_run_of_changes)
+{
+	static const uint8_t zeros[8000];
+	begin();
+	for (int i = 0; i < 2000; i++, rig.now_ms += 10) {
+		create(child("/app", i), rt_slice_of(zeros, sizeof zeros));
+		rig_settle(&rig);
+	}
+	int64_t zxid = rig_set(&rig, "/app", S("last"));
+	for (int i = 0; i < 2000; i++)
+		rig_set(&rig, "/busy", rt_slice_of(zeros, sizeof zeros));
+	ck_assert_str_eq(partial("/busy", rig_zxid(&rig) - 1), "/busy? ");
+
+	struct wire_history_changes_request q = {
+		.scope = WIRE_HISTORY_SCOPE_SUBTREE, .path = S("/app"), .from.zxid = zxid
+	};
+	struct wire_history_changes_response a;
+	ck_assert_int_eq(rig_changes(&rig, &q, &a), ZK_OK);
+	ck_assert_int_eq(a.changes.count, 1);
+}
+
 TEST(test_nodes_that_come_and_go_in_a_flood_are_not_said_never_to_have_existed)
 {
 	int64_t before = begin(), within = 0;
