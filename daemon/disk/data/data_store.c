@@ -179,12 +179,33 @@ static void shrink_wal(struct store_worker *t)
 		checkpoint(t, true);
 }
 
+/* The log has all that a stop does not flush. Staged rows are merged while a release that cannot open them might
+ * follow. */
+static bool abandons_flush(struct store_worker *t)
+{
+	struct data *r = t->data;
+	if (!atomic_load(&r->gauges.stopping) || t->is_abandoned)
+		return t->is_abandoned;
+	t->stop_began_ms = t->stop_began_ms != 0 ? t->stop_began_ms : run_now_ms();
+	struct store_db_status st;
+	store_db_status(r->db, &st);
+	if ((store_db_is_staged(r->db) && st.level < DISK_STAGED_LEVEL) ||
+		!pace_stop_is_overdue(run_now_ms() - t->stop_began_ms, st.file_bytes))
+		return false;
+	say(RUN_CONF_INFO,
+		"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, since the next "
+		"start reads the rest from the log",
+		(unsigned long long)st.written_index);
+	t->behind = t->is_abandoned = true;
+	return true;
+}
+
 /* Merges some staged rows. False if there are none, or it cannot be done now. */
 static bool merge_step(struct store_worker *t)
 {
 	struct data *r = t->data;
 	struct rt_err err;
-	if (t->failure.code != 0 || !store_db_is_staged(r->db) ||
+	if (t->failure.code != 0 || !store_db_is_staged(r->db) || abandons_flush(t) ||
 		try_again(t, store_db_merge(r->db, space_step_bytes(r), &err),
 			"cannot write the state file", &err))
 		return false;
@@ -212,6 +233,8 @@ static bool flush(struct store_worker *t, const struct store_write *w)
 	uint64_t due = rows_merged(r) + 2 * store_cut_rows(w->cut);
 	while (!atomic_load(&r->gauges.disk_full) && rows_merged(r) < due && merge_step(t))
 		continue;
+	if (t->is_abandoned)
+		return false;
 	if (store_db_is_staged(r->db) && t->failure.code == 0)
 		rc = store_db_write_staged(r->db, w->cut, space_restage_bytes(r), &err);
 	if (rc == PANDO_ENOSPC) {
@@ -226,6 +249,13 @@ static bool flush(struct store_worker *t, const struct store_write *w)
 	return !try_again(t, rc, "cannot write the state file", &err);
 }
 
+/* Whether another transaction may come before the checkpoint. A backup must still have room once the reserve has grown
+ * by that WAL. */
+static bool wal_may_grow(struct data *r, const struct store_db_status *st)
+{
+	return st->wal_pending_bytes < 2 * st->file_bytes && backups_have_room(r, 2 * st->wal_pending_bytes);
+}
+
 /* False: not now. */
 static bool write_cut(struct store_worker *t, struct store_write *w)
 {
@@ -234,6 +264,9 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	store_db_status(r->db, &st);
 	if (st.wal_pending_bytes == 0 || st.file_bytes > t->checkpointed_bytes)
 		t->checkpointed_bytes = st.file_bytes;
+	/* A backup could not wait for the checkpoint that a stop has abandoned. */
+	if (st.transactions == 0 && wal_may_grow(r, &st))
+		store_db_continue_wal(r->db);
 	/* of before another server's state took the place of this one's */
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
 	uint64_t wal_written_bytes = st.wal_written_bytes;
@@ -347,33 +380,13 @@ static void rest_with_readers(struct store_worker *t, int64_t rest_us, int64_t w
 	r->store_rested_us = run_now_us();
 }
 
-/* The log has all that a stop does not flush. Staged rows are always merged, so that older releases can open them. */
-static bool abandons_flush(struct store_worker *t, const struct store_db_status *st)
-{
-	struct data *r = t->data;
-	if (!atomic_load(&r->gauges.stopping) || t->is_abandoned)
-		return t->is_abandoned;
-	t->stop_began_ms = t->stop_began_ms != 0 ? t->stop_began_ms : run_now_ms();
-	if (store_db_is_staged(r->db) || atomic_load(&r->gauges.space_is_low) ||
-		!pace_stop_is_overdue(run_now_ms() - t->stop_began_ms, st->file_bytes))
-		return false;
-	say(RUN_CONF_INFO,
-		"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, since the next "
-		"start reads the rest from the log",
-		(unsigned long long)st->written_index);
-	t->behind = t->is_abandoned = true;
-	return true;
-}
-
 /* Whoever waits for the next transaction needs it only in the WAL, which takes no seeks. One checkpoint then covers
- * both. The WAL's size bounds how often in a row that happens. A backup must still have room once the
- * reserve has grown by that WAL. */
+ * both. */
 static bool postpones_checkpoint(struct store_worker *t, const struct store_db_status *st)
 {
 	struct data *r = t->data;
 	return t->may_postpone && t->pacer.speed != 0 && st->written_index < atomic_load(&r->gauges.awaited_index) &&
-	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) &&
-	       st->wal_pending_bytes < 2 * st->file_bytes && backups_have_room(r, 2 * st->wal_pending_bytes);
+	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) && wal_may_grow(r, st);
 }
 
 static bool shares_volume(struct store_worker *t, const struct store_db_status *st)
@@ -415,7 +428,7 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 	if (t != NULL) {
 		struct store_db_status st;
 		store_db_status(r->db, &st);
-		if (abandons_flush(t, &st) || (!is_awaited && postpones_checkpoint(t, &st)))
+		if (abandons_flush(t) || (!is_awaited && postpones_checkpoint(t, &st)))
 			return 0;
 		slice.seeks = st.file_seeks - t->file_seeks;
 		t->file_seeks = st.file_seeks;

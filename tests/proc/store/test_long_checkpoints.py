@@ -63,8 +63,11 @@ def check_tree(t, server):
         t.eq(client.err("exists", "/last"), 0, "the last write")
 
 
-def backs_up(t):
+def backs_up(t, restarts):
     with in_long_checkpoint(t) as (server, faults), t.server(start=False) as restored:
+        if restarts:
+            server.terminate(PATIENCE)
+            server.start()
         checkpointed, path = metric(server, CHECKPOINTED), pathlib.Path(server.folder, "backup")
         with backup(server) as process:
             wait_until(lambda: server.stderr().count(" started: zxid") == 3 or process.poll(), "its start", PATIENCE)
@@ -87,7 +90,8 @@ def stops(t):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    t.run("a backup overtakes the checkpoint", backs_up)
+    t.run("a backup overtakes the checkpoint", backs_up, False)
+    t.run("and one that a stop has left undone", backs_up, True)
     t.run("a stop abandons it, and the last release opens the directory", stops)
     t.finish()
 

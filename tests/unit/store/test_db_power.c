@@ -2,6 +2,7 @@
  * being written. */
 #include <errno.h>
 
+#include "daemon/disk/store/db/store_copy.h"
 #include "tests/unit/store/db.h"
 
 /* The WAL keeps its commits after a checkpoint. If a start damaged the later ones, the earlier ones
@@ -57,14 +58,15 @@ static bool interrupt_write(struct sim_disk *disk, const struct store_db_options
 	disk->fail_all = disk->halts = true;
 	if (store_db_open(PATH, options, &db, &meta, &err) != 0)
 		return true;
+	store_db_continue_wal(db);
 	bool interrupted = store_db_write(db, cut, &err) != 0;
 	store_db_close(db);
 	return interrupted;
 }
 
 /* A power failure takes the padding behind the WAL's last commit, and undoes a truncation. A frame
- * that is appended then shares its block with that commit. */
-TEST(test_the_first_write_does_not_endanger_a_checkpoint, .to = 2)
+ * that is appended then shares its block with that commit. In the last case the padding is there. */
+TEST(test_the_first_write_does_not_endanger_a_checkpoint, .to = 3)
 {
 	const struct sim_crash lose_unsynced = { .keep = SIM_KEEP_NONE };
 	struct sim_disk before;
@@ -78,10 +80,13 @@ TEST(test_the_first_write_does_not_endanger_a_checkpoint, .to = 2)
 	for (int i = 0; i < 6; i++)
 		store_cut_free(db_model_step(&model, 30));
 	struct store_cut *cut = db_model_step(&model, 30);
-	sim_disk_crash(&before, &lose_unsynced);
+	if (_i < 2)
+		sim_disk_crash(&before, &lose_unsynced);
 	sim_vfs_init(&vfs, &before);
 	struct store_db_options options = options_of(vfs.name);
 	struct store_db *db = must_open(PATH, &options, &meta);
+	store_db_continue_wal(db);
+	ck_assert(store_copy_is_instant(db) == (_i == 2));
 	OK(store_db_checkpoint(db, _i == 1, &err));
 	store_db_close(db);
 	sim_vfs_done(&vfs);

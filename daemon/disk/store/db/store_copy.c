@@ -13,7 +13,6 @@
 #include "schema/runtime/rt_mem.h"
 
 #define PAGE ((uint64_t)STORE_DB_PAGE_BYTES)
-#define FRAME_HEADER_BYTES (STORE_DB_FRAME_BYTES - STORE_DB_PAGE_BYTES)
 #define SYNC_PAGES (DISK_SLICE_BYTES / STORE_DB_PAGE_BYTES)
 
 struct store_copy {
@@ -69,7 +68,7 @@ static int map_frames(struct store_copy *c, const struct store_db *db)
 	sqlite3_file *wal = store_db_vfs_wal(db->vfs);
 	c->frames = rt_calloc(c->status.bytes / PAGE + 1, sizeof *c->frames);
 	for (uint32_t frame = 1; frame <= db->wal_frames; frame++) {
-		uint8_t header[FRAME_HEADER_BYTES];
+		uint8_t header[STORE_DB_FRAME_HEADER_BYTES];
 		int rc = wal->pMethods->xRead(wal, header, sizeof header, frame_offset(frame));
 		if (rc != SQLITE_OK)
 			return rc;
@@ -88,10 +87,10 @@ void store_copy_forget_wal(struct store_copy *copies)
 	}
 }
 
-/* Until the first checkpoint after an open, only SQLite knows where the WAL ends. */
+/* Only SQLite knows where a recovered WAL ends. */
 bool store_copy_is_instant(const struct store_db *db)
 {
-	return db->err.code == 0 && !db->staged && db->status.checkpointed_index != 0;
+	return db->err.code == 0 && !db->staged && db->found && !db->wal_recovered;
 }
 
 int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *folder,
@@ -148,7 +147,7 @@ static bool read_page(struct store_copy *c, uint64_t page, uint8_t *ret)
 	uint32_t frame = c->frames != NULL ? c->frames[page] : 0;
 	sqlite3_file *file = frame != 0 ? store_db_vfs_wal(c->db->vfs) : store_db_vfs_main(c->db->vfs);
 	int rc = file->pMethods->xRead(file, ret, (int)PAGE,
-		frame != 0 ? frame_offset(frame) + FRAME_HEADER_BYTES : (sqlite3_int64)(page * PAGE));
+		frame != 0 ? frame_offset(frame) + STORE_DB_FRAME_HEADER_BYTES : (sqlite3_int64)(page * PAGE));
 	/* SQLite never writes its lock page, or a new page that it frees at once, so the file may lack those. */
 	if (rc == SQLITE_OK || (rc == SQLITE_IOERR_SHORT_READ && c->frames != NULL && frame == 0))
 		return true;

@@ -165,8 +165,13 @@ __attribute__((warn_unused_result)) int store_db_repack(
 __attribute__((warn_unused_result)) int store_db_checkpoint(
 	struct store_db *db, bool truncate, struct rt_err *ret_err);
 
+/* The first transaction or copy after an open begins with a checkpoint of the WAL that it finds. This lets them do
+ * without, unless a crash has made it unsafe to append to that WAL. */
+void store_db_continue_wal(struct store_db *db);
+
 struct store_db_status {
 	uint64_t written_index; /* of the meta row, as committed; 0: no file yet */
+	uint32_t level;         /* likewise */
 	/* Of the file proper, synced: the log may forget up to this; 0: not known yet. */
 	uint64_t checkpointed_index;
 	uint64_t file_bytes;        /* of state.db, what waits in the WAL included */

@@ -12,7 +12,8 @@
 #define STORE_DB_PAGE_BYTES 4096
 /* Of SQLite's format of the WAL, for pages of our size; with another, not of our making, only estimates. */
 #define STORE_DB_WAL_HEADER_BYTES 32u
-#define STORE_DB_FRAME_BYTES (24u + STORE_DB_PAGE_BYTES)
+#define STORE_DB_FRAME_HEADER_BYTES 24u
+#define STORE_DB_FRAME_BYTES (STORE_DB_FRAME_HEADER_BYTES + STORE_DB_PAGE_BYTES)
 
 /* Tables, for places in arrays: those of the fold and meta. */
 #define STORE_DB_META STORE_TABLES
@@ -150,7 +151,7 @@ struct store_db {
 	struct store_db_status status;
 	uint64_t wal_frames; /* of the WAL, not checkpointed; after an open at most so many */
 	uint64_t wal_end; /* bytes of the WAL that a commit has ended in; behind them is nothing */
-	bool wal_recovered; /* the open found a WAL, and no checkpoint has ended it yet */
+	bool wal_recovered; /* the open found a WAL, which has been neither ended nor continued */
 
 	store_db_row_fn *row; /* of the scan that goes on */
 	void *row_arg;
