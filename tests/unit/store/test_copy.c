@@ -171,12 +171,15 @@ TEST(test_a_copy_begins_in_any_transaction_or_checkpoint, .to = 100)
 	rt_rand_seed(&o.rnd, (uint64_t)_i);
 	up(&a, 1);
 	up(&b, 2);
+	write_some(&a, 30);
 	store_db_close(a.db);
 	a.db = NULL;
 	a.options.pace = open_or_interrupt;
 	a.options.pace_arg = &o;
 	a.options.slice_bytes = 8192;
 	OK(store_db_open(PATH, &a.options, &a.db, &a.meta, &err));
+	if (_i % 4 < 2)
+		store_db_continue_wal(a.db);
 
 	struct store_take *take;
 	struct store_copy_status st = { .bytes = 1 };
@@ -260,6 +263,7 @@ TEST(test_rot_is_not_copied)
 	struct server a;
 	up(&a, 1);
 	write_some(&a, 50);
+	OK(store_db_checkpoint(a.db, false, &err));
 	struct store_copy *copy;
 	OK(store_copy_new(a.db, &a.fs, FOLDER, &copy, &err));
 	struct store_copy_status st;

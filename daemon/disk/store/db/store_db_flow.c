@@ -5,7 +5,6 @@
 
 #define PIECE_BYTES                                                                                \
 	(31u * STORE_DB_FRAME_BYTES) /* the files of SQLite take less than 128 KiB at once */
-#define FRAME_HEADER_BYTES (STORE_DB_FRAME_BYTES - STORE_DB_PAGE_BYTES)
 
 int store_db_flow_flush(struct store_db_flow *f)
 {
@@ -50,7 +49,7 @@ int store_db_flow_write(struct store_db_flow *f, const void *bytes, size_t n, ui
 /* Only when pages are read one behind the other, and to where the file ends at most. */
 static bool read_ahead(struct store_db_flow *f, size_t n, uint64_t offset)
 {
-	bool follows = offset >= f->next && offset - f->next <= FRAME_HEADER_BYTES;
+	bool follows = offset >= f->next && offset - f->next <= STORE_DB_FRAME_HEADER_BYTES;
 	if (!follows || f->written || f->next == 0 || n < STORE_DB_PAGE_BYTES ||
 		n > PIECE_BYTES / 2)
 		return false;
@@ -65,6 +64,12 @@ static bool read_ahead(struct store_db_flow *f, size_t n, uint64_t offset)
 int store_db_flow_read(struct store_db_flow *f, void *ret, size_t n, uint64_t offset)
 {
 	bool here = offset >= f->at && offset + n <= f->at + f->len;
+	/* The end of a commit's padding waits here, and has to be readable on a full disk too. */
+	if (f->written && offset < f->at && offset + n > f->at && offset + n <= f->at + f->len) {
+		size_t stored = (size_t)(f->at - offset);
+		memcpy((uint8_t *)ret + stored, f->piece, n - stored);
+		return f->file->pMethods->xRead(f->file, ret, (int)stored, (sqlite3_int64)offset);
+	}
 	if (!here && offset < f->at + f->len && offset + n > f->at) {
 		int rc = store_db_flow_flush(f);
 		if (rc != SQLITE_OK)
