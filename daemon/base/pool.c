@@ -14,7 +14,8 @@
  * M7  Modest work has a queue of its own, and is also admitted while such work holds less than a quarter of the limit.
  *     M2 ignores that quarter, and for more than that the two classes go in order. So neither can starve the other.
  * M8  No admission bounds what each connection holds before it waits, above all in its socket. So where a full pool
- *     brings the process close to its real limit, the largest claims are evicted. */
+ *     brings the process close to its real limit, those that hold most in this way are evicted. Admitted work
+ *     stays, since other work would only take its place. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -66,6 +67,12 @@ void pool_resize(struct pool *pool, struct pool_size size)
 }
 
 void pool_protect(struct pool *pool, struct pool_process process) { pool->process = process; }
+
+void pool_expect_surge(struct pool *pool, uint64_t bytes)
+{
+	if (LOAD(pool->surge_bytes) != rounded(bytes))
+		STORE(pool->surge_bytes, rounded(bytes));
+}
 
 /* The default budget leaves this eighth to the kernel. */
 uint64_t pool_receive_buffer_bytes(const struct pool *pool)
@@ -430,18 +437,13 @@ static void evict(struct pool_branch *branch, struct pool_claim *claim, enum poo
 	pool_close(claim);
 }
 
-static uint64_t buffer_bytes(const uint64_t bytes[POOL_USES])
-{
-	return less(sum(bytes), LOAD(bytes[POOL_WATCHES]));
-}
-
 /* A backlog that its client is taking will soon be free anyway, so a slow one's weighs more. */
 static uint64_t weight_of(const struct pool_claim *claim, enum pool_reason reason)
 {
 	const uint64_t *bytes = claim->usage.bytes;
 	if (reason == POOL_MOST_BACKLOG)
 		return bytes[POOL_BACKLOG] * (CHECK_GAP_MS + claim->slow_ms);
-	return reason == POOL_MOST_WATCHES ? bytes[POOL_WATCHES] : buffer_bytes(bytes);
+	return bytes[reason == POOL_MOST_WATCHES ? POOL_WATCHES : POOL_HELD];
 }
 
 static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
@@ -457,12 +459,13 @@ static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
 }
 
 /* A thread can close only its own connections, so a branch that has nothing but bystanders must leave that to others.
- * Some branch always has more than half of the average. */
+ * Some branch always has more than half of the average. What fits into the last quarter is not to blame. */
 static bool has_large_part(const struct pool_branch *branch)
 {
 	const struct pool *pool = branch->pool;
-	return buffer_bytes(branch->bytes) * 2 * LOAD(pool->branch_count) >
-	       buffer_bytes(pool->bytes);
+	uint64_t held = LOAD(pool->bytes[POOL_HELD]);
+	return held > pool_limit_bytes(pool) / 4 &&
+	       branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) > held;
 }
 
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
@@ -473,10 +476,11 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 		pool_level(pool) < POOL_FULL)
 		return;
 	branch->measured_ms = now_ms;
-	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, MARGIN_BYTES);
+	uint64_t margin = max_u64(MARGIN_BYTES, LOAD(pool->surge_bytes));
+	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, margin);
 	uint64_t excess = less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
-	uint64_t kept = less(buffer_bytes(branch->bytes), excess / 2);
-	while (buffer_bytes(branch->bytes) > kept && pool_level(pool) >= POOL_FULL &&
+	uint64_t kept = less(branch->bytes[POOL_HELD], excess / 2);
+	while (branch->bytes[POOL_HELD] > kept && pool_level(pool) >= POOL_FULL &&
 		has_large_part(branch))
 		evict_largest(branch, POOL_MOST_BUFFERS);
 }

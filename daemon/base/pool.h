@@ -102,7 +102,7 @@ struct pool {
 	struct pool_size size;
 	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
 	uint64_t holders; /* claims whose work is not small */
-	uint64_t modest_bytes[POOL_USES], socket_bytes;
+	uint64_t modest_bytes[POOL_USES], socket_bytes, surge_bytes;
 	struct pool_process process;
 	/* A bit for each branch whose first waiter competes for memory, and that waiter's rank. */
 	uint32_t waiting[POOL_CLASSES];
@@ -117,6 +117,8 @@ struct pool {
 void pool_resize(struct pool *pool, struct pool_size size);
 /* Has the pool keep the process alive. Call it before any other thread uses the pool. */
 void pool_protect(struct pool *pool, struct pool_process process);
+/* Has it leave room for the process to grow by so much, while the shards wait for apply and cannot evict. */
+void pool_expect_surge(struct pool *pool, uint64_t bytes);
 /* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */
 uint64_t pool_receive_buffer_bytes(const struct pool *pool);
 /* What buffers and watches may take, and what they take. */

@@ -2,6 +2,8 @@
 
 #include "daemon/base/limits.h"
 #include "daemon/base/minmax.h"
+#include "schema/disk_gen.h"
+#include "schema/keys_gen.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define BASE_BYTES (24 * MIB)      /* code, SQLite, the log's buffers */
@@ -133,6 +135,13 @@ uint64_t budget_work_bytes(const struct budget *b, uint64_t tree_bytes)
 uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
 {
 	return less(rest_bytes(b), tree_bytes + budget_work_bytes(b, tree_bytes));
+}
+
+/* The history gives up on ephemeral nodes where memory is short, so they have fewer copies. */
+uint64_t budget_deletion_bytes(const struct state_counts *counts)
+{
+	return max_u64(min_u64(counts->keyspace_keys, KEYS_TXN_KEYS) * DELETION_BYTES,
+		min_u64(counts->ephemerals, DISK_EPHEMERAL_NODES) * (DELETION_BYTES / 4));
 }
 
 uint32_t budget_recorded_deletions(const struct budget *b, uint64_t tree_bytes)

@@ -148,7 +148,9 @@ static int64_t contact_check_at_ms(const struct replica *r, int64_t at_ms)
 
 void replica_publish(struct replica *r, const struct node_status *st, bool has_eased)
 {
-	atomic_store_explicit(&r->sessions, counts_of(r).sessions, memory_order_relaxed);
+	struct state_counts counts = counts_of(r);
+	pool_expect_surge(&r->pool, budget_deletion_bytes(&counts));
+	atomic_store_explicit(&r->sessions, counts.sessions, memory_order_relaxed);
 	atomic_store_explicit(&r->election_ms, st->election_ms, memory_order_relaxed);
 	atomic_store_explicit(&r->session_floor_ms, st->session_floor_ms, memory_order_relaxed);
 	atomic_store(&r->contact_ms, st->contact_ms);

@@ -284,6 +284,8 @@ static void on_poll(evutil_socket_t fd, short what, void *arg)
 {
 	struct http_server *server = arg;
 	pool_resume(server->branch);
+	/* The waiters' sockets can fill the container between two checks. */
+	pool_evict_slow(server->branch, run_now_ms());
 	if (pool_has_waiters(server->branch))
 		start_timer(&server->poll, POOL_POLL_MS);
 }

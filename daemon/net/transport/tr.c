@@ -25,6 +25,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "daemon/base/minmax.h"
 #include "daemon/net/tls/tls_handshaker.h"
 #include "daemon/net/tls/tls_identity.h"
 #include "daemon/os/os_clock.h"
@@ -245,6 +246,10 @@ static void transmit(void *sendings, size_t i)
 static void measure_socket(struct tr_conn *c)
 {
 	struct os_socket_usage usage = os_socket_usage(c->fd);
+	/* The rest of a request that waits will arrive long before the next sweep. */
+	if (!srv_reading(c->srv))
+		usage.input_bytes =
+			max_u64(usage.input_bytes, min_u64(srv_partial_frame_bytes(c->srv), OS_SOCKET_WINDOW_BYTES));
 	if (usage.input_bytes + usage.output_bytes <= MEASURE_BYTES)
 		usage = (struct os_socket_usage){ 0 };
 	c->kernel_bytes = usage.input_bytes + usage.output_bytes;

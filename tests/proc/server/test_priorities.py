@@ -39,7 +39,7 @@ from pandotest import wait_until  # noqa: E402
 from slow_links import preloaded  # noqa: E402
 from traffic import Crowd  # noqa: E402
 
-MIB, PATIENCE = 1 << 20, 600
+MIB, PATIENCE, TRIES = 1 << 20, 600, 20
 CROWD_WIRE = 9
 # A tick is a pause and a round of monitoring, so ticks are as slow as the machine.
 TICK_S, LOAD_TICKS, WAIT_TICKS_MAX = 0.1, 100, 50
@@ -61,6 +61,7 @@ class Situation(typing.NamedTuple):
     mbit: int = 0  # towards the crowds; 0 for no limit
     filling_bytes: int = 0  # the size of the nodes that nearly fill the tree; 0 for none
     at_leader: bool = True
+    fault_tick: int = 10
 
 
 # Each of these has got a member killed, or has cost a lock or an undo.
@@ -69,6 +70,10 @@ KNOWN = {
     "listings in turn": Situation([Crowd("listings", 900, arrival_s=5)], mbit=100),
     "readers of one value": Situation([Crowd("large gets", 1500)], mbit=200, filling_bytes=3000),
     "a deleted prefix": Situation([Crowd("small gets", 1)], "prefix deleted", filling_bytes=3000),
+    "a deletion beside waiting puts": Situation([Crowd("the gateway's puts", 1500)], "prefix deleted", 100, 300000,
+                                                fault_tick=60),
+    "a deletion beside waiting sets": Situation([Crowd("large sets", 1500)], "prefix deleted", 0, 300000,
+                                                fault_tick=60),
     "floods": Situation([Crowd("small sets", 600, 64)], filling_bytes=3000),
 }
 
@@ -94,7 +99,7 @@ def port(server, name):
 
 def etcd_call(etcd, method, message):
     """The port's deadline depends on the machine's speed, so a call that misses it is repeated, and ticks judge."""
-    for _ in range(20):
+    for _ in range(TRIES):
         stream = etcd.call("/etcdserverpb.KV/" + method, message)
         if stream.status[0] == 0 or "timed out" not in stream.status[1]:
             break
@@ -110,6 +115,7 @@ class Meter:
         self.heap_file, self.faults_file = pathlib.Path(server.folder, "heap"), pathlib.Path(server.folder, "faults")
         self.heap_file.write_bytes(bytes(8))
         self.recent, self.peaks = collections.deque(maxlen=LASTING_TICKS), collections.Counter()
+        self.charges = collections.Counter()
         group.count_sockets()
 
     def prefix(self):
@@ -121,17 +127,21 @@ class Meter:
         gauges = collections.Counter({name: int(n) for name, n in re.findall(r"zk_pando_(\w+)_bytes\t(\d+)", text)})
         if not gauges:
             return
-        sockets = self.group.socket_bytes()
         heap = int.from_bytes(self.heap_file.read_bytes(), sys.byteorder)
         self.recent.append(heap - sum(gauges[name] for name in ACCOUNTS))
-        self.peaks |= gauges | collections.Counter(
-            unexplained=min(self.recent), sockets=sockets, charged=self.group.anonymous_bytes() + sockets)
+        self.peaks |= gauges | collections.Counter(unexplained=min(self.recent))
+
+    def watch_cgroup(self, has_ended):
+        """A peak is brief, and the member may not answer meanwhile."""
+        while not has_ended.wait(TICK_S / 5):
+            sockets = self.group.socket_bytes()
+            self.charges |= collections.Counter(sockets=sockets, charged=self.group.anonymous_bytes() + sockets)
 
     def check(self, t):
-        peaks, share = self.peaks, self.peaks["memory_budget"] // 32
+        peaks, share = self.peaks | self.charges, self.peaks["memory_budget"] // 32
         shown = ("charged", "sockets", "unexplained", "client_limit", *ACCOUNTS)
         print(f"# server {self.server.number}, peak MiB:", ", ".join(f"{name} {peaks[name] >> 20}" for name in shown))
-        t.ok(peaks["charged"] < t.options.mib * MIB, "with its sockets, a member fits its container")
+        t.ok(0 < peaks["charged"] < t.options.mib * MIB, "with its sockets, a member fits its container")
         # The queues to other members, and the history's queries, have a share each but no gauge.
         t.ok(peaks["unexplained"] <= BASE_BYTES + 2 * share, "the gauges explain the heap")
         t.ok(peaks["entry_cache"] <= 3 * share, "the entry cache keeps to its share and that of unapplied writes")
@@ -164,8 +174,12 @@ class Bystanders:
 
     @staticmethod
     def call(connection, *request):
-        connection.request(*request)
-        reply = web.Reply(connection.getresponse())
+        """On a slow machine a large deletion costs the leader its term, so that failure is repeated too."""
+        for _ in range(TRIES):
+            connection.request(*request)
+            reply = web.Reply(connection.getresponse())
+            if not re.search(rb"outcome_unknown|no_quorum|No cluster leader", reply.body):
+                break
         assert reply.status == 200, (request[:2], reply.status, reply.body)
 
     def repeat(self, name, calls):
@@ -270,9 +284,11 @@ def endure(t, situation):
         owners = plant(stack, target, situation)
 
         bystanders = Bystanders(stack, target)
+        for server in e:
+            threading.Thread(target=server.meter.watch_cgroup, args=[bystanders.has_ended]).start()
         with crowds(t, e, target, situation):
             while bystanders.ticks < t.options.ticks and not bystanders.has_ended.wait(TICK_S):
-                if bystanders.ticks == LOAD_TICKS // 10:
+                if bystanders.ticks == situation.fault_tick:
                     strike(situation.fault, e, target, other, owners)
                 for server in e.running():
                     server.meter.sample()

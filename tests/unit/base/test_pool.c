@@ -208,10 +208,11 @@ TEST(test_modest_work_does_not_starve_large_work)
 
 static uint64_t measure_process(void) { return 100 * MIB; }
 
-TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 2)
+TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 {
 	begin();
-	pool_protect(&pool, (struct pool_process){ (_i ? 256 : 1024) * MIB, measure_process });
+	pool_protect(&pool, (struct pool_process){ (_i == 1 ? 256 : 1024) * MIB, measure_process });
+	pool_expect_surge(&pool, _i == 2 ? 730 * MIB : 0);
 	const uint64_t mib[] = { [A] = 60, [B] = 90, [C] = 0, [D] = 1 };
 	for (int who = A; who <= D; who++)
 		pool_set(&claims[who], &(struct pool_usage){ .bytes[POOL_HELD] = mib[who] * MIB,
@@ -220,6 +221,16 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 2)
 	pool_evict_slow(branches[1], now_ms);
 	run(1000);
 	ck_assert_str_eq(calls, _i ? "B" : "");
+}
+
+TEST(test_admitted_work_is_not_evicted_to_save_the_process)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ 120 * MIB, measure_process });
+	hold(A, POOL_ACTIVE, 60);
+	hold(B, POOL_HELD, 30);
+	run(1000);
+	ck_assert_str_eq(calls, "B");
 }
 
 TEST(test_the_slowest_reader_of_old_values_goes_first)
