@@ -27,7 +27,7 @@ if fs.is_absolute(run_command(cc.cmd_array(), '-print-file-name=libzookeeper_mt.
   zookeeper_mt_dep = cc.find_library('zookeeper_mt', has_headers: 'zookeeper/zookeeper.h', required: false)
 endif
 
-# Of a sweep (inputs.ini). A prime, so that a part does not keep to one bit of each byte, or to one choice of two.
+# Of a sweep. A prime, so that a part does not keep to one bit of each byte, or to one choice of two.
 sweep_parts = 7
 
 # Each folder that has something to run; none needs the others.

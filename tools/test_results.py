@@ -5,25 +5,20 @@
     test_results.py totals COMMIT LOG...       what did not pass, was skipped or is from another commit, and the totals
 
 A log may hold several runs, and a test's last result counts. A word is a test's name, or meson's --OPTION=VALUE.
-Unless PANDO_EXHAUSTIVE is 1, tests/inputs.ini leaves out tests whose inputs are as in the last release.
 The suites in PANDO_WAITING_SUITES have real timeouts, so the other tests, which fill the cores, run after them.
 """
 
-import configparser
-import fnmatch
 import itertools
 import json
 import os
 import pathlib
-import random
 import re
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 PASSED = ("OK", "EXPECTEDFAIL")
-LEFT_OUT = "LEFT OUT"
 SKIP_LINE = re.compile(r"^ok \d+ - (.*) # SKIP (.*)|^SKIPPED: (.*)", re.M)
 Result = dict[str, str]
 
@@ -69,9 +64,6 @@ def totals(commit: str, logs: list[pathlib.Path]) -> bool:
     for log in logs:
         try:
             for name, result in read(log).items():
-                if result["result"] == LEFT_OUT:
-                    notes.setdefault(f"left out, with {result['reason']}", []).append(name)
-                    continue
                 counts[report(f"{name} ({log.parents[1]})", result)] += 1
                 if result["result"] in PASSED and (other := result.get("commit", "unknown")) != commit:
                     notes.setdefault(f"passed at another commit, {other} ({log.parents[1]})", []).append(name)
@@ -83,32 +75,6 @@ def totals(commit: str, logs: list[pathlib.Path]) -> bool:
     skips = f", {counts['skipped']} skipped" if counts["skipped"] else ""
     print(f"{counts['passed']} passed, {counts['failed']} failed{skips}")
     return counts["passed"] > 0 and counts["failed"] == 0
-
-
-def is_unchanged(release: str, paths: list[str]) -> bool:
-    """False if git cannot tell."""
-    try:
-        return not any(subprocess.check_output(["git", *words, "--", *paths], stderr=subprocess.DEVNULL)
-                       for words in (["diff", "--name-only", release], ["ls-files", "--others", "--exclude-standard"]))
-    except (OSError, subprocess.CalledProcessError):
-        return False
-
-
-def needless(commit: str, names: list[str]) -> Iterator[tuple[str, str]]:
-    """The tests that may be left out, each with the reason."""
-    table = configparser.ConfigParser()
-    table.read("tests/inputs.ini")
-    version, release = pathlib.Path("tests/proc/released/releases.txt").read_text(encoding="utf-8").split()[-2:]
-    for subject in table.sections():
-        inputs, tests, sweeps = (re.split(r",\s*", table[subject].get(key, ""))
-                                 for key in ("inputs", "tests", "sweeps"))
-        found = [name for pattern in tests for name in fnmatch.filter(names, pattern)]
-        for sweep in sweeps:
-            parts = sorted(fnmatch.filter(names, sweep + "-[0-9]"))
-            random.Random(commit + sweep).shuffle(parts)
-            found += parts[1:]
-        if found and is_unchanged(release, inputs):
-            yield from ((name, f"{subject} as in {version}") for name in sorted(found))
 
 
 def append(log: pathlib.Path, results: Iterable[Result]) -> None:
@@ -132,11 +98,7 @@ def run(commit: str, log: pathlib.Path, words: list[str]) -> None:
     log.touch()
     keep_results(log, last)  # of an interrupted run
     earlier = {name: result["result"] for name, result in read(log).items()}
-    # What has failed runs again, whichever part this commit chooses.
-    left_out = {name: reason for name, reason in needless(commit, names)
-                if earlier.get(name, LEFT_OUT) == LEFT_OUT and os.environ.get("PANDO_EXHAUSTIVE") != "1"}
-    append(log, ({"name": name, "result": LEFT_OUT, "reason": reason} for name, reason in left_out.items()))
-    names = [name for name in names if name not in left_out and earlier.get(name) not in PASSED]
+    names = [name for name in names if earlier.get(name) not in PASSED]
     # Each counts as failed until it has a result, in case meson ends early.
     append(log, ({"name": name, "result": "NOT RUN", "commit": commit} for name in names))
     waiting_suites = {"pando:" + suite for suite in os.environ["PANDO_WAITING_SUITES"].split()}

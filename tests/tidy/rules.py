@@ -1,7 +1,6 @@
 """The rules of the tidy test that look at one file, or at a program's answer. Each yields findings
 (path, line, rule, what is wrong and what to do); none of them reads a file that it was not given."""
 import ast
-import fnmatch
 import re
 
 import layers
@@ -164,15 +163,6 @@ def in_a_tier(path, text, commands):
                 has_default = any(keyword.arg == "default" for keyword in call.keywords)
                 if option.startswith("--") and not has_default and option not in words | layers.MANUAL_OPTIONS:
                     yield path, call.lineno, "tier", "no tier gives %s; add a test, or see MANUAL_OPTIONS" % option
-
-
-def inputs(path, text, files, tests):
-    """After a rename, an input that matches nothing would always count as unchanged."""
-    for m in re.finditer(r"^(inputs|tests|sweeps) = (.*(?:\n .*)*)", text, re.M):
-        names, suffix = {"inputs": (files, "*"), "tests": (tests, ""), "sweeps": (tests, "-1")}[m[1]]
-        for pattern in re.split(r",\s*", m[2]):
-            if not fnmatch.filter(names, pattern + suffix):
-                yield path, line_of(text, m.start()), "inputs", "%s matches nothing; correct it" % pattern
 
 
 def sizes(path, text):

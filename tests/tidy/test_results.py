@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""The totals, the resumption and the selection of tools/test, with a real meson and git."""
+"""The totals and the resumption of tools/test, with a real meson."""
 
 import os
 import pathlib
-import shutil
 import subprocess
 import tempfile
 
@@ -16,18 +15,14 @@ foreach name, row : {
   'absent': ['echo SKIPPED: no Java; exit 77', ['long', 'proc']],
   'other': ['true', []],
   'fatal': ['kill -9 $PPID', []],
-  'peer': ['true', 'store'],
-  'bits-1': ['test -e mended', 'store'],
-  'bits-2': ['test -e mended', 'store'],
 }
   test(name, find_program('sh'), args: ['-c', f'echo @name@ >>ran; ' + row[0]], suite: row[1])
 endforeach
 """
-STORE = ["peer", "bits-1", "bits-2"]
 
 
-def run(*words, exhaustive=""):
-    env = {**os.environ, "PANDO_WAITING_SUITES": "proc", "PANDO_EXHAUSTIVE": exhaustive}
+def run(*words):
+    env = {**os.environ, "PANDO_WAITING_SUITES": "proc"}
     done = subprocess.run(words, cwd=work, env=env, stdout=subprocess.PIPE, text=True, check=False)
     return done.returncode, done.stdout.splitlines()
 
@@ -37,18 +32,13 @@ def write(name, text=""):
     (work / name).write_text(text)
 
 
-def resume(commit, *words, **options):
+def resume(commit, *words):
     """The tests that ran, and the status and the lines of the totals."""
     write("build/ran")
-    run(TOOL, "run", commit, LOG, "--num-processes=1", *words, **options)
+    run(TOOL, "run", commit, LOG, "--num-processes=1", *words)
     with open(work / LOG, "a", encoding="utf-8") as log:
         log.write('\n{"name": "cut sho')
     return (work / "build/ran").read_text().splitlines(), *run(TOOL, "totals", commit, LOG)
-
-
-def anew(commit, selection="--suite=store", **options):
-    (work / LOG).unlink()
-    return resume(commit, selection, **options)
 
 
 def resumption():
@@ -64,30 +54,8 @@ def resumption():
     assert resume("b", "fatal")[:2] == (["fatal"], 1)
 
 
-def selection():
-    (part,), status, lines = anew("a")
-    assert status == 0 and lines[0].startswith("left out, with the store as in 1.0: ") and "peer" in lines[0], lines
-    other = next(commit for commit in "bcdefgh" if anew(commit)[0] != [part])
-    assert anew("a", exhaustive="1")[0] == STORE
-    (work / "build/mended").unlink()
-    assert anew("a")[:2] == ([part], 1)
-    assert part in resume(other, "--suite=store")[0], "a part that has failed"
-    for name in "store/new.c", "store/log.c":
-        write(name, "changed")
-        assert anew("a")[0] == STORE, name
-        (work / name).unlink()
-    write("store/log.c")
-    shutil.rmtree(work / ".git")
-    assert anew("a")[0] == STORE, "without the history"
-
-
 with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
     work = pathlib.Path(folder)
     write("meson.build", PROJECT)
-    write("store/log.c")
-    write("tests/inputs.ini", "[the store]\ninputs = schema,\n  store\ntests = p*r\nsweeps = bits\n")
-    run("sh", "-c", "git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -m 1.0")
-    write("tests/proc/released/releases.txt", "1.0 " + run("git", "rev-parse", "HEAD")[1][0])
     run("meson", "setup", "build")
     resumption()
-    selection()

@@ -172,9 +172,6 @@ def check_tiers(root, build, texts):
                 for test in tests if "pando:soak" not in test["suite"]]
     for path, text in texts.items():
         yield from rules.in_a_tier(path, text, commands)
-    files = os.listdir(root) + [os.path.relpath(os.path.join(folder, name), root) for top in FOLDERS
-                                for folder, _, names in os.walk(os.path.join(root, top)) for name in names]
-    yield from rules.inputs("tests/inputs.ini", read(root, "tests/inputs.ini"), files, [test["name"] for test in tests])
 
 
 def arguments():
