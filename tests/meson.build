@@ -1,12 +1,12 @@
 # A test's suites decide when it runs. By default it runs in tools/test --full, and again in tools/sanitize address.
-# CI runs the unit tests under ASan, but of those with real servers only the suite asan.
+# CI runs the unit tests under ASan, but of those with real servers only the suite asan. tools/test --long runs
+# every test, and tools/release_tests.sh names those of long, hosts, apps and jars that a release must pass.
 #
 #   quick      cheap, and reaches what no other quick test does: also in plain tools/test
 #   slow       costs too much CPU time for every change: CI leaves it to the release
-#   long       takes many minutes: only for a release, and in tools/test --long
-#   soak       long, and only repeats another: only in tools/test --long
+#   long       takes many minutes, or tests only the tests: not in CI or tools/test --full
 #   packages   long, and tests the files that ship: in every run for a release
-#   trials     kills and partitions servers: under ASan for a release
+#   trials     kills and partitions servers: also under ASan in tools/test --long
 #   interop    needs Java, Go, Chromium, a KDC, Prometheus or etcd: only in tools/test --interop
 #   asan       starts servers: also under ASan in CI
 #   alone      in tests/proc, and needs the whole machine: no other test of servers runs beside it
@@ -14,10 +14,10 @@
 #   store      goes through a disk's crash points and corruptions: as big
 #   threads    exercises all threads: also in tools/sanitize thread; .ci/run names those that it runs
 #   tsan       the same, but too slow for ASan: under TSan instead
-#   ci         compiles the source again, or needs the linters: only in .ci/run, or with slow for a release
+#   ci         compiles or installs the source again: in .ci/run unless it is slow, but not in tools/test --full
 #   jars       uses ZooKeeper's or Curator's jars: again in tools/test --apps, with newer jars
-#   hosts      needs hosts of its own: only for a release, and in tools/test --hosts
-#   apps       needs a program from conda-forge: only for a release, and in tools/test --apps
+#   hosts      needs hosts of its own: in tools/test --hosts, and not in CI
+#   apps       needs a program from conda-forge: in tools/test --apps, and not in CI
 fs = import('fs')
 
 # ZooKeeper's C client has no pkg-config file. meson would remember a failed search even after tools/test has installed

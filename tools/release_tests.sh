@@ -1,19 +1,37 @@
 # shellcheck shell=bash disable=SC2154 # a part of tools/test
-# tools/test --release: all that .ci/run leaves out. Each stage has a log, to which every run adds its results.
-RELEASE_STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
-release_log=release-$(sed -n "s/^  version: '\([0-9.]*\).*/\1/p" meson.build | tr . _)
-FUZZ_SECONDS=600
+# tools/test --release and --long. They have the same stages, of which the first, the gate, runs a selection. Each stage
+# has a log, to which every run adds its results.
+STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
+
+# The gate has 150 minutes on two cores, and docs/internals/testing.md gives each stage's share. To add a test here,
+# take another out. tests/tidy checks the names.
+hosts_selection=(hosts-first_year hosts-backups hosts-member_incidents hosts-setup_advice hosts-library
+	hosts-chart-short)
+apps_selection=(vault kubernetes consul_programs consul_differential etcd-3.5-differential differential recipes-mixed
+	migrating)
+address_selection=(api backup accounts etcd-auth undo-model members kill9-state ensemble-spaces)
+thread_selection=(crowd test_peers api backup members audit history-file consul-port workers drain)
+sweeps=(test_db_rot test_log-long test_start-long 'sim raft long' full-disk-all power-cut-all setup-power-cut
+	restore-script-all)
+
+is_gate() { [[ $kind == release ]]; }
 
 # resume_tests DIRECTORY LOG JOBS OPTION...: runs those of the selected tests that have not passed.
 resume_tests() {
-	run_tests "$1" "$release_log-$2" "--num-processes=$3" --timeout-multiplier=10 "${@:4}"
-	logs+=("$1/meson-logs/$release_log-$2.json")
+	run_tests "$1" "$log_prefix-$2" "--num-processes=$3" --timeout-multiplier=10 "${@:4}"
+	logs+=("$1/meson-logs/$log_prefix-$2.json")
+}
+
+# resume_selection DIRECTORY LOG JOBS OPTION...: the same, but the gate runs only those in the stage's selection.
+resume_selection() {
+	local -n selection=${stage}_selection
+	if is_gate; then resume_tests "$@" "${selection[@]}"; else resume_tests "$@"; fi
 }
 
 # resume_step COMMAND...
 resume_step() {
-	passed "$gcc_build" "$release_log-$stage" || run_step "$gcc_build" "$release_log-$stage" "$@"
-	logs+=("$gcc_build/meson-logs/$release_log-$stage.json")
+	passed "$gcc_build" "$log_prefix-$stage" || run_step "$gcc_build" "$log_prefix-$stage" "$@"
+	logs+=("$gcc_build/meson-logs/$log_prefix-$stage.json")
 }
 
 skip_stage() {
@@ -21,31 +39,81 @@ skip_stage() {
 	printf '{"name": "%s", "result": "SKIP", "stdout": "SKIPPED: %s"}\n' "$stage" "$1" >"${logs[-1]}"
 }
 
+# measure_bad_days COUNT OPTION...: beside that many of the last releases.
 measure_bad_days() {
 	local versions servers
-	mapfile -t versions < <(tail -n 2 tests/proc/released/releases.txt | cut -d' ' -f1)
+	mapfile -t versions < <(tail -n "$1" tests/proc/released/releases.txt | cut -d' ' -f1)
 	mapfile -t servers < <(build_releases "${versions[@]}")
-	((${#servers[@]} == 2)) || die "releases ${versions[*]} could not be built; that needs the git history"
-	tests/bench/bad_days.py --build "$gcc_build" --publish "${servers[@]}"
+	((${#servers[@]} == $1)) || die "releases ${versions[*]} could not be built; that needs the git history"
+	tests/bench/bad_days.py --build "$gcc_build" "${@:2}" "${servers[@]}"
 }
 
 # No earlier pass counts, since the files may have been built again.
 packages_stage() {
 	timed "$gcc_build" build-packages python3 -B tests/lib/python/shipped.py debian amd64 arm64
-	rm -f "$gcc_build/meson-logs/$release_log-packages.json"
+	rm -f "$gcc_build/meson-logs/$log_prefix-packages.json"
 	resume_tests "$gcc_build" packages "$(nproc)" --suite=packages
+}
+
+# For --long, this is every test that no other stage has, so that none can be left out.
+slow_stage() {
+	local suites=(--suite=slow)
+	is_gate || suites=(--no-suite={long,hosts,apps})
+	build_releases
+	resume_tests "$gcc_build" slow "$jobs" "${suites[@]}"
+}
+
+# Each release takes the next part of every sweep, and keeps to it after a fix.
+parts_of_sweeps() {
+	local tests sweep releases
+	tests=$(meson test -C "$gcc_build" --no-rebuild --list --suite=long)
+	releases=$(grep -c '^[0-9]' tests/proc/released/releases.txt)
+	for sweep in "${sweeps[@]}"; do
+		say "$sweep-$((releases % $(grep -cE "/ $sweep-[0-9]+$" <<<"$tests") + 1))"
+	done
+}
+
+long_stage() {
+	local parts=()
+	if is_gate; then
+		mapfile -t parts < <(parts_of_sweeps)
+		((${#parts[@]} == ${#sweeps[@]})) || die "$gcc_build lacks one of these sweeps: ${sweeps[*]}"
+	else
+		build_releases 0.2.0 0.3.0 # or the tests would compile them beside the others
+	fi
+	resume_tests "$gcc_build" long "$jobs" --suite=long --no-suite=packages "${parts[@]}"
 }
 
 # sanitized_tests LOG OPTION...
 sanitized_tests() {
 	need_packages "${CLANG_PACKAGES[@]}"
 	{ set_up_sanitized "$stage" && build_for_tests "build-$stage" "${@:2}"; } || die "the build failed"
-	resume_tests "build-$stage" "$1" "$(($(nproc) + 1))" "${@:2}"
+	resume_selection "build-$stage" "$1" "$(($(nproc) + 1))" "${@:2}"
+}
+
+# A seed must give the same run with either compiler.
+same_simulation() {
+	local runs=(--seed 1 --count 10) plain sanitized
+	ninja -C build-address tests/sim/sim &&
+		plain=$("$gcc_build/tests/sim/sim" "${runs[@]}") &&
+		sanitized=$(plain_addresses build-address/tests/sim/sim "${runs[@]}") &&
+		diff <(say "$plain") <(say "$sanitized")
+}
+
+address_stage() {
+	if is_gate; then
+		sanitized_tests address --suite={proc,interop}
+	else
+		sanitized_tests address "${ADDRESS_TESTS[@]}"
+		sanitized_tests trials --suite=trials
+		resume_step same_simulation
+	fi
 }
 
 fuzz_all() {
-	local targets=(tests/fuzz/fuzz_*.c)
-	tools/fuzz all $((FUZZ_SECONDS * $(nproc) / ${#targets[@]}))
+	local targets=(tests/fuzz/fuzz_*.c) minutes=5
+	is_gate || minutes=30
+	tools/fuzz all $((minutes * 60 * $(nproc) / ${#targets[@]}))
 }
 
 run_stage() {
@@ -58,45 +126,47 @@ run_stage() {
 		skip_stage "it needs micromamba"
 	else
 		case $stage in
-		packages) packages_stage ;;
-		slow) resume_tests "$gcc_build" slow $jobs --suite=slow ;;
-		long)
-			build_releases 0.2.0 0.3.0 # or the tests would compile them beside the others
-			resume_tests "$gcc_build" long $jobs --suite=long --no-suite={soak,packages}
-			;;
+		packages | slow | long | address) "${stage}_stage" ;;
 		hosts)
 			prepare_hosts
-			resume_tests "$gcc_build" hosts $jobs --suite=hosts
+			resume_selection "$gcc_build" hosts $jobs --suite=hosts
 			;;
 		apps)
 			prepare_apps
-			resume_tests "$gcc_build" apps "$(nproc)" --suite={jars,apps}
+			resume_selection "$gcc_build" apps "$(nproc)" --suite={jars,apps}
 			;;
 		lint) BUILD=$gcc_build resume_step tools/lint ;;
-		address)
-			sanitized_tests address "${ADDRESS_TESTS[@]}" --no-suite=asan "${waiting_tests[@]}"
-			sanitized_tests trials --suite=trials
-			;;
 		thread) sanitized_tests thread "${THREAD_TESTS[@]}" ;;
 		fuzz) resume_step fuzz_all ;;
-		bad-days) resume_step measure_bad_days ;;
+		bad-days)
+			if is_gate; then resume_step measure_bad_days 1 --publish; else resume_step measure_bad_days 2; fi
+			;;
 		esac
 	fi
 }
 
-release_tests() {
-	local stage
+# run_stages LOG_PREFIX
+run_stages() {
+	local log_prefix=$1 stage
 	for stage in "${stages[@]}"; do
-		[[ " ${RELEASE_STAGES[*]} " == *" $stage "* ]] || die "$stage: the stages are ${RELEASE_STAGES[*]}"
+		[[ " ${STAGES[*]} " == *" $stage "* ]] || die "$stage: the stages are ${STAGES[*]}"
 	done
 	need_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${INTEROP_PACKAGES[@]}" \
 		"${INSTALL_TEST_PACKAGES[@]}"
 	{ set_up_strict && build_in "$gcc_build"; } || die "the build failed"
-	for stage in "${RELEASE_STAGES[@]}"; do
+	for stage in "${STAGES[@]}"; do
 		if [[ " ${stages[*]:-$stage} " == *" $stage "* ]]; then
 			run_stage
 		else
 			skip_stage "it was not asked for"
 		fi
 	done
+}
+
+release_tests() { run_stages "release-$(sed -n "s/^  version: '\([0-9.]*\).*/\1/p" meson.build | tr . _)"; }
+
+# It is run to judge a change, so a pass counts only for the very same source.
+long_tests() {
+	[[ $commit =~ ^[0-9a-f]+$ ]] || rm -f {"$gcc_build",build-address,build-thread}/meson-logs/"long-$commit"-*
+	run_stages "long-$commit"
 }

@@ -298,7 +298,7 @@ def add_options(cases, parser):
     memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 30
     parser.add_argument("--jobs", type=int, default=max(1, min(2 * len(os.sched_getaffinity(0)), memory_gib // 2)),
                         help="cases at a time; each takes up to half a core and 1 GiB")
-    parser.add_argument("--case", choices=cases, help="run exactly this one, and show its progress")
+    parser.add_argument("--case", nargs="+", choices=cases, help="run exactly these; a single one shows its progress")
 
 
 def main(description, cases):
@@ -307,9 +307,10 @@ def main(description, cases):
     kubelet.need()
     apps.prefer("kubernetes-helm")
     apps.prefer("kubernetes-client")
-    name = t.options.case
-    if not name:
-        run_side_by_side([one for one in cases if (t.options.only or "") in one], t.options.jobs)
+    names = t.options.case or [one for one in cases if (t.options.only or "") in one]
+    if not t.options.case or len(names) > 1:
+        run_side_by_side(names, t.options.jobs)
+    (name,) = names
     packages = name.startswith("released") and debian.released_packages(RELEASE_COMMIT)
     kubelet.isolate()
     with contextlib.ExitStack() as stack:

@@ -26,3 +26,7 @@ foreach name : ['chart', 'manage']
   test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: 'hosts', is_parallel: false, timeout: 7200)
 endforeach
+# For the gate: as many cases as two cores run at a time.
+test('hosts-chart-short', debian_python, env: tool_env, depends: [pandod_exe, pando_exe],
+  args: [files('test_chart.py'), '--case', 'scaling', 'restoring', 'changing values', 'leaving the service'],
+  suite: 'hosts', is_parallel: false, timeout: 1800)

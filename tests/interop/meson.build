@@ -46,7 +46,7 @@ attached_depends = [pandod_exe, pando_exe, recipes_examples[1]]
 test('reconnect', debian_python, args: [files('test_reconnect.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
 test('reconnect-long', debian_python, args: [files('test_reconnect.py'), '--reconnects', '1000', '--changes', '100000'],
-  env: interop_env, depends: pandod_exe, suite: ['long', 'soak', 'interop'], timeout: 7200)
+  env: interop_env, depends: pandod_exe, suite: ['long', 'interop'], timeout: 7200)
 
 # The same requests to pandod and to ZooKeeper; a short form, and one for a quiet evening.
 test('differential', debian_python, args: [files('test_differential.py')], env: interop_env, depends: pandod_exe,

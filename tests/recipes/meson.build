@@ -82,7 +82,7 @@ recipes_crowd = [files('test_crowd.py'), recipes_member_exe]
 test('recipes-crowd', debian_python, args: recipes_crowd, env: recipes_env, depends: pandod_exe,
   suite: ['fast', 'recipes'], timeout: 900)
 test('recipes-crowd-long', debian_python, args: recipes_crowd + ['--actions', '1000'], env: recipes_env,
-  depends: pandod_exe, suite: ['long', 'soak', 'recipes'], timeout: 14400)
+  depends: pandod_exe, suite: ['long', 'recipes'], timeout: 14400)
 test('recipes-crowd-each', debian_python, args: recipes_crowd + ['--actions', '100', '--each'], env: recipes_env,
   depends: pandod_exe, suite: ['long', 'recipes'], timeout: 14400)
 

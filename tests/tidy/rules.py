@@ -2,6 +2,7 @@
 (path, line, rule, what is wrong and what to do); none of them reads a file that it was not given."""
 import ast
 import re
+import shlex
 
 import layers
 
@@ -163,6 +164,14 @@ def in_a_tier(path, text, commands):
                 has_default = any(keyword.arg == "default" for keyword in call.keywords)
                 if option.startswith("--") and not has_default and option not in words | layers.MANUAL_OPTIONS:
                     yield path, call.lineno, "tier", "no tier gives %s; add a test, or see MANUAL_OPTIONS" % option
+
+
+def selections(path, text, tests):
+    """meson ignores a name that it does not know, so a renamed test would leave its tier unnoticed."""
+    for m in re.finditer(r"^(\w+_selection|sweeps)=\(([^)]*)\)", text, re.M):
+        for name in shlex.split(m[2]):
+            if name + ("-1" if m[1] == "sweeps" else "") not in tests:
+                yield path, line_of(text, m.start()), "tier", "there is no test %s; correct the name" % name
 
 
 def sizes(path, text):

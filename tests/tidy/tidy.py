@@ -169,9 +169,11 @@ def check_tiers(root, build, texts):
                 for target in targets}
     commands = [[os.path.relpath(word, root) if os.path.isabs(word) else word
                  for word in programs.get(test["cmd"][0], test["cmd"])]
-                for test in tests if "pando:soak" not in test["suite"]]
+                for test in tests]
     for path, text in texts.items():
         yield from rules.in_a_tier(path, text, commands)
+    for path in ".ci/run", "tools/release_tests.sh":
+        yield from rules.selections(path, texts[path], {test["name"] for test in tests})
 
 
 def arguments():
