@@ -6,7 +6,7 @@
 #   slow       costs too much CPU time for every change: CI leaves it to the release
 #   long       takes many minutes, or tests only the tests: not in CI or tools/test --full
 #   packages   long, and tests the files that ship: in every run for a release
-#   trials     kills and partitions servers: also under ASan in tools/test --long
+#   trials     big or interop, but worth a run under ASan all the same: it gets one in tools/test --long
 #   interop    needs Java, Go, Chromium, a KDC, Prometheus or etcd: only in tools/test --interop
 #   asan       starts servers: also under ASan in CI
 #   alone      in tests/proc, and needs the whole machine: no other test of servers runs beside it

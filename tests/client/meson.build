@@ -31,7 +31,7 @@ test('client-once-long', debian_python,
   args: [files('test_once.py'), '--operations', '25000', '--kills', '20', '--expire', '2'], env: once_env,
   depends: [pandod_exe, client_once_exe], suite: ['long', 'client'], timeout: 7200)
 test('client-once-zookeeper', debian_python, args: [files('test_once.py'), '--zookeeper'], env: once_env,
-  depends: client_once_exe, suite: ['fast', 'client', 'interop', 'jars'], timeout: 900)
+  depends: client_once_exe, suite: ['fast', 'client', 'interop', 'jars', 'slow'], timeout: 900)
 
 # Servers of an ensemble that are restarted one by one.
 client_steady_exe = executable('client_steady', 'steady.c', dependencies: pando_dep, build_by_default: false)
@@ -82,7 +82,7 @@ client_tls = [files('test_tls.py'), client_tls_exe]
 test('client-tls', debian_python, args: client_tls, env: tls_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'client'], timeout: 600)
 test('client-tls-zookeeper', debian_python, args: client_tls + '--zookeeper', env: tls_env, depends: pando_exe,
-  suite: ['fast', 'client', 'interop', 'jars'], timeout: 600)
+  suite: ['fast', 'client', 'interop', 'jars', 'slow'], timeout: 600)
 foreach name : ['cert', 'quickstart'] + (with_sasl ? ['credentials'] : [])
   test('client-' + name, debian_python, args: files('test_' + name + '.py'), env: tls_env,
     depends: [pandod_exe, pando_exe, recipes_examples[1]], suite: ['fast', 'client'], timeout: 600)

@@ -75,13 +75,13 @@ test('tool-zookeeper', debian_python, args: [files('../proc/command/test_tool.py
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 
 test('scheduling-zookeeper', debian_python, args: [files('../proc/command/test_scheduling.py'), '--zookeeper'],
-  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 
 test('move-zookeeper', debian_python, args: [files('../proc/command/test_move.py'), '--zookeeper'],
-  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 
 test('copy-zookeeper', debian_python, args: [files('../proc/command/test_copy.py'), '--zookeeper'],
-  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 
 test('curator-moving', debian_python, args: [files('test_moving.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
@@ -131,7 +131,7 @@ if with_etcd
   test('etcd-access', debian_python, args: files('test_etcd_access.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'slow'], timeout: 600)
   test('etcd-auth', debian_python, args: files('test_etcd_auth.py'), env: tool_env, depends: [pandod_exe, pando_exe],
-    suite: ['fast', 'interop', 'asan'], timeout: 600)
+    suite: ['fast', 'interop', 'trials'], timeout: 600)
   foreach name, args : {'revoked': [], 'revoked-consul': ['--consul-lock']}
     test(name, debian_python, args: [files('test_revoked.py'), args], env: tool_env + go_env,
       depends: [pandod_exe, pando_exe], suite: args == [] ? ['fast', 'interop', 'jars'] : ['apps'], timeout: 600)
@@ -144,7 +144,7 @@ endif
 
 if with_etcd
   test('undo-model', debian_python, args: files('test_undo_model.py'), env: tool_env,
-    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'trials'], timeout: 600)
   foreach name, args : {'attached': [], 'attached-long': ['--long']}
     test(name, debian_python, args: [files('test_attached.py'), args], env: attached_env, depends: attached_depends,
       suite: ['interop', 'long'], timeout: 1800, priority: 1)
@@ -181,5 +181,6 @@ foreach name, args : {
   'container-java': [files('../container/test_entrypoint.py'), '--only', 'java'],
 }
   test(name, debian_python, args: args, env: tool_env, depends: [pandod_exe, pando_exe],
-    suite: ['interop'] + (name == 'secrets-zookeeper' ? ['long'] : ['fast', 'jars']), timeout: 600)
+    suite: ['interop'] + (name.endswith('-zookeeper') ? ['long'] : ['fast'])
+      + (name == 'secrets-zookeeper' ? [] : ['jars']), timeout: 600)
 endforeach

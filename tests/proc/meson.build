@@ -122,7 +122,7 @@ proc_tests = {
   'undo-whole': ['history/test_undo_whole.py'],
   'undo-whole-full': ['history/test_undo_whole.py', ['long'], ['--full', '--writes', '360000']],
   'history-purge': ['history/test_history_purge.py', ['quick']],
-  'history-locks': ['history/test_history_locks.py', ['asan']],
+  'history-locks': ['history/test_history_locks.py'],
   'past-secrets': ['history/test_past_secrets.py', ['quick']],
 
   'config-import': ['command/test_config_import.py'],

@@ -103,4 +103,4 @@ test('recipes-limits', debian_python, args: files('../interop/test_recipes_zooke
   depends: [pandod_exe, pando_exe], suite: ['fast', 'recipes'], timeout: 600)
 test('recipes-limits-zookeeper', debian_python, args: [files('../interop/test_recipes_zookeeper_limits.py'),
   '--zookeeper'],
-  env: recipes_env, depends: pando_exe, suite: ['recipes', 'interop', 'jars'], timeout: 600)
+  env: recipes_env, depends: pando_exe, suite: ['recipes', 'interop', 'jars', 'slow'], timeout: 600)

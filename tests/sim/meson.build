@@ -60,10 +60,9 @@ sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_script
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
   dependencies: [client_core_dep, replica_dep],
   include_directories: [root_inc, client_inc, recipes_inc], build_by_default: false)
-# .ci/run runs it under ASan only.
 test('sim table', sim_table_exe, suite: 'slow', timeout: 900, priority: 1)
 
-# Under ASan, .ci/run runs the first 10 of these and compares them with the plain build's.
+# Under ASan, tools/test --long runs the first 10 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: ['big', 'slow'], timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
     'rejected-member', 'replaced-member', 'stalled-holder', 'paused-waiter', 'stalled-links', 'failed-snapshot',
@@ -86,11 +85,11 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   defects_libs = [sim_raft_exe]
   test('sim defects fit', python, args: files('proofs.py') + defects_args + ['fit'], suite: 'tidy', timeout: 120)
   test('sim raft defects', python, args: files('defects.py') + defects_args + ['--quick'], depends: defects_libs,
-    suite: ['ci'], timeout: 1800)
+    suite: ['long'], timeout: 1800)
   test('sim quick defects', python, args: files('proofs.py') + defects_args + ['invariants', '--quick'],
-    depends: sim_exe, suite: ['ci'], timeout: 1800)
+    depends: sim_exe, suite: ['long'], timeout: 1800)
   test('sim regressions', python, args: files('proofs.py') + defects_args + ['regressions'],
-    depends: [sim_exe, sim_table_exe, golden_raft_exe] + regression_tests, suite: ['ci'], timeout: 1800)
+    depends: [sim_exe, sim_table_exe, golden_raft_exe] + regression_tests, suite: ['long'], timeout: 1800)
   test('sim invariants', python, args: files('proofs.py') + defects_args + ['invariants'],
     depends: [sim_exe, sim_raft_exe], suite: ['long'], timeout: 36000)
   test('sim defects', python, args: files('proofs.py') + defects_args + ['defects'],

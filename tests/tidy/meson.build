@@ -23,8 +23,8 @@ test('tidy', python, args: [files('tidy.py')] + tidy_args, depends: tidy_libs + 
   suite: 'tidy', timeout: 120)
 
 test('runner-selftest', python, args: files('test_runner.py'), suite: 'tidy')
-test('results-selftest', python, args: files('test_results.py'), suite: 'tidy', timeout: 120)
-test('lint-selftest', python, args: files('test_lint.py'), suite: ['ci', 'tidy'], timeout: 300)
+test('results-selftest', python, args: files('test_results.py'), suite: ['long', 'tidy'], timeout: 120)
+test('lint-selftest', python, args: files('test_lint.py'), suite: ['long', 'tidy'], timeout: 300)
 
 # The flags of tools/hardening, as they come out in what is installed.
 test('hardening', python, suite: 'tidy',
