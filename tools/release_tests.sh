@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # a part of tools/test
+# shellcheck shell=bash disable=SC2154,SC2034 # a part of tools/test; selections are read by name
 # tools/test --release and --long. They have the same stages, of which the first, the gate, runs a selection. Each stage
 # has a log, to which every run adds its results.
 STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
