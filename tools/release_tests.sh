@@ -4,7 +4,7 @@
 STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
 
 # The gate has 150 minutes on two cores, and docs/internals/testing.md gives each stage's share. To add a test here,
-# take another out. tests/tidy checks the names.
+# take another out. It must be in one of its stage's suites, below; tests/tidy checks only that it exists.
 hosts_selection=(hosts-first_year hosts-backups hosts-member_incidents hosts-setup_advice hosts-library
 	hosts-chart-short)
 apps_selection=(vault kubernetes consul_programs consul_differential etcd-3.5-differential differential recipes-mixed
@@ -102,7 +102,7 @@ same_simulation() {
 
 address_stage() {
 	if is_gate; then
-		sanitized_tests address --suite={proc,interop}
+		sanitized_tests address --suite={threads,trials}
 	else
 		sanitized_tests address "${ADDRESS_TESTS[@]}"
 		sanitized_tests trials --suite=trials
@@ -139,7 +139,11 @@ run_stage() {
 		thread) sanitized_tests thread "${THREAD_TESTS[@]}" ;;
 		fuzz) resume_step fuzz_all ;;
 		bad-days)
-			if is_gate; then resume_step measure_bad_days 1 --publish; else resume_step measure_bad_days 2; fi
+			if is_gate; then
+				resume_step measure_bad_days 1 --publish
+			else
+				resume_step measure_bad_days 2
+			fi
 			;;
 		esac
 	fi
