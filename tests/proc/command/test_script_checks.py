@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Refusals of the operator's scripts, with shell functions in place of the host's and the cluster's tools."""
 
+import itertools
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 
@@ -33,6 +35,30 @@ def going_back_needs_the_same_features(t):
     t.eq(call(file, "features_of " + version), (0, level + "\n"), "this release in features_of, in " + file)
 
 
+def versions_are_ordered_by_number(t):
+    script = """installed=$1 offered=$2 dry_run=false
+        apt-get() { :; }; has() { :; }; has_package() { :; }
+        dpkg-query() { echo "$installed"; }; dpkg-deb() { echo "$offered"; }
+        check_downgrade() { echo back; }
+        check_package pando.deb"""
+    if not shutil.which("dpkg"):
+        t.skip("it needs dpkg")
+    file = "tools/pando/setup/scripts/install_software.sh"
+    for older, newer in itertools.combinations(("0.1.0", "0.9.0", "0.10.0~dev+20270101.120000", "0.10.0"), 2):
+        t.eq(call(file, script, older, newer), (0, ""), f"from {older} to {newer}")
+        t.eq(call(file, script, newer, older), (0, "back\n"), f"from {newer} to {older}")
+
+
+def only_old_pods_are_not_asked_for_a_backup(t):
+    script = """export version=$1
+        pandod() { echo "pandod $version"; }; pando() { echo zxid 1; }; export -f pandod pando
+        list_pods() { echo pando-0 ready; }; kubectl() { "${@:4}"; }
+        members_by_zxid"""
+    for version in "0.1.0", "0.7.0", "0.9.0", "0.10.0-dev", "0.10.0":
+        asked = "" if version in ("0.1.0", "0.7.0") else "pando-0\n"
+        t.eq(call("tools/deploy/container/manage_backup.sh", script, version), (0, asked), version)
+
+
 def a_restore_asks_each_pod_first(t):
     script = """said=$1 members=pando-0 creates_pods=false
         kubectl() { [ "$1" != exec ] || [ -z "$said" ] || { echo "$said" >&2; return 1; }; }
@@ -45,6 +71,7 @@ def a_restore_asks_each_pod_first(t):
 
 if __name__ == "__main__":
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in going_back_needs_the_same_features, a_restore_asks_each_pod_first:
+    for test in (going_back_needs_the_same_features, versions_are_ordered_by_number,
+                 only_old_pods_are_not_asked_for_a_backup, a_restore_asks_each_pod_first):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
