@@ -1,8 +1,8 @@
 """The rules of the tidy test that look at one file, or at a program's answer. Each yields findings
 (path, line, rule, what is wrong and what to do); none of them reads a file that it was not given."""
 import ast
-import fnmatch
 import re
+import shlex
 
 import layers
 
@@ -166,13 +166,12 @@ def in_a_tier(path, text, commands):
                     yield path, call.lineno, "tier", "no tier gives %s; add a test, or see MANUAL_OPTIONS" % option
 
 
-def inputs(path, text, files, tests):
-    """After a rename, an input that matches nothing would always count as unchanged."""
-    for m in re.finditer(r"^(inputs|tests|sweeps) = (.*(?:\n .*)*)", text, re.M):
-        names, suffix = {"inputs": (files, "*"), "tests": (tests, ""), "sweeps": (tests, "-1")}[m[1]]
-        for pattern in re.split(r",\s*", m[2]):
-            if not fnmatch.filter(names, pattern + suffix):
-                yield path, line_of(text, m.start()), "inputs", "%s matches nothing; correct it" % pattern
+def selections(path, text, tests):
+    """meson ignores a name that it does not know, so a renamed test would leave its tier unnoticed."""
+    for m in re.finditer(r"^(\w+_selection|sweeps)=\(([^)]*)\)", text, re.M):
+        for name in shlex.split(m[2]):
+            if name + ("-1" if m[1] == "sweeps" else "") not in tests:
+                yield path, line_of(text, m.start()), "tier", "there is no test %s; correct the name" % name
 
 
 def sizes(path, text):
