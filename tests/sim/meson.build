@@ -93,7 +93,8 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   test('sim invariants', python, args: files('proofs.py') + defects_args + ['invariants'],
     depends: [sim_exe, sim_raft_exe], suite: ['long'], timeout: 36000)
   test('sim defects', python, args: files('proofs.py') + defects_args + ['defects'],
-    depends: [sim_exe, sim_table_exe, golden_raft_exe] + regression_tests, suite: ['long'], timeout: 36000)
+    depends: [sim_exe, sim_table_exe, golden_raft_exe, golden_state_exe] + regression_tests, suite: ['long'],
+    timeout: 36000)
   test('sim raft all defects', python, args: files('defects.py') + defects_args + ['--count', '200000'],
     depends: defects_libs, suite: ['long'], timeout: 36000)
 endif

@@ -434,35 +434,39 @@ SCRIPTED = [
     (scenario("stalled-holder"), "is not told", "grace: a holder notices its end only while disconnected"),
     (Runs("tests/sim/sim_table", [["consumer"]], True), "is_served",
      "recipes: a consumer sleeps through the creation of its queue"),
+    (Runs("tests/sim/sim_table", [["waiters_give_up"]], True), "pando_grant_held",
+     "a waiter takes the lock when the two before it have gone, though there are more"),
+    (Runs("tests/golden/golden_raft", [["tests/golden/raft/state_over_entries.txt"]], True), "expected",
+     "entries are acknowledged before they are durable"),
+    (Runs("tests/golden/golden_state", [["tests/golden/state/session.txt"]], True), "expected",
+     "a write that comes twice, or too early, is applied"),
+    (unit("test_node_sessions"), "not ok.*says_what_it_remembers",
+     "a server that was started again says that it heard nobody"),
+    (unit("test_node_sessions"), "not ok.*predecessor_is_kept", "the leader forgets that who is cut off still answers"),
+    (unit("test_txn"), "not ok.*newest_node_first", "a recursive delete goes by the order of siblings"),
+    (unit("test_log_read"), "not ok.*are_read_back", "the log goes on behind a new state as if it were the old one"),
+    (unit("test_db_space"), "not ok.*outlives_a_truncation",
+     "what a full disk did not take is forgotten when the file is cut"),
+    (unit("test_flow"), "not ok.*only_a_checkpoint_frees_log", "a write stall never ends"),
+    (unit("test_admit_restart"), "not ok.*stranded_joiner", "a stranded joiner stays stranded"),
+    (unit("test_admit_restart"), "not ok.*added_while_it_was_away",
+     "a member that missed a change cannot answer the new leader"),
+    (unit("test_admit_restart"), "not ok.*file_does_not_name",
+     "a wiped server ignores a caller that its file does not name"),
+    (unit("test_admit_meet"), "not ok.*process_that_it_counted", "an ensemble id is taken over for a second history"),
+    (unit("test_client_grace"), "not ok.*sending_of_an_answered_ping",
+     "grace: the client counts from the answer to its ping"),
 ]
-
-# Seeds that have found a rare defect. The search begins there, and goes on if a change has given them other runs.
-FIRST_SEEDS = {
-    "a server that was started again says that it heard nobody": 682,
-    "the leader forgets that who is cut off still answers": 207,
-    "entries are acknowledged before they are durable": 140,
-    "a write that comes twice, or too early, is applied": 24,
-    "a recursive delete goes by the order of siblings": 81,
-    "a waiter takes the lock when the two before it have gone, though there are more": 20,
-    "the log goes on behind a new state as if it were the old one": 30,
-    "what a full disk did not take is forgotten when the file is cut": 159,
-    "a stranded joiner stays stranded": 189,
-    "a write stall never ends": 260,
-    "a member that missed a change cannot answer the new leader": 245,
-    "a wiped server ignores a caller that its file does not name": 251,
-    "an ensemble id is taken over for a second history": 131,
-    "grace: the client counts from the answer to its ping": 84,
-}
 
 
 def remaining_proofs():
     """For the defects of whole servers that prove no regression test or invariant."""
     named = {proof[2] for some in (REGRESSIONS, SCRIPTED, *INVARIANTS.values()) for proof in some}
     workloads = {"keys": KEYS, "consul": CONSUL, "history": HISTORY, "recipes": RECIPES}
+    any_seeds = seeds(1, 10, ["--count", "10"])
     yield from SCRIPTED
     for name, *_ in defects.SERVER_DEFECTS:
         if name not in named:
-            any_seeds = seeds(FIRST_SEEDS.get(name, 1), 10, ["--count", "10"])
             yield workloads.get(name.split(":")[0], any_seeds), "failed", name
 
 

@@ -144,6 +144,24 @@ static struct pando_grant *stand(int events[PANDO_GRANT_FAILED + 1])
 	return g;
 }
 
+/* A waiter watches only the two before it. */
+static void waiters_give_up(unsigned variant)
+{
+	struct pando_grant *line[4];
+	for (unsigned i = 0; i < 4; i++) {
+		line[i] = pando_leader_new(world_client(SUBJECT + i), PATH, NULL);
+		EXPECT(pando_grant_ask(line[i]) == PANDO_OK);
+		world_settle();
+	}
+	for (unsigned i = 3; i-- > 0;) {
+		EXPECT(pando_grant_held(line[0]) && !pando_grant_held(line[3]));
+		pando_grant_free(line[i]);
+		world_settle();
+	}
+	EXPECT(pando_grant_held(line[3]));
+	pando_grant_free(line[3]);
+}
+
 static void refused_release(unsigned variant)
 {
 	int events[PANDO_GRANT_FAILED + 1] = { 0 }, result = PENDING;
@@ -326,7 +344,7 @@ static void delayed_item_without_number(unsigned variant)
 
 const struct script table_scripts[] = { SCRIPT(late_removal, 40), SCRIPT(late_round, 10),
 	SCRIPT(stale_round_in_closed_directory, 1), SCRIPT(deleted_participant, 1),
-	SCRIPT(brief_lift, 3), SCRIPT(close_between_watches, 1), SCRIPT(refused_release, 1),
-	SCRIPT(refused_candidate, 2), SCRIPT(write_of_an_old_tenure, 2),
+	SCRIPT(brief_lift, 3), SCRIPT(close_between_watches, 1), SCRIPT(waiters_give_up, 1),
+	SCRIPT(refused_release, 1), SCRIPT(refused_candidate, 2), SCRIPT(write_of_an_old_tenure, 2),
 	SCRIPT(late_removal_spares_successor, 1), SCRIPT(unreadable_node, 2),
 	SCRIPT(mutated_data, 250), SCRIPT(delayed_item_without_number, 1), { 0 } };

@@ -31,22 +31,24 @@ static void start_empty(struct admit *a, uint32_t id)
 	admit_meet_begin(a, none, none, true, START_MS);
 }
 
-static void hear(uint32_t id)
+static int greet(const struct admit *other, uint32_t dialled)
 {
-	static struct admit other;
 	struct rt_buf bytes;
 	struct rt_err err;
 	uint32_t from;
-	start_empty(&other, id);
 	rt_buf_init(&bytes, 4096);
-	hello_write(&other, NULL, &bytes);
-	ck_assert_int_eq(
-		admit_hello(&second, id, rt_slice_of(bytes.p, bytes.len), START_MS, &from, &err),
-		0);
-	ck_assert_int_eq(admit_hello(&second, MEMBER_ID_NONE, rt_slice_of(bytes.p, bytes.len),
-				 START_MS, &from, &err),
-		0);
+	hello_write(other, NULL, &bytes);
+	int rc = admit_hello(&second, dialled, rt_buf_view(&bytes), START_MS, &from, &err);
 	rt_buf_done(&bytes);
+	return rc;
+}
+
+static void hear(uint32_t id)
+{
+	static struct admit other;
+	start_empty(&other, id);
+	ck_assert_int_eq(greet(&other, id), 0);
+	ck_assert_int_eq(greet(&other, MEMBER_ID_NONE), 0);
 }
 
 static enum meet_answer answer_after(int64_t ms)
@@ -91,24 +93,29 @@ TEST(test_a_server_that_stays_away_is_not_waited_for)
 	ck_assert_int_eq(answer_after(WAIT_MS + 3000), MEET_FOUND);
 }
 
+/* A founder that has counted an earlier process of this server may have a history with it. */
+TEST(test_a_founder_is_followed_only_by_the_process_that_it_counted, .to = 2)
+{
+	static struct admit founder;
+	start_empty(&founder, 1);
+	founder.ensemble_id[0] = 1;
+	founder.founders[founder.founder_count++] = second.config.life + (uint64_t)_i;
+	first_is_connected = true;
+	ck_assert_int_eq(greet(&founder, 1), 0);
+	ck_assert_int_eq(
+		answer_after(WAIT_MS + MEET_PATIENCE_MS), _i == 0 ? MEET_BEGIN : MEET_FOLLOW);
+}
+
 /* A hello from a member of an ensemble on that host, which has a history. */
 static int hear_member(uint32_t id, const char *line, uint32_t dialled)
 {
 	static struct admit other;
-	struct rt_buf bytes;
-	struct rt_err err;
-	uint32_t from;
 	start_empty(&other, id);
 	other.formed = true;
 	other.ensemble_id[0] = 1;
 	for (uint32_t i = 0; i < 3; i++)
 		other.config.lines[i].text = rt_slice_str(line);
-	rt_buf_init(&bytes, 4096);
-	hello_write(&other, NULL, &bytes);
-	int rc = admit_hello(
-		&second, dialled, rt_slice_of(bytes.p, bytes.len), START_MS, &from, &err);
-	rt_buf_done(&bytes);
-	return rc;
+	return greet(&other, dialled);
 }
 
 static void start_without_permission(void)

@@ -138,6 +138,21 @@ TEST(test_provenance_shows_failures_but_not_probes)
 	ck_assert_int_eq(batch.entries[0].op, WIRE_OP_REMOVE_RECURSIVE);
 }
 
+/* The order of siblings differs between members, so it must not decide. */
+TEST(test_a_recursive_delete_takes_the_newest_node_first)
+{
+	static const char *const paths[] = { "/a", "/a/b", "/a/b/c", "/a/d", "/a/b/e", "/a/f" };
+	const size_t count = sizeof paths / sizeof *paths;
+	for (size_t i = 0; i < count; i++)
+		put_part(WIRE_OP_PANDO_CREATE_PARENTS, paths[i]);
+	request(WIRE_OP_MULTI, DISK_LEVEL);
+	put(WIRE_OP_REMOVE_RECURSIVE, "/a");
+	request(WIRE_OP_REMOVE_RECURSIVE, DISK_LEVEL);
+	ck_assert_uint_eq(batch.change_count, count);
+	for (size_t i = 0; i < count; i++)
+		ck_assert(rt_slice_is(batch.changes[i].node.path, paths[count - 1 - i]));
+}
+
 /* Otherwise small requests that fail at their ends could make a batch of any size. */
 TEST(test_work_that_is_rolled_back_ends_the_batch)
 {

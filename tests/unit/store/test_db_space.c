@@ -4,6 +4,7 @@
 
 #include "daemon/disk/store/db/store_convert.h"
 #include "daemon/disk/store/db/store_copy.h"
+#include "daemon/disk/store/db/store_db_int.h"
 #include "tests/unit/store/db.h"
 
 #define NODES 4000
@@ -272,4 +273,31 @@ TEST(test_no_failure_loses_anything, .to = 4)
 	while (fail_at(op, (_i & 1) != 0, (_i & 2) != 0))
 		op += stride;
 	ck_assert_uint_gt(op, 50);
+}
+
+/* Small writes are gathered, so SQLite takes them for done before the disk has seen them. */
+TEST(test_a_write_that_a_full_disk_holds_up_outlives_a_truncation)
+{
+	struct sim_disk disk;
+	struct sim_vfs vfs;
+	struct store_db_meta meta;
+	make_disk(&disk, 1, 2, false);
+	sim_vfs_init(&vfs, &disk);
+	struct store_db_options options = options_of(vfs.name);
+	struct store_db *db = must_open(PATH, &options, &meta);
+	sqlite3_file *wal = store_db_vfs_wal(db->vfs);
+	sqlite3_int64 end = (sqlite3_int64)store_db_vfs_wal_bytes(db->vfs);
+	char kept[5] = "";
+
+	disk.full = true;
+	OK(wal->pMethods->xWrite(wal, "kept, cut", 9, end));
+	ck_assert_int_eq(wal->pMethods->xTruncate(wal, end + 4), SQLITE_FULL);
+	disk.full = false;
+	OK(wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL));
+	OK(wal->pMethods->xRead(wal, kept, 4, end));
+	ck_assert_str_eq(kept, "kept");
+
+	store_db_close(db);
+	sim_vfs_done(&vfs);
+	sim_disk_done(&disk);
 }
