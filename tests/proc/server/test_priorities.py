@@ -178,7 +178,7 @@ class Bystanders:
         for _ in range(TRIES):
             connection.request(*request)
             reply = web.Reply(connection.getresponse())
-            if not re.search(rb"outcome_unknown|no_quorum|No cluster leader", reply.body):
+            if not re.search(rb"outcome_unknown|unavailable|No cluster leader", reply.body):
                 break
         assert reply.status == 200, (request[:2], reply.status, reply.body)
 
