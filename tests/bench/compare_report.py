@@ -34,9 +34,13 @@ class Line:
         return amount(self.values.get(kind), self.row.unit) + (" (%.0f live)" % live_mb if live_mb else "")
 
 
+def java_version(library, package):
+    named = [found[1] for jar in jvm.jars(library) if (found := re.search(r"-(\d[\d.]*)\.jar$", jar))]
+    return named[0] if named else said("dpkg-query", "-Wf", "${source:Upstream-Version}", package)
+
+
 def zookeeper():
-    named = [found[1] for jar in jvm.jars("zookeeper") if (found := re.search(r"/zookeeper-(\d[\d.]*)\.jar$", jar))]
-    return "ZooKeeper " + (named[0] if named else said("dpkg-query", "-Wf", "${source:Upstream-Version}", "zookeeper"))
+    return "ZooKeeper " + java_version("zookeeper", "zookeeper")
 
 
 def tables(lines, options):

@@ -44,7 +44,7 @@ def leader(cluster):
 
 
 def version():
-    return "etcd " + figures.said("etcd", "--version").split()[-1]
+    return "etcd " + figures.version("etcd", "--version")
 
 
 def row(name, unit, sides, key):

@@ -122,6 +122,12 @@ def sync_us() -> float:
     return statistics.median(took) * 1e6
 
 
+def version(*command: str) -> str:
+    """The first version number that a command prints."""
+    found = re.search(r"\d+(\.\d+)+", said(*command))
+    return found[0] if found else "?"
+
+
 def file_system() -> str:
     return said("findmnt", "-no", "FSTYPE", "-T", tempfile.gettempdir())
 
@@ -223,7 +229,7 @@ class Run:
         print(*lines, *self.machine, *host.steal_text(stolen), *failures, sep="\n")
         if self.options.publish:
             when = self.machine[0].partition(":")[0] + "."  # the page describes the machine once
-            publish(os.path.basename(sys.argv[0]) + variant, "\n".join([*lines, when, *failures]) + "\n")
+            publish(os.path.basename(sys.argv[0]) + variant, "\n".join([*lines, when]) + "\n")
         sys.exit(1 if self.failed else 0)
 
 

@@ -15,12 +15,14 @@ sys.dont_write_bytecode = True
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib/python"))
 
+import compare_report  # noqa: E402
 import etcd_cluster  # noqa: E402
 import figures  # noqa: E402
 import golang  # noqa: E402
 import jvm  # noqa: E402
 import services_systems as systems  # noqa: E402
 import surroundings  # noqa: E402
+import vault_server  # noqa: E402
 import wires  # noqa: E402
 from compare_kinds import use_default_java  # noqa: E402
 
@@ -115,6 +117,13 @@ class Bench:
                         lambda: figures.settle(servers, patience_s=0.5, quiet_s=0.05), warm_up=is_cold), "rate")
 
 
+def versions():
+    return (f"The programs are {compare_report.zookeeper()}, "
+            f"Curator {compare_report.java_version('curator', 'libcurator-recipes-java')}, "
+            f"etcd {figures.version('etcd', '--version')}, Vault {figures.version(vault_server.VAULT, 'version')} and "
+            f"ClickHouse {figures.version('clickhouse-server', '--version')}.")
+
+
 def main():
     parser = figures.parser(__doc__, rounds=3, seconds=1)
     parser.add_argument("--only", default="", metavar="REGEX", help="measure the rows whose names match")
@@ -140,7 +149,7 @@ def main():
     head = [f"{place.title()}, {sync_ms} ms" for place, sync_ms in itertools.product(PLACES, options.syncs)]
     scaled = f" All delays are multiplied by {options.scale}." if options.scale > 1 else ""
     run.finish([*figures.markdown(["One connection (threads)", "pando", "Peer", *head], body),
-                f"{options.rounds} rounds of {options.seconds:g} s.{scaled}"])
+                f"{options.rounds} rounds of {options.seconds:g} s.{scaled}", versions()])
 
 
 if __name__ == "__main__":
