@@ -121,7 +121,7 @@ def versions():
     return (f"The programs are {compare_report.zookeeper()}, "
             f"Curator {compare_report.java_version('curator', 'libcurator-recipes-java')}, "
             f"etcd {figures.version('etcd', '--version')}, Vault {figures.version(vault_server.VAULT, 'version')} and "
-            f"ClickHouse {figures.version('clickhouse-server', '--version')}.")
+            f"ClickHouse {figures.version('dpkg-query', '-W', 'clickhouse-server')}.")
 
 
 def main():
