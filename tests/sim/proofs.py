@@ -74,6 +74,8 @@ REGRESSIONS = [
      "daemon/core/node/node.c", "\ttimeouts_propose(n, payload, bytes);\n", ""),
     (scenario("late-handshake"), "still believes", "a member forgets its answers on an earlier connection",
      "daemon/core/node/node_sessions.c", "if (before != NULL) /* S8 */", "if (false)"),
+    (scenario("missed-move"), "still believes", "a leader does not ask the member that a session has left",
+     "daemon/core/node/node_sessions.c", "before->former |= bit_of(before->server_id);", ""),
     (scenario("stalled-holder"), "is not told", "a holder is told of its loss only once its connection fails"),
     (scenario("paused-waiter"), "gets the lock after", "who slept through its session is told of a lock that it had",
      "recipes/grant.c", "\tif (pando_session_left(g->client) == 0) {", "\tif (false) {"),

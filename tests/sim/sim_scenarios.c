@@ -552,6 +552,33 @@ static void late_handshake(struct sim *sim)
 	await_expiry(c);
 }
 
+/* The same while that member is in contact, but its log hangs. Much later, a second handshake or a new leader starts the
+ * timeout again, and the member may then be cut off. */
+static void missed_move(struct sim *sim)
+{
+	struct rt_rand *r = &sim->faults;
+	sim->clients[0].timeout_ms = sim->plan.timeout_ms = 4000;
+	struct sim_client *c = hold_at_follower(sim);
+	struct sim_server *other = &sim->servers[c->only % sim->plan.servers + 1];
+	readiness_stall(&sim->servers[c->only], SIM_LOG_DIR, 3 * SECOND + sim_draw(r, 9 * SECOND));
+	fill_log(sim, 1);
+	struct inproc_client *stray = send_stray_handshake(c, other, c->timeout_ms);
+	pass(sim, 1400 * MS + sim_draw(r, SECOND));
+	if (sim_draw(r, 2)) {
+		server_crash(await_leader(sim), SIM_KILLED);
+	} else {
+		inproc_forget(stray);
+		stray = send_stray_handshake(c, other, c->timeout_ms);
+	}
+	pass(sim, SECOND);
+	inproc_forget(stray);
+	holder_read(c);
+	uint32_t blocked[SIM_SERVERS + 1] = { 0 };
+	blocked[c->only] = sim_draw(r, 2) ? UINT32_MAX : 0;
+	net_cut(sim, blocked, false);
+	await_expiry(c);
+}
+
 static void disturb_members(struct sim *sim)
 {
 	struct rt_rand *r = &sim->faults;
@@ -789,6 +816,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "stalled-holder", stalled_holder, 3, 3, 1, SCENARIO_PLAIN },
 	{ "shorter-timeout", shorter_timeout, 3, 3, 1, SCENARIO_PLAIN },
 	{ "late-handshake", late_handshake, 3, 3, 1, SCENARIO_PLAIN },
+	{ "missed-move", missed_move, 5, 5, 1, SCENARIO_PLAIN },
 	{ "handshakes", handshakes, 3, 3, 6, SCENARIO_PLAIN },
 	{ "paused-waiter", paused_waiter, 3, 3, 1, SCENARIO_PLAIN },
 	{ "renewal-in-stall", renewal_in_stall, 3, 3, 2, SCENARIO_KEYS },
@@ -813,7 +841,8 @@ const struct sim_scenario *scenario_find(const char *name)
 bool scenario_has_small_window(const struct sim *sim)
 {
 	const struct sim_scenario *s = sim->part->scenario;
-	return s != NULL && (s->play == saturated_disks || s->play == all_stall);
+	return s != NULL &&
+	       (s->play == saturated_disks || s->play == all_stall || s->play == missed_move);
 }
 
 bool scenario_has_keys(const struct sim *sim)

@@ -24,6 +24,8 @@ struct clock_session {
 	uint32_t shard;   /* that has its connection, or FEED_NO_SHARD */
 	int64_t handshake_ms;   /* when the latest one was applied here; 0 if it came with a state */
 	int64_t moved_until_ms; /* until then, an earlier server's promise to the client may hold */
+	uint64_t moved_index;   /* a server that has applied this knows of the latest move */
+	uint64_t former;        /* the servers that it has moved away from, by their id modulo 64 */
 	int64_t heard_ms; /* newest word of a shard of this server; 0 for none since the attach */
 	int64_t earlier_ms; /* until when this server may have answered on an earlier connection; or 0 */
 	int64_t alive_ms; /* the newest word of any member, or when this server began to lead */

@@ -141,8 +141,10 @@ void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader
 		return;
 	struct peer_probe_more more;
 	note_deafness(n, h->from, peer_probe_more_decode(r, &more) == 0 && more.deaf);
-	struct rt_writer w = letter_begin(n, h->from, PEER_MESSAGE_PROBED, PEER_PROBED_BYTES);
+	struct rt_writer w = letter_begin(
+		n, h->from, PEER_MESSAGE_PROBED, PEER_PROBED_BYTES + PEER_PROBED_MORE_BYTES);
 	peer_probed_encode(&w, &(struct peer_probed){ m.clock, n->time.wall_ms });
+	peer_probed_more_encode(&w, &(struct peer_probed_more){ n->applied });
 }
 
 void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_reader *r)
@@ -155,6 +157,10 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 		m.wall_ms > WALL_LIMIT_MS)
 		return;
 	note_deafness(n, h->from, false);
+	struct peer_probed_more more;
+	p->hides_applied = peer_probed_more_decode(r, &more) != 0;
+	if (!p->hides_applied && !n->leads)
+		p->applied = more.applied;
 	if (p->samples > 0 && m.clock != p->sent_ms)
 		return;
 	int64_t sample_ms = n->now_ms - m.clock;
@@ -178,6 +184,12 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 static bool has_record(const struct node *n, uint32_t place)
 {
 	return place < n->probes.count && n->probes.peers[place].server_id == n->members[place];
+}
+
+bool probe_may_have_lagged(const struct node *n, uint32_t place, uint64_t index)
+{
+	const struct probe_peer *p = &n->probes.peers[place];
+	return !has_record(n, place) || (!p->hides_applied && p->applied < index);
 }
 
 void probe_pad(struct node *n, uint32_t place, uint32_t bytes)

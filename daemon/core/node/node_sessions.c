@@ -20,7 +20,9 @@
  *     server may have taken the id of one that runs on. A leader talks to one process for each id, so that predecessor
  *     has had no contact since its successor was admitted, and S4 bounds what it has promised
  * S8  a server answers on a connection until it applies the handshake that replaces it, which may be long after the
- *     leader did. So it claims the client until then, and afterwards reports those answers as contact */
+ *     leader did. So it claims the client until then, and afterwards reports those answers as contact. No time bounds
+ *     that lag, so S1 is also about each former server of the session, unless that one said before this leader's
+ *     deadlines began that it had applied the move */
 #include "daemon/core/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -176,6 +178,12 @@ static int64_t last_contact_ms(const struct clock_session *s)
 	return s->heard_ms > s->earlier_ms ? s->heard_ms : s->earlier_ms;
 }
 
+/* Servers that share a bit only cause needless questions. */
+static uint64_t bit_of(uint32_t server_id)
+{
+	return server_id == CLOCK_ANY_SERVER ? UINT64_MAX : UINT64_C(1) << server_id % 64;
+}
+
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms)
 {
 	struct clock_session *before = clock_find(&n->clock, x->id);
@@ -188,13 +196,15 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 		s->heard_ms = now_ms;
 		return;
 	}
-	bool moved = before != NULL && before->server_id != x->server_id;
+	if (before != NULL && before->server_id != x->server_id) {
+		before->former |= bit_of(before->server_id);
+		before->moved_index = n->applied;
+		before->moved_until_ms = answers_until_ms(now_ms, x->timeout_ms) + x->timeout_ms;
+	}
 	struct clock_session *s =
 		clock_set(&n->clock, x->id, x->generation, x->timeout_ms, x->origin.shard, now_ms);
 	s->server_id = x->server_id;
 	s->handshake_ms = now_ms;
-	if (moved)
-		s->moved_until_ms = answers_until_ms(now_ms, x->timeout_ms) + x->timeout_ms;
 }
 
 /* Whether the session's client is known to be at this server or at a current member (S5). */
@@ -206,11 +216,19 @@ static bool is_located(const struct node *n, const struct clock_session *s)
 	       members_place(n, s->server_id) < n->member_count;
 }
 
-/* Whether a member that was last heard then fell silent before the first question after the session's move, and the
- * client has not been heard since. It may never have learnt of the move (S8). */
-static bool may_have_missed_move(const struct clock_session *s, int64_t heard_ms)
+/* S8 */
+static bool may_have_missed_move(const struct node *n, const struct clock_session *s, uint32_t place)
 {
-	return s->alive_ms < s->moved_until_ms && heard_ms < s->moved_until_ms - s->timeout_ms / 4;
+	return (s->former & bit_of(n->members[place])) != 0 &&
+	       probe_may_have_lagged(n, place, s->moved_index);
+}
+
+static bool has_been_at_former_member(const struct node *n, const struct clock_session *s)
+{
+	uint64_t others = s->former & ~bit_of(n->config.server_id);
+	for (uint32_t i = 0; i < n->member_count; i++)
+		others &= ~bit_of(n->members[i]);
+	return others != 0;
 }
 
 /* Members whose word is missing, by their place among them (S1). */
@@ -221,7 +239,7 @@ static uint64_t open_questions(const struct node *n, const struct clock_session 
 	bool located = is_located(n, s);
 	for (uint32_t i = 0; i < n->member_count; i++)
 		if (!(s->silent >> i & 1) && raft_peer_status(n->raft, n->members[i], &p) &&
-			(!located || n->members[i] == s->server_id || may_have_missed_move(s, p.heard_ms)) &&
+			(!located || n->members[i] == s->server_id || may_have_missed_move(n, s, i)) &&
 			n->now_ms - promised_ms(s, n->members[i], p.heard_ms) <= s->timeout_ms)
 			open |= UINT64_C(1) << i;
 	return open;
@@ -230,7 +248,8 @@ static uint64_t open_questions(const struct node *n, const struct clock_session 
 /* Whether a process that cannot be asked may have the client: a former member, or this server's predecessor (S7). */
 static bool may_be_out_of_reach(const struct node *n, const struct clock_session *s)
 {
-	return !is_located(n, s) || (s->server_id == n->config.server_id && s->heard_ms == 0);
+	return !is_located(n, s) || has_been_at_former_member(n, s) ||
+	       (s->server_id == n->config.server_id && s->heard_ms == 0);
 }
 
 /* Sessions that are due together are asked about together. */
@@ -240,7 +259,7 @@ struct questions {
 };
 
 static void ask_members(
-	struct node *n, struct questions **q, struct clock_session *s, uint64_t open)
+	struct node *n, struct questions **q, const struct clock_session *s, uint64_t open)
 {
 	if (*q == NULL)
 		*q = rt_calloc(1, sizeof **q);
@@ -255,6 +274,10 @@ static void ask_members(
 		peer_asked_store(p, &(struct peer_asked){ s->id, s->generation });
 		(*q)->count[i]++;
 	}
+}
+
+static void await_answers(struct node *n, struct clock_session *s)
+{
 	int64_t patience_ms = s->asked++ == 0 ? (int64_t)n->config.tick_ms
 					      : s->timeout_ms / ASK_AGAIN;
 	clock_ask_later(&n->clock, s, n->now_ms + patience_ms);
@@ -314,7 +337,10 @@ void sessions_tick(struct node *n)
 	struct questions *q = NULL;
 	struct clock_session *s;
 	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL) {
-		uint64_t open = s->shard == FEED_NO_SHARD ? open_questions(n, s) : 0;
+		/* Also while the client is here: a former server that fails later then costs no wait. */
+		uint64_t open = s->shard == FEED_NO_SHARD || is_located(n, s) ? open_questions(n, s) : 0;
+		if (open != 0)
+			ask_members(n, &q, s, open);
 		int64_t left_ms = answers_until_ms(n->left_ms, s->timeout_ms) + s->timeout_ms;
 		if (s->shard != FEED_NO_SHARD)
 			ask_shard(n, s, s->generation);
@@ -323,7 +349,7 @@ void sessions_tick(struct node *n)
 		else if (open == 0)
 			sessions_expire(n, s); /* S1 */
 		else
-			ask_members(n, &q, s, open);
+			await_answers(n, s);
 	}
 	send_questions(n, q);
 }
@@ -405,8 +431,6 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 			break;
 		const struct clock_session *s = clock_find(&n->clock, q.session_id);
 		bool known = s != NULL && s->generation >= q.generation;
-		if (!known && forward_has_attach(n, q.session_id))
-			continue; /* S2 */
 		bool same = s != NULL && is_about(s, q.generation);
 		if (s != NULL && !known && !same && s->shard != FEED_NO_SHARD) {
 			ask_shard(n, s, s->generation); /* the connection may be gone */
@@ -416,11 +440,13 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 		}
 		int64_t heard_ms = s != NULL && last_contact_ms(s) > n->knows_ms ? last_contact_ms(s)
 										 : n->knows_ms; /* S3 */
-		if (same && s->shard != FEED_NO_SHARD)
+		bool may_come = !known && forward_has_attach(n, q.session_id); /* S2 */
+		if (same && s->shard != FEED_NO_SHARD && !may_come)
 			ask_shard(n, s, q.generation); /* the leader learns what it says */
 		else
 			answers[count++] = (struct peer_touch){ .session_id = q.session_id,
 				.generation = q.generation,
+				.here = may_come,
 				.ago_ms = n->now_ms - heard_ms };
 	}
 	tell_leader(n, answers, count, false);
@@ -445,17 +471,18 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 		struct clock_session *s = clock_find(&n->clock, t.session_id);
 		if (s == NULL || s->generation != t.generation)
 			continue;
-		/* one whose end is proposed is not queued, and has to stay so */
-		bool queued = s->due.at != 0;
-		if (t.ago_ms >= 0 && queued)
+		/* one whose end is proposed, or whose shard is being asked, is not queued, and has to stay so */
+		if (s->due.at == 0)
+			continue;
+		if (t.ago_ms >= 0)
 			clock_heard(&n->clock, s, n->now_ms - t.ago_ms, n->now_ms);
-		if (has_predecessor && queued) /* S7 */
+		if (has_predecessor) /* S7 */
 			clock_postpone(&n->clock, s,
 				answers_until_ms(n->now_ms - more.admitted_ago_ms, s->timeout_ms) + s->timeout_ms);
-		if (!t.here || t.silent)
+		/* A handshake that waits at a former server, whose disk may hang for good, is not the latest (S5). */
+		bool has_lapsed = h->from != s->server_id && is_located(n, s) && t.ago_ms > s->timeout_ms;
+		if (!t.here || t.silent || has_lapsed)
 			s->silent |= bit;
-		else if (s->moved_until_ms != 0 && h->from != s->server_id) /* S8 */
-			s->moved_until_ms = answers_until_ms(n->now_ms, s->timeout_ms) + s->timeout_ms;
 	}
 	sessions_tick(n);
 }

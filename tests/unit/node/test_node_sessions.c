@@ -199,11 +199,21 @@ TEST(test_the_promise_of_a_members_predecessor_is_kept, .to = 3)
 	ck_assert_int_eq(time_until_expiry(), wait_ms[_i] + 1);
 }
 
-/* With _i, the session has moved away from the silent member, which is then asked all the same. */
+/* An index of 0 stands for release 0.9.0, which reports none. */
+static void say_applied(uint32_t from, uint64_t index)
+{
+	MAKE(&bytes, peer_probed, { .clock = n->probes.peers[members_place(n, from)].sent_ms });
+	if (index != 0)
+		MAKE(&bytes, peer_probed_more, { index });
+	say_bytes(from, PEER_MESSAGE_PROBED, n->now.term);
+}
+
+/* With _i, the session has moved away from an older member, which is asked all the same but may never answer. */
 TEST(test_a_silent_member_is_waited_for_as_long_as_its_promise, .to = 2)
 {
 	open_at(3);
 	if (_i) {
+		say_applied(3, 0);
 		move_to(1);
 		say_touch(1, (struct peer_touch){ .generation = 2 });
 	}
@@ -322,7 +332,44 @@ TEST(test_a_member_that_falls_silent_after_a_move_may_not_know_of_it, .to = 2)
 	ck_assert_int_gt(time_until_expiry(), TIMEOUT * 5 / 4);
 }
 
-TEST(test_a_follower_says_nothing_while_it_has_an_unapplied_handshake)
+TEST(test_a_new_leader_waits_for_a_former_server_unless_it_had_applied_the_move, .to = 2)
+{
+	open_at(3);
+	move_to(1);
+	live(TIMEOUT / 2);
+	follow_first();
+	say_applied(3, n->applied - (uint64_t)_i);
+	speaker = 1;
+	lead();
+	commit_all();
+	say_applied(3, n->applied); /* it may have answered the client until now */
+	third_answers = false;
+	say_touch(1, (struct peer_touch){ .generation = 2 });
+	int64_t ms = time_until_expiry();
+	ck_assert(_i ? ms > PROMISE && ms < 2 * TIMEOUT : ms == TIMEOUT + 1);
+}
+
+TEST(test_a_handshake_that_hangs_at_a_former_server_keeps_no_session)
+{
+	open_at(3);
+	move_to(1);
+	say_touch(1, (struct peer_touch){ .generation = 2 });
+	ck_assert_int_eq(time_until_expiry(), 2 * TIMEOUT);
+	say_touch(3, (struct peer_touch){ .generation = 2, .here = true, .ago_ms = TIMEOUT + 1 });
+	ck_assert_int_le(time_until_expiry(), TIMEOUT / 16 + 1);
+}
+
+TEST(test_a_former_server_is_waited_for_after_its_removal)
+{
+	open_at(9);
+	move_to(1);
+	live(TIMEOUT / 2);
+	n->left_ms = now_ms;
+	say_touch(1, (struct peer_touch){ .generation = 2 });
+	ck_assert_int_eq(time_until_expiry(), PROMISE + 1);
+}
+
+TEST(test_a_follower_does_not_deny_a_client_while_it_has_an_unapplied_handshake)
 {
 	open_at(3);
 	follow_first();
@@ -330,7 +377,7 @@ TEST(test_a_follower_says_nothing_while_it_has_an_unapplied_handshake)
 		&(struct disk_entry_session_attach){ .session_id = session_id, .server_id = 2 });
 	propose_bytes(0);
 	say_ask(2, n->now.term);
-	ck_assert_uint_eq(told(-1).generation, 0);
+	ck_assert(told(now_ms - n->admitted_ms).here && !told(now_ms - n->admitted_ms).silent);
 	say_ask(1, n->now.term);
 	ck_assert_uint_eq(told(now_ms - n->admitted_ms).generation, 1);
 }
