@@ -10,7 +10,9 @@
  *     another handshake is unanswered only renews the lease. Its server is dialled again when the rivals have had
  *     their time. If the lease is too short for that, the connection is used, and dialled again only if a rival
  *     does take the session away. That needs pandod, where no write fails for it
- * D4  a connection that carries the session is the only one, as G1 in daemon/core/node/node_grace.c requires */
+ * D4  a connection that carries the session is the only one, as G1 in daemon/core/node/node_grace.c requires
+ * D5  a receipt shows that a handshake is on its way into the log. A second one to that address would only queue up
+ *     behind it. And a rival with a later receipt will take the session, so its answer is the one to wait for */
 #include "libclient/core/cl_int.h"
 
 enum {
@@ -188,7 +190,7 @@ void dial_begin(struct cl *cl)
 	cl->dial.due_ms = 0;
 	(void)plan_pause(cl);
 	struct cl_answer *answer = &cl->dial.answer;
-	if (cl->now_ms < answer->at_ms + 2 * answer->took_ms && !cl->lease.fell_silent)
+	if (cl->now_ms < answer->at_ms + LIFETIME_MS && !cl->lease.fell_silent)
 		rotate_to(cl, answer->server, 0); /* a rival has probably taken the session (D3) */
 	else
 		answer->server = CL_NO_SERVER;
@@ -306,6 +308,26 @@ void cl_opened(struct cl *cl, uint32_t slot, int64_t now_ms)
 
 /* --- answers */
 
+void dial_take_receipt(struct cl *cl, struct cl_attempt *a)
+{
+	a->handshake.receipt_ms = cl->now_ms;
+	if (!must_redraw(cl)) /* D5, but the member may yet fail */
+		a->reserved_until_ms =
+			most(a->reserved_until_ms, cl->now_ms + lease_left_ms(cl) / 2);
+}
+
+/* D5. Answers follow each other as their receipts did. */
+static bool is_overtaken_within(const struct cl *cl, const struct cl_attempt *answered, int64_t ms)
+{
+	each_attempt (cl, a) {
+		int64_t behind_ms = a->handshake.receipt_ms - answered->handshake.receipt_ms;
+		if (a->stage == ATTEMPT_SHAKING && a->since_ms > answered->since_ms &&
+			behind_ms > 0 && behind_ms <= ms)
+			return true;
+	}
+	return false;
+}
+
 bool dial_yields(struct cl *cl, struct cl_attempt *answered)
 {
 	struct cl_answer *answer = &cl->dial.answer;
@@ -315,8 +337,9 @@ bool dial_yields(struct cl *cl, struct cl_attempt *answered)
 	*answer = (struct cl_answer){
 		.server = answered->link.server, .took_ms = took_ms, .at_ms = cl->now_ms
 	};
+	int64_t spare_ms = lease_left_ms(cl) - lease_length_ms(cl) / 2;
 	/* The rivals get twice that time, and the next attempt has up to three stages. */
-	if (cl->extended && lease_left_ms(cl) - 5 * took_ms < lease_length_ms(cl) / 2)
+	if (cl->extended && spare_ms < 5 * took_ms && !is_overtaken_within(cl, answered, spare_ms))
 		return false;
 	answer->rivals_until_ms = cl->now_ms + 2 * took_ms;
 	each_attempt (cl, a)

@@ -273,6 +273,7 @@ struct cl_handshake {
 	uint8_t out[HANDSHAKE_BYTES];
 	uint8_t in[2 * HANDSHAKE_BYTES]; /* the second half takes whatever a later release appends */
 	size_t out_len, sent, received;
+	int64_t receipt_ms; /* when the server said that it had proposed it; or 0 */
 };
 
 enum attempt_stage {
@@ -543,6 +544,8 @@ void dial_tick(struct cl *cl);
 /* why is for the driver to report, or NULL. */
 void dial_close(struct cl *cl, struct cl_attempt *a, const char *why);
 void dial_close_all(struct cl *cl);
+/* The server has a leader, and has proposed the handshake. */
+void dial_take_receipt(struct cl *cl, struct cl_attempt *a);
 /* After a handshake has resumed the session and renewed the lease. True if its connection was closed, because another
  * handshake could still move the session. */
 bool dial_yields(struct cl *cl, struct cl_attempt *answered);

@@ -395,6 +395,10 @@ bool session_shaken(struct cl *cl, struct cl_attempt *attempt, uint8_t *frame, s
 	struct wire_connect_extension e = { 0 };
 	struct wire_connect_notice n;
 	if (len == WIRE_CONNECT_NOTICE_BYTES && wire_connect_notice_decode(&r, &n) == 0) {
+		if (n.notice == WIRE_NOTICE_PROPOSED) {
+			dial_take_receipt(cl, attempt);
+			return true;
+		}
 		dial_close(cl, attempt, refusal_text(n.notice));
 		attempt->link.declined = true;
 		return true;

@@ -365,6 +365,29 @@ TEST(test_slow_links_and_members_without_a_quorum_cost_no_lock, .to = sizeof kno
 	ck_assert_uint_eq(lost, 0);
 }
 
+/* The rule promises nothing here, but a client that sent one handshake at a time would keep its lock. */
+static const struct situation tight[] = {
+	{ .timeout_ms = 4000, .count = 1, .members = { { READY, 2, 0 } }, .commit_ms = 1450 },
+	{ .timeout_ms = 6000,
+		.count = 2,
+		.members = { { READY, 220, 0 }, { READY, 220, 0 } },
+		.commit_ms = 1500 },
+	{ .timeout_ms = 10000,
+		.grace_ms = 3000,
+		.count = 5,
+		.members = { { READY, 600, 0 }, { READY, 2, 0 }, { READY, 600, 0 },
+			{ READY, 600, 0 }, { READY, 600, 0 } },
+		.commit_ms = 2 },
+};
+
+TEST(test_a_client_does_not_keep_stealing_its_own_session, .to = sizeof tight / sizeof *tight)
+{
+	struct situation s = tight[_i];
+	/* Only a distant member's earlier handshake cannot be foreseen. */
+	for (s.seed = 1; s.seed <= 100; s.seed++)
+		ck_assert_uint_le(judge(&s).thefts, s.grace_ms != 0 ? s.count : 0);
+}
+
 /* There, the writes in flight fail when a connection loses its session. */
 TEST(test_a_client_of_slow_zookeepers_does_not_steal_its_own_session)
 {
