@@ -24,7 +24,8 @@ struct filter {
 		uint64_t key;
 		int64_t seen;
 		uint32_t held;
-		uint64_t acl; /* a hash */
+		bool has_moved; /* up, so it only excuses earlier creations of its parent */
+		uint64_t acl;   /* a hash */
 	} witnesses[WITNESSES];
 	uint64_t *beyond; /* L1: the keys of those beyond the start */
 	size_t beyond_count, beyond_cap;
@@ -78,7 +79,7 @@ static bool has_witness_beyond(const struct filter *f, uint64_t key)
 static bool add_witness(struct filter *f, struct witness new)
 {
 	struct witness *w = &f->witnesses[new.key % WITNESSES];
-	if (w->key != new.key || w->acl != new.acl) {
+	if (w->key != new.key || w->acl != new.acl || w->has_moved) {
 		*w = new;
 		return true;
 	}
@@ -94,9 +95,11 @@ static bool skips_parent(struct filter *f, const struct wire_history_change *c)
 		return false;
 	uint64_t key = key_of(c->session_id, c->path);
 	struct witness *slot = &f->witnesses[key % WITNESSES], w = *slot;
+	if (w.key == key && w.has_moved)
+		return true;
 	if (w.key != key || (!is_container && f->seen - w.seen > REACH))
 		return is_container || has_witness_beyond(f, key); /* L1 */
-	slot->key = 0;
+	slot->has_moved = true;
 	w.key = key_of(c->session_id, path_parent(c->path));
 	if (!add_witness(f, w)) {
 		f->held[w.held].block = 0;
@@ -113,9 +116,9 @@ static bool skips(struct filter *f, const struct wire_history_change *c)
 	if (c->kind == WIRE_HISTORY_KIND_CREATED && owner == 0)
 		return skips_parent(f, c);
 	if (c->kind == WIRE_HISTORY_KIND_CREATED)
-		return !add_witness(
-			f, (struct witness){ key_of(owner, path_parent(c->path)), f->seen,
-				   f->held_count, rt_hash(c->after.acl.p, c->after.acl.bytes, 0) });
+		return !add_witness(f, (struct witness){ key_of(owner, path_parent(c->path)),
+					       f->seen, f->held_count, false,
+					       rt_hash(c->after.acl.p, c->after.acl.bytes, 0) });
 	if (owner == 0)
 		return c->cause == WIRE_CAUSE_CONTAINER;
 	if (f->seen - f->kept_count < f->sampled + WIRE_HISTORY_SAMPLE)

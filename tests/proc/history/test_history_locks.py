@@ -51,8 +51,21 @@ def locks_are_not_fetched(t, parent_kind):
         t.eq((tool.run("undo", "-y", "/app")[0], tool.must("get", "/app/config")), (0, "right"), "the undo")
 
 
+def a_parent_is_made_twice(t):
+    """A cleaner removes the empty parent just before the lock is taken."""
+    with t.server() as server, server.client(timeout=40000) as client:
+        tool = Tool(t, server)
+        tool.must("create", "-p", "/app/locks", "a")
+        client.must("create", "/app/locks/0")
+        tool.must("delete", "/app/locks/0")
+        take_locks(client, range(AT_ONCE), PERSISTENT)
+        lines = map(json.loads, tool.must("-o", "json", "history", "/app").splitlines())
+        t.eq([line.get("verb") for line in lines], ["delete", "create"], "what is listed")
+
+
 if __name__ == "__main__":
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     runner.run("parents as Curator makes them", locks_are_not_fetched, CONTAINER)
     runner.run("parents as kazoo makes them", locks_are_not_fetched, PERSISTENT)
+    runner.run("a parent is made twice", a_parent_is_made_twice)
     runner.finish()
