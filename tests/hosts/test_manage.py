@@ -4,6 +4,7 @@ a cluster in which somebody else has a say. Each case has a real node of its own
 
 import contextlib
 import fcntl
+import json
 import os
 import pathlib
 import pty
@@ -20,6 +21,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 
 import image  # noqa: E402
 import kubelet  # noqa: E402
+import pages  # noqa: E402
 from chart_cluster import (  # noqa: E402
     ADMIN, AT_ONCE, CHART, INSTALL, MANAGE, PATIENCE, RELEASED_CHART, RESTART, ROLLOUT, commands_in, guide, install,
     main, prepare_import, restore)
@@ -104,6 +106,35 @@ def interrupted_restores(t, k):
             expect(t, k.shell(restore()), 0, "only finishes it", "pando-0:/data/aside-2")
         t.eq(overtaken.returncode, 1, "the status of a run that another has overtaken")
     k.must("change replicas=0")
+
+
+def strand(k, pod):
+    """Leaves it as if it had been running on a second node, which was then powered off."""
+    def set_status(name, **status):
+        k.kubectl("patch", name, "--subresource=status", "-p", json.dumps({"status": status}))
+
+    address, containers = "10.244.0.9", k.pods()[pod]["status"]["containerStatuses"]
+    k.must(f"ip neigh add {address} lladdr 02:00:00:00:ff:ff dev cni0; kubectl cordon node; kubectl delete pod {pod}")
+    k.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "dead"}})
+    set_status("node/dead", addresses=[{"type": "InternalIP", "address": address}],
+               conditions=[{"type": "Ready", "status": "Unknown"}])
+    k.eventually(f"kubectl get pod {pod}")
+    k.create({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod}, "target": {"name": "dead"}})
+    set_status("pod/" + pod, phase="Running", containerStatuses=containers,
+               conditions=[{"type": "Ready", "status": "False"}])
+    k.must("kubectl uncordon node")
+
+
+def dead_node(t, k):
+    k.must(NEW + " --wait")
+    with going_back(t, k, "dead"):
+        strand(k, "pando-1")
+        k.changes_nothing(t, restore(), 1, "does not answer", "--lost pando-1", "Nothing was changed")
+        k.must(restore("--yes --lost pando-1"))
+    taint = re.search("`(kubectl taint .*)`", (pages.ROOT / "docs/operate/containers.md").read_text())[1]
+    k.must(taint.replace("NODE", "dead"))
+    k.wait_for("readyReplicas", 3)
+    k.wait_for_voters(3, PANDO)
 
 
 def others_have_a_say(t, k):
@@ -215,4 +246,5 @@ def released_ensemble(t, k):
 
 if __name__ == "__main__":
     main(__doc__, {case.__name__.replace("_", " "): case for case in (
-        interrupted_restores, values, others_have_a_say, second_import, revoking, second_install, released_ensemble)})
+        interrupted_restores, values, others_have_a_say, second_import, revoking, second_install, released_ensemble,
+        dead_node)})
