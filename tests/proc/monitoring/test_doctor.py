@@ -21,7 +21,7 @@ DAY = 86400
 # What a well-run ensemble says, in place of whatever this machine measures. None removes a line.
 WELL = {"zk_avg_fsynctime": 1, "zk_pando_fsync_p99_ms": 5, "zk_cnt_fsynctime": 9, "zk_pando_round_trip_ms": 1,
         "zk_pando_clock_skew_ms": 0, "zk_pando_disk_free_bytes": 1 << 40, "zk_pando_access_mode": 2,
-        "zk_pando_accounts_required": 1,
+        "zk_pando_accounts_required": 1, "zk_uptime": 60000,
         "zk_pando_recent_fsyncs": None, "zk_pando_recent_stalled_ms": 0, "zk_pando_fsync_pending_ms": 0,
         "zk_pando_backup_age_ms": 1000, "clientPort": None, "sslQuorum": "yes", "maxSessions": 7,
         "zk_pando_entry_level": 99, "zk_pando_disk_full": 0, "zk_pando_lines_differ": 0,
@@ -124,6 +124,7 @@ def recent_faults(t, problems, leader, follower):
     for at_leader, everywhere, expected in (
             (down, {}, [link + " is down"]),
             (down, {f"zk_pando_link_{leader}_state": 1}, []),
+            ({**down, "zk_uptime": 60000}, {"zk_uptime": 300}, []),
             ({"zk_pando_link_8_state": 2}, {}, []),
             (loss(follower, 100), {}, [link + " lost 10%"]),
             (loss(follower, 20), {}, []),

@@ -4,7 +4,7 @@
 
 #include "schema/runtime/rt_array.h"
 
-enum { SERVER_IDS = 256 };
+enum { SERVER_IDS = 256, CONNECT_MS = 12000 };
 /* TCP finds the capacity of a saturated link by losing a few packets, and an idle link sends too few to judge by one
  * or two. The alert PandoPacketLoss has the same thresholds. */
 enum { LOSS_PERCENT_MIN = 3, LOST_PACKETS_MIN = 5 };
@@ -38,12 +38,20 @@ static int loss_percent(const struct end *from, const struct end *to)
 	return lost < LOST_PACKETS_MIN ? 0 : lost >= sent ? 100 : (int)(100 * lost / sent);
 }
 
+/* An older member never says that it is connecting, and any may have connected since the other end was asked. */
+static bool has_just_started(const struct end *end)
+{
+	double uptime_ms = end->mntr != NULL ? four_number(end->mntr, "zk_uptime") : 0;
+	return uptime_ms > 0 && uptime_ms < CONNECT_MS;
+}
+
 static void add_if_faulty(struct faulty_links *links, const struct end *a, const struct end *b)
 {
 	int64_t at_a = four_link(a->mntr, b->id, "state"),
 		at_b = four_link(b->mntr, a->id, "state");
 	/* The other end still remembers the time for which a restarted member was away. */
-	if (at_a == LINK_CONNECTING || at_b == LINK_CONNECTING)
+	if (at_a == LINK_CONNECTING || at_b == LINK_CONNECTING || has_just_started(a) ||
+		has_just_started(b))
 		return;
 	int there = loss_percent(a, b), back = loss_percent(b, a);
 	struct faulty_link link = { a->id, b->id, at_a == LINK_DOWN || at_b == LINK_DOWN,
