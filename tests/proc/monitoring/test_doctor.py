@@ -125,7 +125,7 @@ def recent_faults(t, problems, leader, follower):
             (down, {}, [link + " is down"]),
             (down, {f"zk_pando_link_{leader}_state": 1}, []),
             ({**down, "zk_uptime": 60000}, {"zk_uptime": 300}, []),
-            ({"zk_pando_link_8_state": 2}, {}, []),
+            ({"zk_pando_link_8_state": 2, "zk_pando_member_8_state": "synced"}, {}, []),
             (loss(follower, 100), {}, [link + " lost 10%"]),
             (loss(follower, 20), {}, []),
             (loss(follower, 4, 10), {}, []),

@@ -1,7 +1,5 @@
 #include "tools/pando/admin/links.h"
 
-#include <string.h>
-
 #include "schema/runtime/rt_array.h"
 
 enum { SERVER_IDS = 256, CONNECT_MS = 12000 };
@@ -11,24 +9,20 @@ enum { LOSS_PERCENT_MIN = 3, LOST_PACKETS_MIN = 5 };
 
 struct end {
 	int id;
-	const struct four *mntr; /* NULL if only the leader says that it runs */
+	const struct four *mntr;
 };
 
+/* Only a member itself can say whether it has had time to connect. */
 static bool find_end(const struct health *h, int id, struct end *ret)
 {
-	char key[48], state[24];
-	bool runs = false;
-	(void)snprintf(key, sizeof key, "zk_pando_member_%d_state", id);
-	*ret = (struct end){ .id = id };
 	for (int i = 0; i < h->mntr_n; i++) {
-		const struct health_server *s = &h->servers[i];
 		/* One that is still loading its data has no term, and no links yet. */
-		if (s->id == id && s->term > 0)
-			ret->mntr = &h->mntr[i];
-		four_field(&h->mntr[i], key, state, sizeof state);
-		runs |= strcmp(state, "synced") == 0 || (s->serves && s->leader == id && id > 0);
+		if (h->servers[i].id == id && h->servers[i].term > 0) {
+			*ret = (struct end){ id, &h->mntr[i] };
+			return true;
+		}
 	}
-	return runs || ret->mntr != NULL;
+	return false;
 }
 
 static int loss_percent(const struct end *from, const struct end *to)
@@ -41,7 +35,7 @@ static int loss_percent(const struct end *from, const struct end *to)
 /* An older member never says that it is connecting, and any may have connected since the other end was asked. */
 static bool has_just_started(const struct end *end)
 {
-	double uptime_ms = end->mntr != NULL ? four_number(end->mntr, "zk_uptime") : 0;
+	double uptime_ms = four_number(end->mntr, "zk_uptime");
 	return uptime_ms > 0 && uptime_ms < CONNECT_MS;
 }
 

@@ -17,7 +17,7 @@ struct faulty_links {
 	size_t count;
 };
 
-/* Finds the links that are down or lose packets. Those of a member that is not known to run are left out. */
+/* Finds the links that are down or lose packets. Those of a member that has not answered are left out. */
 struct faulty_links links_find_faulty(const struct health *h);
 
 #endif

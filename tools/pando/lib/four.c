@@ -426,5 +426,5 @@ int64_t four_link(const struct four *f, int id, const char *what)
 {
 	char key[64];
 	(void)snprintf(key, sizeof key, "zk_pando_link_%d_%s", id, what);
-	return f != NULL ? (int64_t)four_number(f, key) : 0;
+	return (int64_t)four_number(f, key);
 }

@@ -51,7 +51,7 @@ double four_number(const struct four *f, const char *key);
 
 /* The values of zk_pando_link_N_state. */
 enum { LINK_UP, LINK_CONNECTING, LINK_DOWN };
-/* The metric zk_pando_link_ID_`what`. It is 0, and so LINK_UP, if it is missing or f is NULL. */
+/* The metric zk_pando_link_ID_`what`. It is 0, and so LINK_UP, if it is missing. */
 int64_t four_link(const struct four *f, int id, const char *what);
 
 #endif
