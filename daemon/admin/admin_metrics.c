@@ -491,6 +491,9 @@ static const struct metric metrics[] = {
 		"zk_pando_fsync_p99_ms for that minute.", 0, FN(recent_fsync_p99_ms) },
 	{ "zk_pando_fsync_pending_ms", "pando_log_sync_pending_seconds",
 		"How long the log's current sync has taken so far, or 0.", MS, REPORT(recent.fsync_pending_ms) },
+	{ "zk_pando_state_stalled_ms", "pando_state_file_stalled_seconds",
+		"How long writes have been waiting for a state file that makes no progress, or 0.",
+		MS, REPORT(recent.flush_stalled_ms) },
 
 	/* Resources, and their budgets. */
 	{ "zk_open_file_descriptor_count", "process_open_fds", "Open file descriptors.", PROCESS, FN(open_files) },

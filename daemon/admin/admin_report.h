@@ -17,6 +17,7 @@ struct admin_recent {
 	struct histogram fsyncs;
 	uint64_t fsync_us_max;
 	uint64_t fsync_pending_ms; /* of the one in progress */
+	uint64_t flush_stalled_ms;
 	uint64_t stalled_ms;
 	/* By the places in node_status at the last sample, so one may be another server's. */
 	struct admin_link {

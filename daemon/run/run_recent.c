@@ -39,6 +39,12 @@ void recent_sample_links(struct run *r, const struct node_status *st, int64_t no
 	}
 }
 
+/* 0 for a start of 0. */
+static uint64_t elapsed_ms(int64_t start_ms, int64_t now_ms)
+{
+	return start_ms > 0 && now_ms > start_ms ? (uint64_t)(now_ms - start_ms) : 0;
+}
+
 void recent_report(struct run *r, int64_t now_ms, struct admin_recent *ret)
 {
 	const struct window_histogram *fsyncs = &r->data.gauges.recent_fsyncs;
@@ -47,8 +53,8 @@ void recent_report(struct run *r, int64_t now_ms, struct admin_recent *ret)
 	int64_t synced_ms = window_latest_ms(&fsyncs->us);
 	ret->fsyncs = window_durations(fsyncs, synced_ms);
 	ret->fsync_us_max = window_total(&fsyncs->us, synced_ms).max;
-	ret->fsync_pending_ms = began_ms > 0 && now_ms > began_ms ? (uint64_t)(now_ms - began_ms)
-								  : 0;
+	ret->fsync_pending_ms = elapsed_ms(began_ms, now_ms);
+	ret->flush_stalled_ms = elapsed_ms(atomic_load(&r->data.gauges.flush_awaited_ms), now_ms);
 	ret->stalled_ms = window_total(&r->recent.stalled_ms, now_ms).sum;
 	pthread_mutex_lock(&r->standing.mutex);
 	memcpy(ret->links, r->recent.links, sizeof ret->links);

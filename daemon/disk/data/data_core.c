@@ -570,6 +570,11 @@ static void watch_backlog(
 	uint64_t slices = atomic_load(&c->data->gauges.store_slices);
 	if (c->flush_stalled && slices != c->store_slices)
 		step(c->data, &(struct node_event){ .kind = NODE_FLUSH_PROGRESS });
+	atomic_llong *awaited_ms = &c->data->gauges.flush_awaited_ms;
+	if (!c->flow.writing || slices != c->store_slices)
+		atomic_store_explicit(awaited_ms, 0, memory_order_relaxed);
+	else if (v->hold && !v->for_entries && atomic_load(awaited_ms) == 0)
+		atomic_store(awaited_ms, run_now_ms());
 	c->store_slices = slices;
 }
 

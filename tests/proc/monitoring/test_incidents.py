@@ -2,32 +2,76 @@
 """Real faults after a healthy past: the shell names the member and the cause, and forgets them after the cure."""
 
 import json
+import os
 import pathlib
 import re
 import shutil
 import sys
 import tempfile
+import time
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import cgroups  # noqa: E402
+import datadir  # noqa: E402
 import disks  # noqa: E402
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import wires  # noqa: E402
-from command import Tool, expect, pando  # noqa: E402
+from command import TOOL, Tool, expect, pando  # noqa: E402
+from faulty_memory import flip  # noqa: E402
+from programs import Program  # noqa: E402
+from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log  # noqa: E402
+
+LINK_DOWN = 2
+# These depend on the machine's speed, except the gap in the history that a snapshot leaves.
+INCIDENTAL = "log-sync|stalls|round-trips|history: .* gap"
+
+
+def findings(e):
+    status, text = pando(e, "-o", "json", "doctor")
+    assert text.startswith("{"), (status, text)
+    return [f"{f['check']}: {' '.join(f['servers'])}: {f['message']}" for f in json.loads(text)["findings"]
+            if f["verdict"] != "ok" and f["check"] not in ("backups", "security")]
 
 
 def await_finding(t, e, pattern, is_there=True, meanwhile=lambda: None):
     def holds():
         meanwhile()
-        status, text = pando(e, "-o", "json", "doctor")
-        assert text.startswith("{"), (status, text)
-        findings = json.loads(text)["findings"]
-        return is_there == any(re.search(pattern, f["message"]) for f in findings if f["verdict"] != "ok")
+        seen[:] = findings(e)
+        return is_there == any(re.search(pattern, text) for text in seen)
 
-    t.checked(lambda: pandotest.wait_until(holds, f"{pattern} to {'come' if is_there else 'go'}", 240, pause=0.5))
+    began, seen = time.monotonic(), []
+    try:
+        t.checked(lambda: pandotest.wait_until(holds, f"{pattern} to {'come' if is_there else 'go'}", 240, pause=0.5))
+    finally:
+        print(f"# after {time.monotonic() - began:.0f} s:", *seen, sep="\n#   ", flush=True)
+
+
+def await_content(t, e):
+    await_finding(t, e, f"^(?!{INCIDENTAL})", False)
+
+
+def follower_of(e):
+    return e.others(e.wait_whole())[0]
+
+
+def pour(server, count, size):
+    with server.client(timeout=40000) as client:
+        datadir.pour(client, count, size, ("/",), window=16)
+
+
+def plan_edit(t, e, target, new_host):
+    """To remove that member, or to move it to the new host."""
+    facts = "goal install\nyes\nreconfig\nright granted\nhas-list\nversion 1\n"
+    facts += "".join(f"listed server.{m.number}={m.line()}\n" for m in e)
+    for m in e:
+        line = f"server.{m.number}={m.line()}\n"
+        facts += f"host h{m.number}\napplied {line}{pando(m, 'setup-look')[1]}" + f"wanted {line}" * (m is not target)
+    if new_host:
+        facts += f"host new\nstate stopped\nwanted server.{target.number}={new_host}:2888:3888\n"
+    return b"".join(Tool(t, target).run("setup-plan", data=facts.encode())[1:]).decode()
 
 
 def plan_restart(t, e, target):
@@ -47,6 +91,9 @@ def a_link_is_down(t, e, _):
     expect(t, pando(e, "status", "--strict"), 11, link)
     t.ok(re.search(link + ".*--unsafe", plan_restart(t, e, leader), re.S), "the leader must stay")
     t.ok("--safe" in plan_restart(t, e, a), "a follower may restart")
+    for new_host in None, wires.host(9):
+        t.ok(re.search("Nothing was done: the " + link, plan_edit(t, e, leader, new_host)), "the leader must not leave")
+        t.ok("reconfig" in plan_edit(t, e, a, new_host), "a follower may leave")
     a.kill9()
     a.start()
     e.wait_whole()
@@ -89,17 +136,138 @@ def syncs_become_slow(t, e, faults):
         await_finding(t, e, slow + "|hangs", False, write)
 
 
+def members_are_down(t, e, _):
+    victim = follower_of(e)
+    for fault in victim.kill9, victim.pause:
+        fault()
+        await_finding(t, e, f"server {victim.number} is unreachable")
+        e.mend()
+        await_content(t, e)
+    for other in e.others(victim):
+        other.kill9()
+    await_finding(t, e, f"{victim.hosts}: not serving: .*(quorum|leader)")
+    e.mend()
+    await_content(t, e)
+
+
+def packets_pass_one_way(t, e, _):
+    if ensemble.uncuttable:
+        return t.skip(ensemble.uncuttable)
+    leader = e.wait_whole()
+    victim = e.others(leader)[0]
+    e.cut(leader.number, victim.number)
+    await_finding(t, e, "link between servers %d and %d is down" % tuple(sorted((leader.number, victim.number))))
+    e.heal()
+    return await_content(t, e)
+
+
+def a_member_falls_behind(t, e, faults):
+    victim = follower_of(e)
+    faults.set(f"sync {victim.folder} hang")
+    pour(e.wait_leader(), 20, 500000)
+    await_finding(t, e, f"{victim.hosts}: not serving: .*fallen behind")
+    await_finding(t, e, f"{victim.hosts}: the disk hangs")
+    faults.set("")
+    await_content(t, e)
+
+
+def state_files_hang(t, e, faults):
+    faults.set("write state.db hang")
+    with Program(TOOL, "-s", e.hosts, "bench", "set", "--size", "500000", "--nodes", "4", "--connections", "1",
+                 "--count", "2000"):
+        await_finding(t, e, "the state file hangs")
+    faults.set("")
+    await_finding(t, e, "hangs|^members", False)
+
+
+def a_volume_is_empty(t, e, _):
+    for member in e:
+        member.terminate()
+    e[1].wipe()
+    e[1].start()
+    await_finding(t, e, f"{e[1].hosts}: not serving: the data directory is empty")
+    e.mend()
+    await_content(t, e)
+
+
+def a_member_never_catches_up(t):
+    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0, SMALL_LOG) as e:
+        outgrow_log(e, e[3], 4)
+        e.slow[3] = 0, 10000
+        e[3].start()
+        await_finding(t, e, "server 3 is (catching up|receiving)")
+        e.slow.clear()
+        await_content(t, e)
+
+
+def a_member_diverges(t, e, _):
+    victim, value = follower_of(e), os.urandom(16).hex()
+    Tool(t, victim).must("create", "/flipped", value)
+    t.ok(flip(victim.process.pid, value.encode()) > 0, "the value is in its memory")
+    Tool(t, e.wait_leader()).must("set", "/flipped", "other")
+    await_finding(t, e, f"{victim.hosts}: not serving: .*digest")
+    victim.kill9()
+    victim.wipe()
+    victim.start()
+    await_content(t, e)
+
+
+def a_disk_is_full(t):
+    with disks.small_disk(400) as folder, \
+            ensemble.Ensemble(t.server_class, settings={"diskReserveBytes": "32M"}, folders={2: folder}) as e:
+        ballast = disks.take_room(folder, 16 << 20)
+        await_finding(t, e, f"{e[2].hosts}: the disk is full")
+        os.remove(ballast)
+        await_finding(t, e, "the disk ", False)
+
+
+def restart_in_turn(t, e):
+    """Each is away for so long that the others take their links to it for down."""
+    for member in e:
+        def named_links(member=member):
+            others = ",".join(other.hosts for other in e.others(member))
+            return re.findall(".*link.*", pando(e, "status")[1] + pando("-s", others, "status")[1])
+
+        def states(member=member):
+            return {other.metric(f"zk_pando_link_{member.number}_state") for other in e.others(member)}
+
+        member.terminate()
+        pandotest.wait_until(lambda: named_links() or states() == {LINK_DOWN}, "the others to miss it")
+        member.start()
+        seen = pandotest.wait_until(lambda: named_links() or LINK_DOWN not in states(), "its return")
+        e.wait_whole()
+        t.eq((seen, [text for text in findings(e) if text.startswith("links")]), (True, []), "what the shell says")
+
+
+def load_and_restarts_are_no_fault(t, e, _):
+    pour(e.wait_whole(), 2000, 50000)
+    restart_in_turn(t, e)
+
+
+def distance_is_no_fault(t):
+    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0.1) as e:
+        pour(e.mend(), 500, 20000)
+        restart_in_turn(t, e)
+        await_content(t, e)
+
+
 def run(t, case):
     with tempfile.TemporaryDirectory() as directory:
         faults = disks.Faults(t, directory)
-        settings = {"electionTimeoutMs": 3000, "maxSessionTimeout": 40000}
+        settings = {"electionTimeoutMs": 3000, "maxSessionTimeout": 40000, "maxPendingLogBytes": "32M"}
         with ensemble.Ensemble(t.server_class, settings=settings, before=faults.prefix()) as e:
+            pour(e.wait_whole(), 2000, 10)
             case(t, e, faults)
 
 
 if __name__ == "__main__":
-    ensemble.enter()
     runner = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    for test in a_link_is_down, packets_are_lost, a_member_stalls, syncs_become_slow:
+    for test in distance_is_no_fault, a_member_never_catches_up:  # their proxies need the loopback address
+        runner.run(test.__name__.replace("_", " "), test)
+    ensemble.enter()
+    runner.run("a disk is full", a_disk_is_full)
+    for test in (a_link_is_down, packets_pass_one_way, packets_are_lost, a_member_stalls, syncs_become_slow,
+                 members_are_down, a_member_falls_behind, state_files_hang, a_volume_is_empty, a_member_diverges,
+                 load_and_restarts_are_no_fault):
         runner.run(test.__name__.replace("_", " "), run, test)
     runner.finish()

@@ -7,7 +7,7 @@
 
 enum { SERVER_ID_MAX = 255 };
 enum { SYNC_WARN_MS = 20, SYNC_P99_WARN_MS = 250, SYNC_FAIL_MS = 200 };
-enum { RECENT_SYNCS_MIN = 10, SYNC_HANGS_MS = 5000 };
+enum { RECENT_SYNCS_MIN = 10, SYNC_HANGS_MS = 5000, FLUSH_HANGS_MS = 15000 };
 enum { ROUND_TRIP_WARN_MS = 50, ROUND_TRIP_FAIL_MS = 500 };
 enum { SKEW_WARN_MS = 1000, SKEW_FAIL_MS = 60000 };
 enum { BUDGET_WARN_PERCENT = 80, BUDGET_FAIL_PERCENT = 95 };
@@ -148,6 +148,11 @@ void check_log_sync(struct doctor *d)
 			most >= SYNC_HANGS_MS)
 			doctor_note(d, VERDICT_WARNING, i, remedy,
 				"the disk hangs: a sync has not ended after %.0f s", most / 1000);
+		if (doctor_metric(d, i, "zk_pando_state_stalled_ms", &most) &&
+			most >= FLUSH_HANGS_MS)
+			doctor_note(d, VERDICT_WARNING, i, remedy,
+				"the state file hangs: writes have waited for it for %.0f s",
+				most / 1000);
 		const struct sync_metrics *syncs = syncs_to_judge(d, i);
 		if (!doctor_metric(d, i, syncs->count, &count) || count == 0) {
 			doctor_note(d, VERDICT_UNKNOWN, i, "try again after a write",
