@@ -17,7 +17,8 @@ void handshake_begin(const struct cl *cl, struct cl_handshake *h)
 	struct rt_writer w = rt_writer_of(h->out, sizeof h->out);
 	rt_put_u32(&w, (uint32_t)wire_connect_request_size(&b) + WIRE_CONNECT_OPTIONS_BYTES);
 	wire_connect_request_encode(&w, &b);
-	wire_connect_options_encode(&w, &(struct wire_connect_options){ .wants_receipt = true });
+	wire_connect_options_encode(
+		&w, &(struct wire_connect_options){ .wants_receipt = b.session_id != 0 });
 	ASSERT(!w.full);
 	h->out_len = (size_t)(w.p - h->out);
 }

@@ -552,7 +552,7 @@ static void late_handshake(struct sim *sim)
 	await_expiry(c);
 }
 
-/* The same while that member is in contact, but its log hangs. Much later, a second handshake or a new leader starts the
+/* The same while that member is in contact, but its log hangs. Later, a second handshake or a new leader starts the
  * timeout again, and the member may then be cut off. */
 static void missed_move(struct sim *sim)
 {
