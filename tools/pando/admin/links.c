@@ -1,34 +1,28 @@
 #include "tools/pando/admin/links.h"
 
-#include <string.h>
-
 #include "schema/runtime/rt_array.h"
 
-enum { SERVER_IDS = 256 };
+enum { SERVER_IDS = 256, CONNECT_MS = 12000 };
 /* TCP finds the capacity of a saturated link by losing a few packets, and an idle link sends too few to judge by one
  * or two. The alert PandoPacketLoss has the same thresholds. */
 enum { LOSS_PERCENT_MIN = 3, LOST_PACKETS_MIN = 5 };
 
 struct end {
 	int id;
-	const struct four *mntr; /* NULL if only the leader says that it runs */
+	const struct four *mntr;
 };
 
+/* Only a member itself can say whether it has had time to connect. */
 static bool find_end(const struct health *h, int id, struct end *ret)
 {
-	char key[48], state[24];
-	bool runs = false;
-	(void)snprintf(key, sizeof key, "zk_pando_member_%d_state", id);
-	*ret = (struct end){ .id = id };
 	for (int i = 0; i < h->mntr_n; i++) {
-		const struct health_server *s = &h->servers[i];
 		/* One that is still loading its data has no term, and no links yet. */
-		if (s->id == id && s->term > 0)
-			ret->mntr = &h->mntr[i];
-		four_field(&h->mntr[i], key, state, sizeof state);
-		runs |= strcmp(state, "synced") == 0 || (s->serves && s->leader == id && id > 0);
+		if (h->servers[i].id == id && h->servers[i].term > 0) {
+			*ret = (struct end){ id, &h->mntr[i] };
+			return true;
+		}
 	}
-	return runs || ret->mntr != NULL;
+	return false;
 }
 
 static int loss_percent(const struct end *from, const struct end *to)
@@ -38,12 +32,20 @@ static int loss_percent(const struct end *from, const struct end *to)
 	return lost < LOST_PACKETS_MIN ? 0 : lost >= sent ? 100 : (int)(100 * lost / sent);
 }
 
+/* An older member never says that it is connecting, and any may have connected since the other end was asked. */
+static bool has_just_started(const struct end *end)
+{
+	double uptime_ms = four_number(end->mntr, "zk_uptime");
+	return uptime_ms > 0 && uptime_ms < CONNECT_MS;
+}
+
 static void add_if_faulty(struct faulty_links *links, const struct end *a, const struct end *b)
 {
 	int64_t at_a = four_link(a->mntr, b->id, "state"),
 		at_b = four_link(b->mntr, a->id, "state");
 	/* The other end still remembers the time for which a restarted member was away. */
-	if (at_a == LINK_CONNECTING || at_b == LINK_CONNECTING)
+	if (at_a == LINK_CONNECTING || at_b == LINK_CONNECTING || has_just_started(a) ||
+		has_just_started(b))
 		return;
 	int there = loss_percent(a, b), back = loss_percent(b, a);
 	struct faulty_link link = { a->id, b->id, at_a == LINK_DOWN || at_b == LINK_DOWN,
