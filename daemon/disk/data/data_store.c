@@ -179,33 +179,12 @@ static void shrink_wal(struct store_worker *t)
 		checkpoint(t, true);
 }
 
-/* The log has all that a stop does not flush. Staged rows are merged while a release that cannot open them might
- * follow. */
-static bool abandons_flush(struct store_worker *t)
-{
-	struct data *r = t->data;
-	if (!atomic_load(&r->gauges.stopping) || t->is_abandoned)
-		return t->is_abandoned;
-	t->stop_began_ms = t->stop_began_ms != 0 ? t->stop_began_ms : run_now_ms();
-	struct store_db_status st;
-	store_db_status(r->db, &st);
-	if ((store_db_is_staged(r->db) && st.level < DISK_STAGED_LEVEL) ||
-		!pace_stop_is_overdue(run_now_ms() - t->stop_began_ms, st.file_bytes))
-		return false;
-	say(RUN_CONF_INFO,
-		"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, since the next "
-		"start reads the rest from the log",
-		(unsigned long long)st.written_index);
-	t->behind = t->is_abandoned = true;
-	return true;
-}
-
 /* Merges some staged rows. False if there are none, or it cannot be done now. */
 static bool merge_step(struct store_worker *t)
 {
 	struct data *r = t->data;
 	struct rt_err err;
-	if (t->failure.code != 0 || !store_db_is_staged(r->db) || abandons_flush(t) ||
+	if (t->failure.code != 0 || !store_db_is_staged(r->db) ||
 		try_again(t, store_db_merge(r->db, space_step_bytes(r), &err),
 			"cannot write the state file", &err))
 		return false;
@@ -233,8 +212,6 @@ static bool flush(struct store_worker *t, const struct store_write *w)
 	uint64_t due = rows_merged(r) + 2 * store_cut_rows(w->cut);
 	while (!atomic_load(&r->gauges.disk_full) && rows_merged(r) < due && merge_step(t))
 		continue;
-	if (t->is_abandoned)
-		return false;
 	if (store_db_is_staged(r->db) && t->failure.code == 0)
 		rc = store_db_write_staged(r->db, w->cut, space_restage_bytes(r), &err);
 	if (rc == PANDO_ENOSPC) {
@@ -380,6 +357,25 @@ static void rest_with_readers(struct store_worker *t, int64_t rest_us, int64_t w
 	r->store_rested_us = run_now_us();
 }
 
+/* The log has all that a stop does not flush. Staged rows are always merged, since older releases cannot open them,
+ * and a backup would have to wait for them. */
+static bool abandons_flush(struct store_worker *t, const struct store_db_status *st)
+{
+	struct data *r = t->data;
+	if (!atomic_load(&r->gauges.stopping) || t->is_abandoned)
+		return t->is_abandoned;
+	t->stop_began_ms = t->stop_began_ms != 0 ? t->stop_began_ms : run_now_ms();
+	if (store_db_is_staged(r->db) ||
+		!pace_stop_is_overdue(run_now_ms() - t->stop_began_ms, st->file_bytes))
+		return false;
+	say(RUN_CONF_INFO,
+		"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, since the next "
+		"start reads the rest from the log",
+		(unsigned long long)st->written_index);
+	t->behind = t->is_abandoned = true;
+	return true;
+}
+
 /* Whoever waits for the next transaction needs it only in the WAL, which takes no seeks. One checkpoint then covers
  * both. */
 static bool postpones_checkpoint(struct store_worker *t, const struct store_db_status *st)
@@ -428,7 +424,7 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 	if (t != NULL) {
 		struct store_db_status st;
 		store_db_status(r->db, &st);
-		if (abandons_flush(t) || (!is_awaited && postpones_checkpoint(t, &st)))
+		if (abandons_flush(t, &st) || (!is_awaited && postpones_checkpoint(t, &st)))
 			return 0;
 		slice.seeks = st.file_seeks - t->file_seeks;
 		t->file_seeks = st.file_seeks;

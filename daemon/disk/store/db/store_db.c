@@ -308,7 +308,6 @@ void store_db_status(const struct store_db *db, struct store_db_status *ret)
 {
 	*ret = db->status;
 	ret->written_index = db->found ? db->meta.applied_index : 0;
-	ret->level = db->meta.level;
 	ret->wal_written_bytes = db->vfs->wal_written_bytes;
 	ret->file_written_bytes = db->vfs->file_written_bytes;
 	ret->file_seeks = db->vfs->file_seeks;

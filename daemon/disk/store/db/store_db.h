@@ -171,7 +171,6 @@ void store_db_continue_wal(struct store_db *db);
 
 struct store_db_status {
 	uint64_t written_index; /* of the meta row, as committed; 0: no file yet */
-	uint32_t level;         /* likewise */
 	/* Of the file proper, synced: the log may forget up to this; 0: not known yet. */
 	uint64_t checkpointed_index;
 	uint64_t file_bytes;        /* of state.db, what waits in the WAL included */
