@@ -476,7 +476,9 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 		pool_level(pool) < POOL_FULL)
 		return;
 	branch->measured_ms = now_ms;
-	uint64_t margin = max_u64(MARGIN_BYTES, LOAD(pool->surge_bytes));
+	/* A surge is rare, and its size a worst case. More room for it would cost healthy clients every day. */
+	uint64_t surge = min_u64(LOAD(pool->surge_bytes), pool->process.limit_bytes / 4);
+	uint64_t margin = max_u64(MARGIN_BYTES, surge);
 	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, margin);
 	uint64_t excess = less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
 	uint64_t kept = less(branch->bytes[POOL_HELD], excess / 2);

@@ -210,9 +210,10 @@ static uint64_t measure_process(void) { return 100 * MIB; }
 
 TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 {
+	const uint64_t limit_mib[] = { 1024, 256, 320 };
 	begin();
-	pool_protect(&pool, (struct pool_process){ (_i == 1 ? 256 : 1024) * MIB, measure_process });
-	pool_expect_surge(&pool, _i == 2 ? 730 * MIB : 0);
+	pool_protect(&pool, (struct pool_process){ limit_mib[_i] * MIB, measure_process });
+	pool_expect_surge(&pool, _i == 1 ? 0 : 730 * MIB);
 	const uint64_t mib[] = { [A] = 60, [B] = 90, [C] = 0, [D] = 1 };
 	for (int who = A; who <= D; who++)
 		pool_set(&claims[who], &(struct pool_usage){ .bytes[POOL_HELD] = mib[who] * MIB,
