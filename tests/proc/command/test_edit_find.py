@@ -6,7 +6,6 @@ import os
 import pathlib
 import re
 import shlex
-import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -14,7 +13,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 
 import pandotest  # noqa: E402
-from command import TOOL, Tool, environment  # noqa: E402
+from command import TOOL, Tool  # noqa: E402
 
 PANDO = shlex.quote(TOOL)
 
@@ -116,19 +115,6 @@ def du_lists_the_largest_first(t, tool, client):
     tool.fails(2, "-d x", "du", "-d", "x")
 
 
-def du_holds_no_whole_listing(t, tool, client):
-    paths = ["/wide", *(f"/wide/{i:02000}" for i in range(20000)), "/wide/z", *(f"/wide/z/{i}" for i in range(257))]
-    paths += [path + "/child" for path in paths[1:600]]
-    for first in range(0, len(paths), 100):
-        requests = [client.encode("create", path) for path in paths[first:first + 100]]
-        client.send_bytes(b"".join(requests))
-        assert not any(client.recv().err for _ in requests)
-    limit = [] if pandotest.sanitized(TOOL) else ["prlimit", "--data=30000000"]  # the names take 40 MB
-    found = json.loads(subprocess.check_output([*limit, TOOL, "-o", "json", "du", "/wide", "-d0"],
-                                               env=environment(tool.server)))
-    t.eq((found["nodes"], found["bytes"]), (len(paths), len("".join(paths))), "each node counts once")
-
-
 def help_leads_to_every_command(t, tool, _):
     overview = tool.must("--help")
     t.ok(len(overview.splitlines()) < 24 and max(map(len, overview.splitlines())) <= 80, "one screen:\n" + overview)
@@ -149,7 +135,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
         for test in (edit_saves_the_text, edit_loses_nobodys_text, find_applies_every_test,
-                     du_lists_the_largest_first, du_holds_no_whole_listing, help_leads_to_every_command):
+                     du_lists_the_largest_first, help_leads_to_every_command):
             runner.run(test.__name__, test, Tool(runner, server), client)
     runner.finish()
 

@@ -6,9 +6,6 @@
  * with such entries, by the path of their next one. So the answers that are missing come first, and what arrives
  * early is bounded by HELD_BYTES: beyond it nothing is asked for while anything is on the way.
  *
- * With WALK_PAGED a dir is one page. Unless that is the last, its final entry is a bookmark, which stands for no node
- * and has the next page for its children.
- *
  * What a request costs a ZooKeeper is the request, not what it asks for, and it takes them one by one from each
  * connection. So a walk that turns out to be long goes on over several (app_lane), and reads the data of BATCH
  * nodes with one request. Those before 3.6 do not know that, and close the connection: the first one goes alone. */
@@ -30,9 +27,6 @@ enum {
 	GOT_OVERHEAD = 300     /* what a small answer takes beside its data */
 };
 
-/* pandod needs no index for a node whose children fit into this. */
-enum { FIRST_PAGE_NAMES = 256, FIRST_PAGE_BYTES = 32 << 10 };
-
 struct entry {
 	const char *name;
 	struct got *got;
@@ -46,7 +40,6 @@ struct dir {
 	size_t asked;   /* entries below this have been asked for, */
 	size_t given;   /* and these were given out by walk_next */
 	unsigned depth; /* of its entries */
-	bool has_bookmark;
 	char *names;
 	struct entry entries[];
 };
@@ -88,7 +81,6 @@ struct walk {
 	struct dir **heap;
 	size_t heap_n, heap_cap;
 	size_t on_way;
-	bool awaits_page; /* of a bookmark; whatever else could be asked for may be millions of nodes away */
 	size_t held;
 	size_t asked;                                                        /* nodes, so far */
 	enum { BATCH_NEW, BATCH_TRIED, BATCH_KNOWN, BATCH_UNKNOWN } batches; /* to this server */
@@ -379,58 +371,6 @@ static void on_children(struct pando *c, const struct pando_reply *r, void *arg)
 		ask_more(w);
 }
 
-static bool is_bookmark(const struct got *g)
-{
-	return g->dir->has_bookmark && g->at == g->dir->count - 1;
-}
-
-static void keep_page(struct got *g, const struct pando_reply *r)
-{
-	size_t count = r->names_count + (r->path != NULL);
-	if (count == 0)
-		return;
-	const char **names = rt_alloc(count * sizeof *names);
-	for (size_t i = 0; i < count; i++)
-		names[i] = i < r->names_count ? r->names[i] : r->path;
-	if (is_bookmark(g)) {
-		g->kids = dir_new(rt_strdup(g->dir->path), g->dir->depth, names, count);
-		heap_add(g->walk, g->kids);
-	} else {
-		set_children(g, names, count);
-	}
-	g->kids->has_bookmark = r->path != NULL;
-	rt_free(names);
-}
-
-static void on_single_page(struct pando *c, const struct pando_reply *r, void *arg)
-{
-	struct got *g = arg;
-	struct walk *w = g->walk;
-	bool freed = w->freed;
-	if (is_bookmark(g))
-		w->awaits_page = false;
-	else
-		ask_stat_of_hidden(c, r, g);
-	if (take(g, r)) {
-		g->stat = *r->stat;
-		keep_page(g, r);
-	}
-	if (!freed)
-		ask_more(w);
-}
-
-static void ask_single_page(struct pando *c, struct got *g)
-{
-	struct pando_page page = { .limit = FIRST_PAGE_NAMES, .max_bytes = FIRST_PAGE_BYTES };
-	const char *path = path_of(g);
-	if (is_bookmark(g)) {
-		page = (struct pando_page){ .after = g->dir->entries[g->at].name };
-		path = g->dir->path_len > 0 ? g->dir->path : "/";
-		g->walk->awaits_page = true;
-	}
-	count_request(g, pando_children_page_async(c, path, &page, NULL, 0, on_single_page, g));
-}
-
 static void on_acl(struct pando *c, const struct pando_reply *r, void *arg)
 {
 	struct got *g = arg;
@@ -551,9 +491,6 @@ static void ask_for(struct got *g, struct pando *c, struct batch *b)
 		b->got[b->count++] = g;
 	else if (w->what & WALK_DATA)
 		ask_data(c, g);
-	else if (is_bookmark(g) || (w->what == WALK_PAGED && g->dir->depth < w->deepest &&
-					   pando_features(c) & PANDO_PAGES))
-		ask_single_page(c, g);
 	else if (g->dir->depth < w->deepest)
 		count_request(g, pando_children_async(c, path, NULL, 0, on_children, g));
 	else
@@ -581,7 +518,7 @@ static void ask_next(struct walk *w, struct pando *c, struct batch *b)
 static bool may_ask(const struct walk *w, size_t answers)
 {
 	return w->heap_n > 0 && w->on_way + answers <= WINDOW && w->error == PANDO_OK &&
-	       !w->awaits_page && (w->held < HELD_BYTES || w->on_way == 0);
+	       (w->held < HELD_BYTES || w->on_way == 0);
 }
 
 static void ask_more(struct walk *w)
@@ -655,10 +592,7 @@ static void step(struct walk *w)
 	if (last != NULL) {
 		w->held -= GOT_OVERHEAD + last->data_len;
 		if (last->kids != NULL) {
-			bool turns_page = is_bookmark(last);
-			last->kids->up = turns_page ? w->at->up : w->at;
-			if (turns_page)
-				dir_free(w->at);
+			last->kids->up = w->at;
 			w->at = last->kids;
 		}
 		got_free(last);
@@ -709,11 +643,6 @@ int walk_next(struct walk *w, const struct walk_node **ret)
 		fill_node(w, e);
 		e->got = NULL;
 		int result = w->node.result;
-		if (is_bookmark(w->last)) {
-			if (result == PANDO_OK || result == PANDO_NO_NODE)
-				continue;
-			return app_refused_listing(w->app, result, w->at->path_len > 0 ? w->at->path : "/");
-		}
 		if (result == PANDO_OK || (result == PANDO_NO_AUTH && w->node.depth > 0)) {
 			*ret = &w->node;
 			return OK;

@@ -16,9 +16,6 @@
 #include "tools/pando/cli/app.h"
 
 enum { WALK_DATA = 1, WALK_ACL = 2, WALK_FLAGS = 4, WALK_WHOLE = 7 };
-/* In place of those: hold only a page of each listing, if the server has pages. `last` is then unreliable, and the
- * server indexes the nodes that have many children. */
-enum { WALK_PAGED = 8 };
 #define WALK_ALL_DEPTHS UINT32_MAX
 
 struct walk_node {
