@@ -338,7 +338,7 @@ void sessions_tick(struct node *n)
 	struct clock_session *s;
 	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL) {
 		/* Also while the client is here: a former server that fails later then costs no wait. */
-		uint64_t open = s->shard == FEED_NO_SHARD || is_located(n, s) ? open_questions(n, s) : 0;
+		uint64_t open = open_questions(n, s);
 		if (open != 0)
 			ask_members(n, &q, s, open);
 		int64_t left_ms = answers_until_ms(n->left_ms, s->timeout_ms) + s->timeout_ms;
@@ -471,8 +471,8 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 		struct clock_session *s = clock_find(&n->clock, t.session_id);
 		if (s == NULL || s->generation != t.generation)
 			continue;
-		/* one whose end is proposed, or whose shard is being asked, is not queued, and has to stay so */
-		if (s->due.at == 0)
+		/* one whose end is proposed is not queued, and has to stay so; one whose shard is being asked need not */
+		if (s->due.at == 0 && s->shard == FEED_NO_SHARD)
 			continue;
 		if (t.ago_ms >= 0)
 			clock_heard(&n->clock, s, n->now_ms - t.ago_ms, n->now_ms);

@@ -93,7 +93,7 @@ static void move_to(uint32_t member)
 			.passwd = { passwd, sizeof passwd },
 			.timeout_ms = TIMEOUT,
 			.server_id = member });
-	propose_bytes(FEED_NO_SHARD);
+	propose_bytes(member == 2 ? 0 : FEED_NO_SHARD);
 	commit_all();
 }
 
@@ -197,6 +197,18 @@ TEST(test_the_promise_of_a_members_predecessor_is_kept, .to = 3)
 	MAKE(&bytes, peer_touched_more, { admitted_ago_ms[_i] });
 	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
 	ck_assert_int_eq(time_until_expiry(), wait_ms[_i] + 1);
+}
+
+TEST(test_a_former_member_may_answer_before_the_leaders_own_shard)
+{
+	open_at(3);
+	move_to(2);
+	ck_assert_int_eq(time_until_question(3), TIMEOUT + 1);
+	say_touch(3, (struct peer_touch){ .generation = 2, .ago_ms = 100 });
+	third_answers = false;
+	const struct node_touch gone = { .session_id = session_id, .generation = 2 };
+	sessions_touched(n, &gone, 1);
+	ck_assert_int_eq(time_until_expiry(), TIMEOUT - 100 + 1);
 }
 
 /* An index of 0 stands for release 0.9.0, which reports none. */
