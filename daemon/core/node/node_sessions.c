@@ -471,7 +471,7 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 		struct clock_session *s = clock_find(&n->clock, t.session_id);
 		if (s == NULL || s->generation != t.generation)
 			continue;
-		/* one whose end is proposed is not queued, and has to stay so; one whose shard is being asked need not */
+		/* one whose end is proposed has to stay out of the queue, unlike one whose shard is being asked */
 		if (s->due.at == 0 && s->shard == FEED_NO_SHARD)
 			continue;
 		if (t.ago_ms >= 0)

@@ -216,6 +216,9 @@ struct state_counts {
 };
 void state_counts(const struct state *s, struct state_counts *ret);
 
+/* The most keys that one entry deletes. */
+uint64_t state_deleted_keys_max(void);
+
 /* Whether there is such a session, with this password, and the super user has not terminated it. */
 bool state_has_session(const struct state *s, int64_t id, struct rt_slice passwd);
 
