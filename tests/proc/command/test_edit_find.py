@@ -6,14 +6,16 @@ import os
 import pathlib
 import re
 import shlex
+import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 
+import bulk  # noqa: E402
 import pandotest  # noqa: E402
-from command import TOOL, Tool  # noqa: E402
+from command import TOOL, Tool, environment  # noqa: E402
 
 PANDO = shlex.quote(TOOL)
 
@@ -115,6 +117,22 @@ def du_lists_the_largest_first(t, tool, client):
     tool.fails(2, "-d x", "du", "-d", "x")
 
 
+def du_holds_few_listings(t, directories):
+    """The names take 40 MB. In one directory, they are more than the server sends at once."""
+    parents = [f"/wide/{n}" for n in range(directories)]
+    names = [f"{parent}/{n:0200}" for parent in parents for n in range(200000 // directories)]
+    paths = ["/wide", *parents, *names, *(name + "/child" for name in names[::50])]
+    with t.server({"maxReplyBytes": "8M", "maxSessionTimeout": 600000}) as server:
+        with server.client(timeout=600000) as client:
+            for batch in bulk.batches(paths, 300):
+                bulk.write(client, "create", batch, b"")
+        limit = [] if pandotest.sanitized(TOOL) else ["prlimit", "--data=30000000"]
+        found = json.loads(subprocess.check_output([*limit, TOOL, "-o", "json", "du", "/wide", "-d0"],
+                                                   env=environment(server)))
+        t.eq((found["nodes"], found["bytes"]), (len(paths), len("".join(paths))), "each node counts once")
+        t.eq(pandotest.metric(server, "zk_pando_child_index_bytes") > 0, directories == 1, "pages are a last resort")
+
+
 def help_leads_to_every_command(t, tool, _):
     overview = tool.must("--help")
     t.ok(len(overview.splitlines()) < 24 and max(map(len, overview.splitlines())) <= 80, "one screen:\n" + overview)
@@ -137,6 +155,8 @@ def main():
         for test in (edit_saves_the_text, edit_loses_nobodys_text, find_applies_every_test,
                      du_lists_the_largest_first, help_leads_to_every_command):
             runner.run(test.__name__, test, Tool(runner, server), client)
+    for directories in 1, 200:
+        runner.run(f"du_holds_few_listings of {directories}", du_holds_few_listings, directories)
     runner.finish()
 
 

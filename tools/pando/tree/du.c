@@ -96,7 +96,7 @@ static void add_node(struct app *a, struct usage *u, const struct walk_node *n)
 static int measure(struct app *a, const char *path, struct usage *u)
 {
 	struct progress progress;
-	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
+	struct walk *w = walk_new(a, &a->main, path, WALK_BOUNDED, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r;
 	progress_begin(&progress, a, "measured", 0);

@@ -6,6 +6,10 @@
  * with such entries, by the path of their next one. So the answers that are missing come first, and what arrives
  * early is bounded by HELD_BYTES: beyond it nothing is asked for while anything is on the way.
  *
+ * Each of those answers could be a long listing. So WALK_BOUNDED asks for a node's Stat first. If it has children, its
+ * entry becomes a stub, which is not given out and leads to a dir with the same node again. That entry is listed in its
+ * turn, and its names count against the window. A page that is not the last ends in a stub too, for the next page.
+ *
  * What a request costs a ZooKeeper is the request, not what it asks for, and it takes them one by one from each
  * connection. So a walk that turns out to be long goes on over several (app_lane), and reads the data of BATCH
  * nodes with one request. Those before 3.6 do not know that, and close the connection: the first one goes alone. */
@@ -27,6 +31,10 @@ enum {
 	GOT_OVERHEAD = 300     /* what a small answer takes beside its data */
 };
 
+enum { NAMES_PER_ANSWER = 32 };
+/* Pages leave an index in the server, which counts against a tree that may be nearly full. */
+enum { UNPAGED_CHILDREN_MAX = 1000000 };
+
 struct entry {
 	const char *name;
 	struct got *got;
@@ -40,6 +48,8 @@ struct dir {
 	size_t asked;   /* entries below this have been asked for, */
 	size_t given;   /* and these were given out by walk_next */
 	unsigned depth; /* of its entries */
+	size_t width;   /* the children that its only entry is known to have, or 0 */
+	bool has_cursor; /* in its last entry */
 	char *names;
 	struct entry entries[];
 };
@@ -50,6 +60,8 @@ struct got {
 	size_t at;        /* its entry */
 	unsigned missing; /* answers still to come */
 	bool again;       /* the session expired: to be asked once more */
+	bool is_stub;
+	size_t weight;    /* of its listing in on_way, beyond one answer */
 	int result;
 	struct pando_stat stat;
 	uint8_t *data;
@@ -245,12 +257,20 @@ static struct pando_acl *copy_acl(const struct pando_reply *r)
 static void ask_more(struct walk *w);
 static void walk_end(struct walk *w);
 
+static void uncount(struct got *g)
+{
+	g->walk->on_way--;
+	if (--g->missing > 0)
+		return;
+	g->walk->on_way -= g->weight;
+	g->weight = 0;
+}
+
 /* Counts an answer; whether there is something in it to take. */
 static bool take(struct got *g, const struct pando_reply *r)
 {
 	struct walk *w = g->walk;
-	g->missing--;
-	w->on_way--;
+	uncount(g);
 	if (w->freed) {
 		if (w->on_way == 0)
 			walk_end(w);
@@ -275,10 +295,38 @@ static void count_request(struct got *g, int accepted)
 	g->walk->on_way++;
 }
 
+static const char *path_of_dir(const struct dir *d) { return d->path_len > 0 ? d->path : "/"; }
+
 static const char *path_of(struct got *g)
 {
 	join(&g->walk->ask_path, &g->walk->ask_cap, g->dir, g->dir->entries[g->at].name);
 	return g->walk->ask_path;
+}
+
+static bool is_cursor(const struct got *g)
+{
+	return g->dir->has_cursor && g->at == g->dir->count - 1;
+}
+
+/* Makes g a stub for these entries of its own dir's node. */
+static void set_siblings(struct got *g, const char *const *names, size_t count)
+{
+	g->is_stub = true;
+	if (count == 0)
+		return;
+	g->kids = dir_new(rt_strdup(g->dir->path), g->dir->depth, names, count);
+	heap_add(g->walk, g->kids);
+}
+
+static void keep_stat(struct got *g, const struct pando_stat *stat)
+{
+	const struct dir *d = g->dir;
+	g->stat = *stat;
+	if (g->walk->what != WALK_BOUNDED || d->width > 0 || stat->num_children <= 0 ||
+		d->depth >= g->walk->deepest)
+		return;
+	set_siblings(g, &d->entries[g->at].name, 1);
+	g->kids->width = (size_t)stat->num_children;
 }
 
 static pando_done_fn on_acl;
@@ -292,7 +340,7 @@ static void on_stat(struct pando *c, const struct pando_reply *r, void *arg)
 	if (!freed && r->result == PANDO_NO_AUTH && !(w->what & WALK_ACL))
 		count_request(g, pando_get_acl_async(c, path_of(g), 0, on_acl, g));
 	if (take(g, r))
-		g->stat = *r->stat;
+		keep_stat(g, r->stat);
 	if (!freed)
 		ask_more(w);
 }
@@ -322,7 +370,22 @@ static pando_done_fn on_page;
 static void ask_page(struct pando *c, struct got *g, const char *after)
 {
 	struct pando_page page = { .after = after };
-	count_request(g, pando_children_page_async(c, path_of(g), &page, NULL, 0, on_page, g));
+	const char *path = is_cursor(g) ? path_of_dir(g->dir) : path_of(g);
+	count_request(g, pando_children_page_async(c, path, &page, NULL, 0, on_page, g));
+}
+
+/* The names so far become a dir. A cursor is not before any name of its page, so it stays the last entry. */
+static void end_pages(struct got *g, const char *cursor)
+{
+	if (cursor != NULL)
+		g->paged[g->paged_count++] = rt_strdup(cursor);
+	if (is_cursor(g))
+		set_siblings(g, (const char *const *)g->paged, g->paged_count);
+	else
+		set_children(g, (const char *const *)g->paged, g->paged_count);
+	if (cursor != NULL)
+		g->kids->has_cursor = true;
+	forget_pages(g);
 }
 
 static void on_page(struct pando *c, const struct pando_reply *r, void *arg)
@@ -330,8 +393,11 @@ static void on_page(struct pando *c, const struct pando_reply *r, void *arg)
 	struct got *g = arg;
 	struct walk *w = g->walk;
 	bool freed = w->freed;
-	if (!freed && r->result == PANDO_OK && r->path != NULL)
+	bool goes_on = r->result == PANDO_OK && r->path != NULL && w->what != WALK_BOUNDED;
+	if (!freed && goes_on)
 		ask_page(c, g, r->path);
+	if (!is_cursor(g))
+		ask_stat_of_hidden(c, r, g);
 	if (take(g, r)) {
 		g->stat = *r->stat;
 		g->paged =
@@ -339,10 +405,8 @@ static void on_page(struct pando *c, const struct pando_reply *r, void *arg)
 		for (size_t i = 0; i < r->names_count; i++)
 			g->paged[g->paged_count++] =
 				strcpy(rt_alloc(strlen(r->names[i]) + 1), r->names[i]);
-		if (r->path == NULL) {
-			set_children(g, (const char *const *)g->paged, g->paged_count);
-			forget_pages(g);
-		}
+		if (!goes_on)
+			end_pages(g, r->path);
 	}
 	if (!freed)
 		ask_more(w);
@@ -358,8 +422,7 @@ static void on_children(struct pando *c, const struct pando_reply *r, void *arg)
 		pando_features(c) & PANDO_PAGES) {
 		forget_pages(g);
 		ask_page(c, g, NULL);
-		g->missing--;
-		w->on_way--;
+		uncount(g);
 		return;
 	}
 	ask_stat_of_hidden(c, r, g);
@@ -454,8 +517,7 @@ static void on_batch(struct pando *c, const struct pando_reply *r, void *arg)
 		struct got *g = b->got[i];
 		if (alone) {
 			ask_data(c, g);
-			g->missing--;
-			w->on_way--;
+			uncount(g);
 		} else {
 			data_seen(c, whole ? &r->parts[i] : r, g);
 		}
@@ -481,6 +543,24 @@ static void send_batch(struct walk *w, struct pando *c, struct batch *b)
 		rt_free(b);
 }
 
+static void ask_bounded(struct pando *c, struct got *g)
+{
+	size_t width = g->dir->width;
+	if (is_cursor(g))
+		ask_page(c, g, g->dir->entries[g->at].name);
+	else if (width == 0)
+		count_request(g, pando_exists_async(c, path_of(g), NULL, 0, on_stat, g));
+	else if (width > UNPAGED_CHILDREN_MAX && pando_features(c) & PANDO_PAGES)
+		ask_page(c, g, NULL);
+	else
+		count_request(g, pando_children_async(c, path_of(g), NULL, 0, on_children, g));
+	if (g->missing == 0)
+		return; /* it was not accepted */
+	/* Whatever could be asked for beside the next page may be millions of nodes away. */
+	g->weight = is_cursor(g) ? WINDOW : width / NAMES_PER_ANSWER;
+	g->walk->on_way += g->weight;
+}
+
 /* All that is to be known of a node; its data are left to the batch, if there is one. */
 static void ask_for(struct got *g, struct pando *c, struct batch *b)
 {
@@ -491,6 +571,8 @@ static void ask_for(struct got *g, struct pando *c, struct batch *b)
 		b->got[b->count++] = g;
 	else if (w->what & WALK_DATA)
 		ask_data(c, g);
+	else if (w->what == WALK_BOUNDED)
+		ask_bounded(c, g);
 	else if (g->dir->depth < w->deepest)
 		count_request(g, pando_children_async(c, path, NULL, 0, on_children, g));
 	else
@@ -592,7 +674,10 @@ static void step(struct walk *w)
 	if (last != NULL) {
 		w->held -= GOT_OVERHEAD + last->data_len;
 		if (last->kids != NULL) {
-			last->kids->up = w->at;
+			bool turns_page = is_cursor(last);
+			last->kids->up = turns_page ? w->at->up : w->at;
+			if (turns_page)
+				dir_free(w->at);
 			w->at = last->kids;
 		}
 		got_free(last);
@@ -643,6 +728,10 @@ int walk_next(struct walk *w, const struct walk_node **ret)
 		fill_node(w, e);
 		e->got = NULL;
 		int result = w->node.result;
+		if (w->last->is_stub)
+			continue;
+		if (is_cursor(w->last) && result != PANDO_NO_NODE)
+			return app_refused_listing(w->app, result, path_of_dir(w->at));
 		if (result == PANDO_OK || (result == PANDO_NO_AUTH && w->node.depth > 0)) {
 			*ret = &w->node;
 			return OK;

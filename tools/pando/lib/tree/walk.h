@@ -16,6 +16,8 @@
 #include "tools/pando/cli/app.h"
 
 enum { WALK_DATA = 1, WALK_ACL = 2, WALK_FLAGS = 4, WALK_WHOLE = 7 };
+/* In place of those: hold few listings, for a second request on each node with children. `last` is then unreliable. */
+enum { WALK_BOUNDED = 8 };
 #define WALK_ALL_DEPTHS UINT32_MAX
 
 struct walk_node {
