@@ -197,12 +197,12 @@ void backups_request(struct data_backups *b, struct backup_message *m)
 
 bool backups_are_wanted(const struct data_backups *b) { return !rt_list_empty(&b->transfers); }
 
-bool backups_are_reading(const struct data_backups *b)
+uint32_t backups_reading(const struct data_backups *b)
 {
+	uint32_t count = 0;
 	rt_list_each (&b->transfers, link, next)
-		if (transfer_of(link)->copy != NULL)
-			return true;
-	return false;
+		count += transfer_of(link)->copy != NULL;
+	return count;
 }
 
 void backups_release_disk(struct data_backups *b)
@@ -238,15 +238,9 @@ static void serve(struct data *r, struct transfer *t)
 		fail(r, t, ZK_SYSTEM_ERROR, err.text);
 }
 
-/* At the next checkpoint each copy saves the pages that the WAL overwrites. */
-bool backups_have_room(struct data *r, uint64_t wal_bytes)
-{
-	return store_has_room(r, (BACKUP_CLIENTS_MAX + 1) * wal_bytes);
-}
-
 static bool can_begin_in_flush(struct data *r, const struct transfer *t)
 {
-	return !awaits_flush(r, t) && store_copy_is_instant(r->db) && backups_have_room(r, 0);
+	return !awaits_flush(r, t) && store_copy_is_instant(r->db) && store_has_room(r, 0);
 }
 
 bool backups_continue(struct data_backups *b)
@@ -267,7 +261,8 @@ int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_e
 	struct data *r = b->data;
 	if (rt_list_empty(&b->transfers))
 		return 0;
-	if (!backups_have_room(r, atomic_load(&r->gauges.wal_pending)))
+	/* At the next checkpoint each copy saves the pages that the WAL overwrites. */
+	if (!store_has_room(r, backups_reading(b) * atomic_load(&r->gauges.wal_pending)))
 		backups_release_disk(b);
 	rt_list_each (&b->transfers, link, next) {
 		struct transfer *t = transfer_of(link);

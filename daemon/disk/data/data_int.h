@@ -90,11 +90,9 @@ int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_e
 bool backups_continue(struct data_backups *b);
 /* Whether any has been asked for, and is not over. */
 bool backups_are_wanted(const struct data_backups *b);
-/* Whether they can go on while so much of the WAL is not checkpointed. */
-bool backups_have_room(struct data *r, uint64_t wal_bytes);
 int64_t backups_wake_at_ms(const struct data_backups *b);
-/* Whether any is reading the state file. */
-bool backups_are_reading(const struct data_backups *b);
+/* How many are reading the state file. */
+uint32_t backups_reading(const struct data_backups *b);
 /* Fails all that take disk space, or are about to. */
 void backups_release_disk(struct data_backups *b);
 

@@ -226,11 +226,17 @@ static bool flush(struct store_worker *t, const struct store_write *w)
 	return !try_again(t, rc, "cannot write the state file", &err);
 }
 
-/* Whether another transaction may come before the checkpoint. A backup must still have room once the reserve has grown
- * by that WAL. */
-static bool wal_may_grow(struct data *r, const struct store_db_status *st)
+/* Whether there is room for a second transaction of that size before the checkpoint. It takes its bytes once in the WAL
+ * and once in the reserve, and each running backup saves the pages of both. */
+static bool has_room_to_double(struct data *r, uint64_t wal_bytes, uint32_t backups)
 {
-	return st->wal_pending_bytes < 2 * st->file_bytes && backups_have_room(r, 2 * st->wal_pending_bytes);
+	return store_has_room(r, 2 * wal_bytes * (1 + backups));
+}
+
+static bool wal_may_grow(const struct store_worker *t, const struct store_db_status *st)
+{
+	return st->wal_pending_bytes < 2 * st->file_bytes &&
+	       has_room_to_double(t->data, st->wal_pending_bytes, backups_reading(t->backups));
 }
 
 /* False: not now. */
@@ -242,7 +248,7 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	if (st.wal_pending_bytes == 0 || st.file_bytes > t->checkpointed_bytes)
 		t->checkpointed_bytes = st.file_bytes;
 	/* A backup could not wait for the checkpoint that a stop has abandoned. */
-	if (st.transactions == 0 && wal_may_grow(r, &st))
+	if (st.transactions == 0 && wal_may_grow(t, &st))
 		store_db_continue_wal(r->db);
 	/* of before another server's state took the place of this one's */
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
@@ -382,7 +388,7 @@ static bool postpones_checkpoint(struct store_worker *t, const struct store_db_s
 {
 	struct data *r = t->data;
 	return t->may_postpone && t->pacer.speed != 0 && st->written_index < atomic_load(&r->gauges.awaited_index) &&
-	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) && wal_may_grow(r, st);
+	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) && wal_may_grow(t, st);
 }
 
 static bool shares_volume(struct store_worker *t, const struct store_db_status *st)
@@ -392,7 +398,7 @@ static bool shares_volume(struct store_worker *t, const struct store_db_status *
 	t->backlog.file_bytes = st->file_bytes;
 	return pace_shares_volume(&t->pacer, &t->backlog) && !atomic_load(&r->gauges.flush_is_urgent) &&
 	       st->written_index >= atomic_load(&r->gauges.awaited_index) && !data_space_shares(r).is_low &&
-	       backups_have_room(r, 2 * t->backlog.wal_bytes);
+	       has_room_to_double(r, t->backlog.wal_bytes, BACKUP_CLIENTS_MAX);
 }
 
 /* Including those who ask for their first part. */
@@ -527,7 +533,7 @@ static void compact(struct store_worker *t)
 {
 	struct rt_err err;
 	/* Not for a snapshot that is being sent: its receiver may have space only for the smaller file. */
-	bool paused = copy_is_receiving(t->copy) || backups_are_reading(t->backups);
+	bool paused = copy_is_receiving(t->copy) || backups_reading(t->backups) > 0;
 	if (t->failure.code == 0 && !t->is_abandoned)
 		(void)try_again(t, compactor_turn(t->compactor, paused, &err),
 			"cannot write the state file", &err);

@@ -28,10 +28,11 @@ def write(client, op, numbers, value):
 
 
 @contextlib.contextmanager
-def in_long_checkpoint(t):
+def in_long_checkpoint(t, folder=None):
     """Even in a hurry it takes half a minute, and one more write waits behind it."""
-    settings = {"backupFromLoopback": "true", "stateIntervalMs": "1h", "maxSessionTimeout": 600000}
-    with t.server(settings, start=False) as server:
+    settings = {"backupFromLoopback": "true", "stateIntervalMs": "1h", "maxSessionTimeout": 600000,
+                "diskReserveBytes": "32M", "logSegmentBytes": "8M"}
+    with t.server(settings, folder=folder, start=False) as server:
         faults, command = disks.Faults(t, server.folder), server.command
         server.command = lambda: faults.prefix() + command()
         with server.start().client(timeout=600000) as client:
@@ -63,10 +64,12 @@ def check_tree(t, server):
         t.eq(client.err("exists", "/last"), 0, "the last write")
 
 
-def backs_up(t, restarts):
-    with in_long_checkpoint(t) as (server, faults), t.server(start=False) as restored:
+def backs_up(t, restarts, folder=None):
+    with in_long_checkpoint(t, folder) as (server, faults), t.server(start=False) as restored:
         if restarts:
             server.terminate(PATIENCE)
+            if folder:
+                disks.take_room(folder, 5 * pathlib.Path(server.data, "state.db-wal").stat().st_size)
             server.start()
         checkpointed, path = metric(server, CHECKPOINTED), pathlib.Path(server.folder, "backup")
         with backup(server) as process:
@@ -76,6 +79,11 @@ def backs_up(t, restarts):
             path.write_bytes(process.stdout.read())
         subprocess.run([server.path, "--restore", path, "--data", restored.data, "--no-wait"], check=True)
         check_tree(t, restored.start())
+
+
+def backs_up_with_little_space(t):
+    with disks.small_disk(1200) as folder:
+        backs_up(t, True, folder)
 
 
 def stops(t):
@@ -92,6 +100,7 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
     t.run("a backup overtakes the checkpoint", backs_up, False)
     t.run("and one that a stop has left undone", backs_up, True)
+    t.run("also with little free space", backs_up_with_little_space)
     t.run("a stop abandons it, and the last release opens the directory", stops)
     t.finish()
 
