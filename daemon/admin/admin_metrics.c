@@ -492,7 +492,8 @@ static const struct metric metrics[] = {
 	{ "zk_pando_fsync_pending_ms", "pando_log_sync_pending_seconds",
 		"How long the log's current sync has taken so far, or 0.", MS, REPORT(recent.fsync_pending_ms) },
 	{ "zk_pando_state_stalled_ms", "pando_state_file_stalled_seconds",
-		"How long writes have been waiting for a state file that makes no progress, or 0.",
+		"How long writes have waited in the last minute while the state file made no progress for half a "
+		"second or more.",
 		MS, REPORT(recent.flush_stalled_ms) },
 
 	/* Resources, and their budgets. */

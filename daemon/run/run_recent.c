@@ -54,7 +54,8 @@ void recent_report(struct run *r, int64_t now_ms, struct admin_recent *ret)
 	ret->fsyncs = window_durations(fsyncs, synced_ms);
 	ret->fsync_us_max = window_total(&fsyncs->us, synced_ms).max;
 	ret->fsync_pending_ms = elapsed_ms(began_ms, now_ms);
-	ret->flush_stalled_ms = elapsed_ms(atomic_load(&r->data.gauges.flush_awaited_ms), now_ms);
+	ret->flush_stalled_ms = elapsed_ms(atomic_load(&r->data.gauges.flush_awaited_ms), now_ms) +
+				window_total(&r->data.gauges.slow_slices_ms, now_ms).sum;
 	ret->stalled_ms = window_total(&r->recent.stalled_ms, now_ms).sum;
 	pthread_mutex_lock(&r->standing.mutex);
 	memcpy(ret->links, r->recent.links, sizeof ret->links);

@@ -192,19 +192,24 @@ def data_is_corrupt(t, s):
         systemctl("start", victim)
         s.logs(victim, page.message(name + " is corrupt"))
 
+    def clean_up(quarantined):
+        s.until("pando status --strict")
+        s.finds("was corrupt", "Data is corrupt")
+        victim.must(f"rm -r {DATA}/{page[quarantined]}")
+        systemctl("restart", victim)  # or the finding would last for five minutes
+        s.recovered()
+
     # The log is read only from where the state file ends.
     s.change("stateIntervalMs=1h")
     for name, files, quarantined in (("the log", "log/log-*", "log/damaged"),
                                      ("the state file", "state.db", "state.damaged")):
         corrupt(name, files)
         start(name)
-        s.recovered()
-        victim.must(f"rm -r {DATA}/{page[quarantined]}")
+        clean_up(quarantined)
         corrupt(name, files)
         with s.one_down(quorum=False):
             start(name)
-        s.recovered()
-        victim.must(f"rm -r {DATA}/{page[quarantined]}")
+        clean_up(quarantined)
     s.change("stateIntervalMs")
     s.recovered()
 

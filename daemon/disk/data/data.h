@@ -85,6 +85,7 @@ struct data_gauges {
 	atomic_llong slice_period_us; /* flow_verdict has it */
 	atomic_bool flush_is_urgent;  /* likewise */
 	atomic_llong flush_awaited_ms; /* since when writes are held for a flush without progress, or 0 */
+	struct window slow_slices_ms;  /* the long ones of those waits, once they have ended */
 	atomic_ullong awaited_index;  /* that a backup or a snapshot needs in the state file */
 	/* On a full disk: the state file will reach this entry even if the log takes no more. */
 	atomic_ullong flushable_index;

@@ -571,7 +571,7 @@ static void watch_backlog(
 	if (c->flush_stalled && slices != c->store_slices)
 		step(c->data, &(struct node_event){ .kind = NODE_FLUSH_PROGRESS });
 	atomic_llong *awaited_ms = &c->data->gauges.flush_awaited_ms;
-	if (!c->flow.writing || slices != c->store_slices)
+	if (!c->flow.writing)
 		atomic_store_explicit(awaited_ms, 0, memory_order_relaxed);
 	else if (v->hold && !v->for_entries && atomic_load(awaited_ms) == 0)
 		atomic_store(awaited_ms, run_now_ms());

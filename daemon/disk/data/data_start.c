@@ -389,6 +389,10 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 			log_err.text, conf->data_dir);
 	}
 	if (rc == 0) {
+		/* A server that finds the damage while it runs sets the file aside, and ends. */
+		bool lost_state = !meta.found &&
+				  folder_has(r->fs, conf->data_dir, STORE_DAMAGED_NAME);
+		atomic_store(&r->gauges.corrupt_files, (unsigned)lost_state + r->tail.damaged);
 		recovery_flush(&v);
 		grow_if_standalone(r, &v.history);
 	}

@@ -16,6 +16,7 @@
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
+#define SLOW_SLICE_MS 500 /* three times what a cloud volume takes for the largest */
 #define NEXT_REQUEST_US 20000 /* that a flush waits for a reader which has just been served */
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
  * that goes back to the kernel: sooner, the next one would ask for it again. */
@@ -413,12 +414,21 @@ static bool has_readers(struct store_worker *t)
 	return copy_is_open(t->copy) || backups_are_wanted(t->backups);
 }
 
+static void note_progress(struct data_gauges *g)
+{
+	atomic_fetch_add(&g->store_slices, 1);
+	int64_t since_ms = atomic_exchange(&g->flush_awaited_ms, 0);
+	int64_t waited_ms = since_ms != 0 ? run_now_ms() - since_ms : 0;
+	if (waited_ms >= SLOW_SLICE_MS)
+		window_add(&g->slow_slices_ms, since_ms + waited_ms, (uint64_t)waited_ms);
+}
+
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
 	struct data *r = arg;
 	if (r->store_rested_us == 0)
 		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
-	atomic_fetch_add(&r->gauges.store_slices, 1);
+	note_progress(&r->gauges);
 	/* on a full disk, refused writes are waiting for this work */
 	bool is_awaited = atomic_load(&r->gauges.disk_full) || atomic_load(&r->gauges.stopping);
 	uint32_t behind = is_awaited ? BEHIND_FULL : atomic_load(&r->gauges.behind);

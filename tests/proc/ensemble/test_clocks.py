@@ -2,10 +2,8 @@
 """Wall clocks that are wrong, jump, or differ between members, and hosts that are suspended."""
 
 import os
-import struct
 import subprocess
 import sys
-import tempfile
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -15,34 +13,17 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 from command import TOOL  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
-from slow_links import preloaded  # noqa: E402
+from shifted_clocks import ShiftedClocks  # noqa: E402
 
 YEAR = 365 * 24 * 3600
 HOUR_MS = 3600 * 1000
 SETTINGS = {"znode.container.checkIntervalMs": 50}
 
 
-class Shifted(Ensemble):
-    """An ensemble in which each member's wall clock can be set."""
-
+class Shifted(ShiftedClocks):
     def __init__(self, t, settings=None):
-        self.clocks = {number: tempfile.NamedTemporaryFile(prefix="pando-test-") for number in (1, 2, 3)}
-        super().__init__(t.server_class, settings={**SETTINGS, **(settings or {})}, start=False)
-        for server in self:
-            self.shift(server, 0)
-            server.start()
-
-    def prefix(self, number):
-        return preloaded(os.environ["PANDO_SHIFTED_CLOCK"], PANDO_CLOCK_SHIFT=self.clocks[number].name)
-
-    def shift(self, server, seconds):
-        os.pwrite(self.clocks[server.number].fileno(), struct.pack("=qq", seconds, 0), 0)
-
-    def suspend(self, server, seconds):
-        """What a process sees of a suspend, by clock_gettime(2): only CLOCK_MONOTONIC has stood still."""
-        os.pwrite(self.clocks[server.number].fileno(), struct.pack("=qq", seconds, seconds), 0)
+        super().__init__(t, {**SETTINGS, **(settings or {})})
 
     def at_level_3(self):
         wait_until(lambda: self.wait_whole().metric("zk_pando_entry_level") >= 3, "feature version 3")

@@ -22,6 +22,7 @@ import wires  # noqa: E402
 from command import TOOL, Tool, expect, pando  # noqa: E402
 from faulty_memory import flip  # noqa: E402
 from programs import Program  # noqa: E402
+from shifted_clocks import ShiftedClocks  # noqa: E402
 from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log  # noqa: E402
 
 LINK_DOWN = 2
@@ -171,13 +172,51 @@ def a_member_falls_behind(t, e, faults):
     await_content(t, e)
 
 
-def state_files_hang(t, e, faults):
-    faults.set("write state.db hang")
-    with Program(TOOL, "-s", e.hosts, "bench", "set", "--size", "500000", "--nodes", "4", "--connections", "1",
-                 "--count", "2000"):
-        await_finding(t, e, "the state file hangs")
+def hold_up_state_files(t, e, faults, fault):
+    faults.set(fault)
+    with Program(TOOL, "-s", e.hosts, "bench", "set", "--size", "500000", "--nodes", "100", "--connections", "1",
+                 "--count", "20000"):
+        await_finding(t, e, "the state file is slow or hangs")
     faults.set("")
     await_finding(t, e, "hangs|^members", False)
+
+
+def state_files_hang(t, e, faults):
+    hold_up_state_files(t, e, faults, "write state.db hang")
+
+
+def state_files_are_slow(t, e, faults):
+    hold_up_state_files(t, e, faults, "sync state.db +1000")
+
+
+def data_is_corrupt(t):
+    """test_doctor.py shows that the finding also ends without a restart."""
+    with ensemble.Ensemble(t.server_class, settings={"stateIntervalMs": "1h"}) as e:
+        victim = follower_of(e)
+        for stop, files in (victim.kill9, "log/log-*"), (victim.terminate, "state.db"):
+            value = os.urandom(16).hex()
+            for text in value, "later", "last":
+                Tool(t, victim).must("create", "-s", "/corrupt", text)
+            stop()
+            with datadir.database(pathlib.Path(victim.data, "state.db")):
+                pass  # closing it makes a checkpoint
+            for file in pathlib.Path(victim.data).glob(files):
+                file.write_bytes(file.read_bytes().replace(value.encode(), value[::-1].encode()))
+            victim.start()
+            await_finding(t, e, f"members: {victim.hosts}: its data was corrupt")
+            e.wait_whole()
+            victim.terminate()
+            victim.start()
+            await_content(t, e)
+
+
+def a_clock_is_wrong(t):
+    with ShiftedClocks(t) as e:
+        victim = follower_of(e)
+        e.shift(victim, 600)
+        await_finding(t, e, f"server {victim.number} is .* ahead of")
+        e.shift(victim, 0)
+        await_content(t, e)
 
 
 def a_volume_is_empty(t, e, _):
@@ -262,12 +301,13 @@ def run(t, case):
 
 if __name__ == "__main__":
     runner = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
-    for test in distance_is_no_fault, a_member_never_catches_up:  # their proxies need the loopback address
+    for test in distance_is_no_fault, a_member_never_catches_up, a_clock_is_wrong:  # these need the loopback address
         runner.run(test.__name__.replace("_", " "), test)
     ensemble.enter()
-    runner.run("a disk is full", a_disk_is_full)
+    for test in a_disk_is_full, data_is_corrupt:
+        runner.run(test.__name__.replace("_", " "), test)
     for test in (a_link_is_down, packets_pass_one_way, packets_are_lost, a_member_stalls, syncs_become_slow,
-                 members_are_down, a_member_falls_behind, state_files_hang, a_volume_is_empty, a_member_diverges,
-                 load_and_restarts_are_no_fault):
+                 members_are_down, a_member_falls_behind, state_files_hang, state_files_are_slow, a_volume_is_empty,
+                 a_member_diverges, load_and_restarts_are_no_fault):
         runner.run(test.__name__.replace("_", " "), run, test)
     runner.finish()

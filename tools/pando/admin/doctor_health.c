@@ -12,7 +12,7 @@ enum { ROUND_TRIP_WARN_MS = 50, ROUND_TRIP_FAIL_MS = 500 };
 enum { SKEW_WARN_MS = 1000, SKEW_FAIL_MS = 60000 };
 enum { BUDGET_WARN_PERCENT = 80, BUDGET_FAIL_PERCENT = 95 };
 enum { CLIENTS_NAMED = 10 };
-enum { BACKUP_WARN_HOURS = 26, GAP_WARN_HOURS = 1 };
+enum { BACKUP_WARN_HOURS = 26, GAP_WARN_HOURS = 1, CORRUPTION_WARN_MINUTES = 5 };
 
 static bool has_mntr(const struct doctor *d, int server)
 {
@@ -73,6 +73,19 @@ static void check_port(struct doctor *d, int server, const char *field)
 		doctor_note(d, VERDICT_FAILED, server, remedy, "%s: %s", field, fault);
 }
 
+/* A member repairs itself, often in seconds, but its disk may be failing. */
+static void check_corruption(struct doctor *d, int server)
+{
+	double files, uptime_ms;
+	doctor_metric(d, server, "zk_pando_corrupt_files", &files);
+	doctor_metric(d, server, "zk_uptime", &uptime_ms);
+	if (files > 0 &&
+		(uptime_ms < CORRUPTION_WARN_MINUTES * 60000 || !d->health.servers[server].serves))
+		doctor_note(d, VERDICT_WARNING, server,
+			"check its disk; " SEE_INCIDENT("Data is corrupt"),
+			"its data was corrupt when it started");
+}
+
 void check_members(struct doctor *d)
 {
 	const struct health *h = &d->health;
@@ -97,6 +110,7 @@ void check_members(struct doctor *d)
 			doctor_note(d, VERDICT_FAILED, i,
 				"see its log, and docs/operate/incidents.md",
 				"writes that grow the tree are refused: %s", s->refusing);
+		check_corruption(d, i);
 		check_port(d, i, "Peer port unusable");
 		check_port(d, i, "etcd port unusable");
 		check_port(d, i, "Consul port unusable");
@@ -150,8 +164,9 @@ void check_log_sync(struct doctor *d)
 				"the disk hangs: a sync has not ended after %.0f s", most / 1000);
 		if (doctor_metric(d, i, "zk_pando_state_stalled_ms", &most) &&
 			most >= FLUSH_HANGS_MS)
-			doctor_note(d, VERDICT_WARNING, i, remedy,
-				"the state file hangs: writes have waited for it for %.0f s",
+			doctor_note(d, VERDICT_WARNING, i,
+				"check the disk of dataDir; " SEE_INCIDENT("Writes are slow"),
+				"the state file is slow or hangs: it has just held up writes for %.0f s",
 				most / 1000);
 		const struct sync_metrics *syncs = syncs_to_judge(d, i);
 		if (!doctor_metric(d, i, syncs->count, &count) || count == 0) {
