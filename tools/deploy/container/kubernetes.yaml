@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "71309bc5e229ef00"
+    pando/template: "ed93e993ae05c8b0"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.10.0-dev"
+          image: "pando:0.10.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
