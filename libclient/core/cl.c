@@ -51,6 +51,7 @@ struct cl *cl_new(const struct cl_config *config)
 		cl_free(cl);
 		return NULL;
 	}
+	cl->dial.answer.server = CL_NO_SERVER;
 	dial_shuffle(cl);
 	return cl;
 }

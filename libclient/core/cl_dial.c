@@ -115,14 +115,16 @@ static bool must_redraw(const struct cl *cl)
 }
 
 /* How long a stage keeps further attempts from its address, where they would only queue up behind it. */
-static int64_t reservation_ms(const struct cl *cl, enum attempt_stage stage)
+static int64_t reservation_ms(const struct cl *cl, const struct cl_attempt *a)
 {
 	int64_t left_ms = lease_left_ms(cl);
-	if (stage == ATTEMPT_DIALING)
+	if (a->stage == ATTEMPT_DIALING)
 		return left_ms > 0 ? least(2 * cl->dial.connect_ms, REDIAL_MS) : REDIAL_MS;
 	int64_t ms = lease_length_ms(cl) / 3;
-	return most(
-		left_ms > 0 && stage == ATTEMPT_SHAKING ? least(ms, left_ms / 4) : ms, REDIAL_MS);
+	/* If the earlier stages were quick, a nearby proxy may be hiding a slow path. */
+	if (left_ms > 0 && a->stage == ATTEMPT_SHAKING)
+		ms = least(ms, left_ms / (a->slowest_ms < STEP_MS ? 2 : 4));
+	return most(ms, REDIAL_MS);
 }
 
 /* --- attempts */
@@ -160,8 +162,8 @@ static void enter(struct cl *cl, struct cl_attempt *a, enum attempt_stage stage)
 	a->stage = stage;
 	a->since_ms = cl->now_ms;
 	a->late_ms = cl->now_ms + patience_ms(cl, a->link.server);
-	a->reserved_until_ms =
-		must_redraw(cl) ? 0 : cl->now_ms + a->slowest_ms + reservation_ms(cl, stage);
+	a->reserved_until_ms = must_redraw(cl) ? 0
+					       : cl->now_ms + a->slowest_ms + reservation_ms(cl, a);
 	a->link.is_late = false;
 	cl->dial.due_ms = 0;
 }

@@ -37,6 +37,7 @@ struct situation {
 	struct member members[MEMBERS_MAX];
 	int64_t commit_ms;
 	bool is_balanced, has_tls, is_zookeeper;
+	bool is_proxied; /* TCP connects at once */
 };
 
 enum event { CONNECTED, OPENED, RECEIPT, APPLIED, ACCEPTED, DECLINED, PONG, CLOSED, EVENTS };
@@ -93,7 +94,7 @@ static struct conn *dial(uint32_t slot, struct cl_link link)
 	for (int64_t pause_ms = 1000; kind_at(m, at_ms) == DEAD; pause_ms *= 2)
 		at_ms += pause_ms;
 	enum kind kind = kind_at(m, at_ms);
-	at_ms += kind == UNRESOLVABLE ? 0 : m->trip_ms;
+	at_ms += kind == UNRESOLVABLE || w.s.is_proxied ? 0 : m->trip_ms;
 	if (kind == REFUSES || kind == UNRESOLVABLE) {
 		c->due_ms[CLOSED] = at_ms;
 	} else if (w.s.has_tls) {
@@ -248,6 +249,17 @@ static bool rule_applies(int64_t stop_ms)
 	return false;
 }
 
+static struct cl *new_client(const struct situation *s)
+{
+	return cl_new(&(struct cl_config){ .servers = s->is_balanced ? 1 : s->count,
+		.seed = s->seed,
+		.session_timeout_ms = s->timeout_ms,
+		.grace_ms = s->grace_ms,
+		.request_bytes = 1024,
+		.reply_bytes = 1024,
+		.chroot = "" });
+}
+
 /* Runs until the client has noticed the fault. */
 static void begin(const struct situation *s)
 {
@@ -255,13 +267,7 @@ static void begin(const struct situation *s)
 	rt_rand_seed(&w.balancer, ~s->seed);
 	w.fault_ms =
 		START_MS + 50 + (int64_t)rt_rand_below(&w.balancer, (uint64_t)s->timeout_ms / 3);
-	w.cl = cl_new(&(struct cl_config){ .servers = s->is_balanced ? 1 : s->count,
-		.seed = s->seed,
-		.session_timeout_ms = s->timeout_ms,
-		.grace_ms = s->grace_ms,
-		.request_bytes = 1024,
-		.reply_bytes = 1024,
-		.chroot = "" });
+	w.cl = new_client(s);
 	cl_start(w.cl, w.now_ms);
 	follow_client();
 	if (s->members[0].kind != DEAD && s->members[0].kind != FROZEN)
@@ -378,6 +384,7 @@ static const struct situation tight[] = {
 		.members = { { READY, 600, 0 }, { READY, 2, 0 }, { READY, 600, 0 },
 			{ READY, 600, 0 }, { READY, 600, 0 } },
 		.commit_ms = 2 },
+	{ .timeout_ms = 10000, .count = 1, .members = { { READY, 2800, 0 } }, .is_proxied = true },
 };
 
 TEST(test_a_client_does_not_keep_stealing_its_own_session, .to = sizeof tight / sizeof *tight)
@@ -401,6 +408,21 @@ TEST(test_a_client_of_slow_zookeepers_does_not_steal_its_own_session)
 		ck_assert_uint_eq(v.thefts, 0);
 		ck_assert(v.is_kept);
 	}
+}
+
+/* The clock counts from the boot. */
+TEST(test_clients_spread_over_the_servers_right_after_a_boot)
+{
+	unsigned chosen = 0;
+	for (uint64_t seed = 1; seed <= 30; seed++) {
+		struct cl *cl = new_client(
+			&(struct situation){ .seed = seed, .timeout_ms = 4000, .count = 3 });
+		cl_start(cl, 5000);
+		cl_tick(cl, 5000);
+		chosen |= 1u << cl_link(cl, cl_slot(cl)).server;
+		cl_free(cl);
+	}
+	ck_assert_uint_eq(chosen, 7);
 }
 
 static unsigned dials_until(int64_t limit_ms)
