@@ -194,7 +194,7 @@ def data_is_corrupt(t, s):
 
     def clean_up(quarantined):
         s.until("pando status --strict")
-        s.finds("was corrupt", "Data is corrupt")
+        s.finds("was corrupt", "check its disk")
         victim.must(f"rm -r {DATA}/{page[quarantined]}")
         systemctl("restart", victim)  # or the finding would last for five minutes
         s.recovered()

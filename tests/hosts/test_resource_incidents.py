@@ -194,6 +194,7 @@ def the_state_files_are_slow(t, s):
         s.admin.must(f"systemd-run -u flood --working-directory /home/{USER} sh /flood")
         s.logs(host, page.message("write stall"))
         s.reports(host, page["writes_held"])
+        s.finds("the state file is slow", "check the disk of dataDir")
         s.alerts("PandoWritesStalled")
 
     def steps():

@@ -139,6 +139,9 @@ def recent_faults(t, problems, leader, follower):
             ({}, stalls, ["stalls"] * 3),
             ({"zk_pando_recent_fsyncs": 11, "zk_pando_recent_fsync_avg_ms": 230, "zk_pando_recent_fsync_max_ms": 2500,
               "zk_pando_recent_fsync_p99_ms": 2500}, {}, []),
+            *(({"zk_pando_recent_fsyncs": count, "zk_pando_recent_fsync_avg_ms": 5500 / count + 1,
+                "zk_pando_recent_fsync_max_ms": 5500, "zk_pando_recent_fsync_p99_ms": 1}, {}, [])
+              for count in (6, 111)),
             ({"zk_pando_recent_fsyncs": 2, "zk_pando_recent_fsync_avg_ms": 1, "zk_pando_recent_fsync_p99_ms": 1,
               "zk_avg_fsynctime": 30}, {}, []),
             ({"zk_pando_recent_fsyncs": 1, "zk_pando_recent_fsync_avg_ms": 300}, {}, [])):

@@ -83,7 +83,7 @@ static void check_corruption(struct doctor *d, int server)
 		(uptime_ms < CORRUPTION_WARN_MINUTES * 60000 || !d->health.servers[server].serves))
 		doctor_note(d, VERDICT_WARNING, server,
 			"check its disk; " SEE_INCIDENT("Data is corrupt"),
-			"its data was corrupt when it started");
+			"its data was corrupt or missing when it started");
 }
 
 void check_members(struct doctor *d)
@@ -140,10 +140,11 @@ static const struct sync_metrics {
 /* One slow sync of a nearly idle server says little about its disk. */
 static const struct sync_metrics *syncs_to_judge(const struct doctor *d, int server)
 {
-	double count, average;
+	double count, average, most;
 	doctor_metric(d, server, recent_syncs.count, &count);
 	doctor_metric(d, server, recent_syncs.average, &average);
-	bool is_telling = count >= RECENT_SYNCS_MIN || count * average >= SYNC_HANGS_MS ||
+	doctor_metric(d, server, recent_syncs.most, &most);
+	bool is_telling = count >= RECENT_SYNCS_MIN || count * average - most >= SYNC_HANGS_MS ||
 			  (count > 0 && average < SYNC_WARN_MS);
 	return is_telling ? &recent_syncs : &all_syncs;
 }
@@ -176,10 +177,11 @@ void check_log_sync(struct doctor *d)
 		}
 		doctor_metric(d, i, syncs->average, &average);
 		doctor_metric(d, i, syncs->most, &most);
-		/* In a quiet minute, one hiccup would decide the average, and be the 99th percentile. */
-		bool is_quiet = syncs == &recent_syncs && count >= RECENT_SYNCS_MIN && count <= 100;
+		/* One hiccup could decide a minute's average, and in a quiet minute the 99th percentile too. */
+		bool spares_one = syncs == &recent_syncs && count > 1;
+		bool is_quiet = spares_one && count <= 100;
 		enum verdict verdict =
-			judge(is_quiet ? (count * average - most) / (count - 1) : average,
+			judge(spares_one ? (count * average - most) / (count - 1) : average,
 				SYNC_WARN_MS, SYNC_FAIL_MS);
 		char tail[60] = "";
 		bool has_p99 = doctor_metric(d, i, syncs->p99, &p99);
