@@ -535,6 +535,10 @@ static void look(struct node *n)
 	note_arrival(n);
 	if (led != n->leads)
 		grace_role_changed(n);
+	if (n->now.has_leader && !n->leads) {
+		n->followed_id = n->now.leader;
+		n->followed_term = n->now.term;
+	}
 	if (led && !n->leads)
 		forward_deposed(n);
 	if (n->leads && !led) {

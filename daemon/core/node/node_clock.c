@@ -68,7 +68,7 @@ void clock_begin(struct node_clock *c, int64_t now_ms)
 	for (struct clock_session *s = rt_set_each(&c->sessions, &at); s != NULL;
 		s = rt_set_each(&c->sessions, &at)) {
 		s->alive_ms = now_ms;
-		s->silent = 0;
+		s->silent = s->released = 0;
 		s->asked = 0;
 		rt_heap_put(&c->queue, &s->due, now_ms - c->stalled_ms + s->timeout_ms);
 	}

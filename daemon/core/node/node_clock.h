@@ -33,6 +33,8 @@ struct clock_session {
 	 * will; and how often the others were asked since it was last heard of. */
 	uint64_t silent;
 	uint32_t asked;
+	/* Likewise: members that have closed its connection, and have taken no handshake of it since. */
+	uint64_t released;
 	/* Not 0: the client has closed the connection of this attach, and had this grace period (node_grace.c). */
 	int32_t grace_ms;
 	struct rt_heap_item grace_due; /* on the same clock as `due` */

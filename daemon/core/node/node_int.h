@@ -539,6 +539,8 @@ struct node {
 	uint32_t members
 		[NODE_MEMBERS_MAX]; /* the others, by the newest entry that names them; rising */
 	int64_t left_ms; /* when a process last ceased to be a member, as far as is known */
+	uint32_t followed_id;   /* the latest leader that this server has followed, */
+	uint64_t followed_term; /* and in which term; 0 for none */
 	uint64_t admitted_term; /* see sessions_admitted */
 	int64_t admitted_ms;
 	uint32_t member_count;

@@ -22,7 +22,7 @@
  * S8  a server answers on a connection until it applies the handshake that replaces it, which may be long after the
  *     leader did. So it claims the client until then, and afterwards reports those answers as contact. No time bounds
  *     that lag, so S1 is also about each former server of the session, unless that one said before this leader's
- *     deadlines began that it had applied the move */
+ *     deadlines began that it had applied the move, or has told this leader that the client's connection is closed */
 #include "daemon/core/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -205,6 +205,11 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 		clock_set(&n->clock, x->id, x->generation, x->timeout_ms, x->origin.shard, now_ms);
 	s->server_id = x->server_id;
 	s->handshake_ms = now_ms;
+	uint32_t place = members_place(n, x->server_id);
+	if (place < n->member_count)
+		s->released &= ~(UINT64_C(1) << place);
+	else if (x->server_id == CLOCK_ANY_SERVER)
+		s->released = 0;
 }
 
 /* Whether the session's client is known to be at this server or at a current member (S5). */
@@ -219,7 +224,7 @@ static bool is_located(const struct node *n, const struct clock_session *s)
 /* S8 */
 static bool may_have_missed_move(const struct node *n, const struct clock_session *s, uint32_t place)
 {
-	return (s->former & bit_of(n->members[place])) != 0 &&
+	return (s->former & bit_of(n->members[place])) != 0 && !(s->released >> place & 1) &&
 	       probe_may_have_lagged(n, place, s->moved_index);
 }
 
@@ -360,11 +365,13 @@ void sessions_tick(struct node *n)
 static void tell_leader(
 	struct node *n, const struct peer_touch *touches, int32_t count, bool of_own_clients)
 {
-	while (n->now.has_leader && !n->leads && count > 0) {
+	/* A server closes its connections when it stops hearing the leader, which may still hear it (S8). */
+	bool tells = n->followed_term == n->now.term && n->followed_term != 0 && (n->now.has_leader || of_own_clients);
+	while (tells && count > 0) {
 		int32_t some = count < SESSIONS_MAX ? count : SESSIONS_MAX;
 		size_t bytes = (size_t)some * PEER_TOUCH_BYTES;
 		struct rt_writer w =
-			letter_begin(n, n->now.leader, PEER_MESSAGE_TOUCHED, 4 + bytes);
+			letter_begin(n, n->followed_id, PEER_MESSAGE_TOUCHED, 4 + bytes);
 		rt_put_i32(&w, some);
 		for (int32_t i = 0; i < some; i++)
 			peer_touch_encode(&w, &touches[i]);
@@ -453,6 +460,12 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 	rt_free(answers);
 }
 
+/* Whether a server that took this handshake has taken no later one. */
+static bool is_last_handshake_at(const struct clock_session *s, uint32_t generation, uint32_t server_id)
+{
+	return s->server_id != CLOCK_ANY_SERVER && s->generation == generation + (s->server_id != server_id);
+}
+
 void sessions_receive_touched(struct node *n, const struct peer_header *h, struct rt_reader *r)
 {
 	struct peer_touched m;
@@ -469,13 +482,22 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 		if (peer_touch_decode(&each, &t) != 0)
 			return;
 		struct clock_session *s = clock_find(&n->clock, t.session_id);
-		if (s == NULL || s->generation != t.generation)
+		if (s == NULL)
+			continue;
+		/* S8. This word comes unasked, so it also gets through where questions queue up behind entries. */
+		bool releases = !has_predecessor && (!t.here || t.silent) &&
+				is_last_handshake_at(s, t.generation, h->from);
+		if (s->generation != t.generation && !releases)
 			continue;
 		/* one whose end is proposed has to stay out of the queue, unlike one whose shard is being asked */
 		if (s->due.at == 0 && s->shard == FEED_NO_SHARD)
 			continue;
 		if (t.ago_ms >= 0)
 			clock_heard(&n->clock, s, n->now_ms - t.ago_ms, n->now_ms);
+		if (releases)
+			s->released |= bit;
+		if (s->generation != t.generation)
+			continue;
 		if (has_predecessor) /* S7 */
 			clock_postpone(&n->clock, s,
 				answers_until_ms(n->now_ms - more.admitted_ago_ms, s->timeout_ms) + s->timeout_ms);

@@ -320,6 +320,16 @@ TEST(test_a_follower_asks_its_shard_or_says_what_it_remembers)
 	ck_assert_int_eq(told(now_ms - admitted_ms).ago_ms, 50);
 }
 
+TEST(test_a_follower_reports_a_closed_connection_to_a_leader_that_it_no_longer_hears)
+{
+	open_at(2);
+	follow_first();
+	step((struct node_event){ .kind = NODE_LOST, .peer = 1 });
+	ck_assert(!n->now.has_leader);
+	touch((struct node_touch){ .generation = 1 });
+	ck_assert_uint_eq(told(-1).generation, 1);
+}
+
 TEST(test_a_follower_claims_its_client_until_it_has_applied_the_move)
 {
 	open_at(2);
@@ -369,6 +379,30 @@ TEST(test_a_handshake_that_hangs_at_a_former_server_keeps_no_session)
 	ck_assert_int_eq(time_until_expiry(), 2 * TIMEOUT);
 	say_touch(3, (struct peer_touch){ .generation = 2, .here = true, .ago_ms = TIMEOUT + 1 });
 	ck_assert_int_le(time_until_expiry(), TIMEOUT / 16 + 1);
+}
+
+/* Its link is congested, so it acknowledges old entries and answers no question. Its word may come before the move, or
+ * after it. The word is void once the session has been back there. */
+TEST(test_a_former_server_that_has_let_its_client_go_is_not_waited_for, .to = 8)
+{
+	bool is_late = _i & 1, returns = _i & 2;
+	uint32_t to = _i & 4 ? n->config.server_id : 1, generation = returns ? 4 : 2;
+	open_at(3);
+	if (!is_late)
+		say_touch(3, (struct peer_touch){ .generation = 1 });
+	move_to(to);
+	if (returns) {
+		move_to(3);
+		move_to(to);
+	}
+	if (is_late)
+		say_touch(3, (struct peer_touch){ .generation = 1 });
+	live(TIMEOUT / 2);
+	if (to == 1)
+		say_touch(1, (struct peer_touch){ .generation = generation });
+	else
+		touch((struct node_touch){ .generation = generation, .heard_ms = now_ms });
+	ck_assert_int_eq(time_until_expiry(), returns ? 2 * TIMEOUT : TIMEOUT + 1);
 }
 
 TEST(test_a_former_server_is_waited_for_after_its_removal)
