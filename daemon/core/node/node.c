@@ -535,10 +535,7 @@ static void look(struct node *n)
 	note_arrival(n);
 	if (led != n->leads)
 		grace_role_changed(n);
-	if (n->now.has_leader && !n->leads) {
-		n->followed_id = n->now.leader;
-		n->followed_term = n->now.term;
-	}
+	sessions_note_leader(n);
 	if (led && !n->leads)
 		forward_deposed(n);
 	if (n->leads && !led) {

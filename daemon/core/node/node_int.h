@@ -106,6 +106,8 @@ void sessions_tick(struct node *n);
 int64_t sessions_search_at_ms(const struct node *n);
 /* This process has a leader, or is one, and has not caught up since its start. */
 void sessions_admitted(struct node *n);
+/* Remembers the leader that reports of sessions go to, if there is one. */
+void sessions_note_leader(struct node *n);
 /* Proposes the expiry of the session's present generation. Only while raft_accepts. */
 void sessions_expire(struct node *n, const struct clock_session *s);
 void sessions_touched(struct node *n, const struct node_touch *touches, size_t count);

@@ -318,6 +318,14 @@ void sessions_admitted(struct node *n)
 	n->admitted_ms = n->left_ms = n->now_ms; /* S7 */
 }
 
+void sessions_note_leader(struct node *n)
+{
+	if (!n->now.has_leader || n->leads)
+		return;
+	n->followed_id = n->now.leader;
+	n->followed_term = n->now.term;
+}
+
 void sessions_lead(struct node *n)
 {
 	clock_begin(&n->clock, n->now_ms);
