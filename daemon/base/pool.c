@@ -32,6 +32,7 @@
 /* How often M8 measures the process, and what that may grow by meanwhile. */
 #define MEASURE_MS 10
 #define MARGIN_BYTES (16u << 20)
+#define SURGE_MS 15000 /* until the history and the state file have taken a mass deletion */
 /* TCP backs off for many seconds on a congested path, which then looks like a broken one. After so long, only a buffer
  * up to that size gets the benefit of the doubt. */
 #define DOUBT_MS 10000
@@ -468,6 +469,17 @@ static bool has_large_part(const struct pool_branch *branch)
 	       branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) > held;
 }
 
+/* A surge is no longer expected once it has begun, but it still needs its room. */
+static uint64_t recent_surge_bytes(struct pool_branch *branch, int64_t now_ms)
+{
+	uint64_t bytes = LOAD(branch->pool->surge_bytes);
+	if (bytes >= branch->surge_bytes || now_ms - branch->surge_ms > SURGE_MS) {
+		branch->surge_bytes = bytes;
+		branch->surge_ms = now_ms;
+	}
+	return branch->surge_bytes;
+}
+
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
 static void protect_process(struct pool_branch *branch, int64_t now_ms)
 {
@@ -477,7 +489,7 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 		return;
 	branch->measured_ms = now_ms;
 	/* A surge is rare, and its size a worst case. More room for it would cost healthy clients every day. */
-	uint64_t surge = min_u64(LOAD(pool->surge_bytes), pool->process.limit_bytes / 4);
+	uint64_t surge = min_u64(recent_surge_bytes(branch, now_ms), pool->process.limit_bytes / 4);
 	uint64_t margin = max_u64(MARGIN_BYTES, surge);
 	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, margin);
 	uint64_t excess = less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);

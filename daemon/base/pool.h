@@ -79,6 +79,8 @@ struct pool_branch {
 	void *arg;
 	struct rt_list claims, queues[POOL_CLASSES];
 	int64_t checked_ms, measured_ms;
+	uint64_t surge_bytes; /* the largest that was expected lately, */
+	int64_t surge_ms;     /* and when */
 	uint64_t bytes[POOL_USES];
 	/* Keeps the branches on different cache lines. */
 	char padding[64];

@@ -224,6 +224,24 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 	ck_assert_str_eq(calls, _i ? "B" : "");
 }
 
+/* The keys are gone from the tree at once, and their copies only later. */
+TEST(test_room_for_a_surge_is_kept_while_it_lasts, .to = 2)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ 320 * MIB, measure_process });
+	pool_expect_surge(&pool, 80 * MIB);
+	hold(B, POOL_HELD, 150);
+	run(1000);
+	ck_assert_str_eq(calls, "");
+
+	pool_expect_surge(&pool, 0);
+	now_ms += _i ? 60000 : 0;
+	pool_set(&claims[B],
+		&(struct pool_usage){ .bytes[POOL_HELD] = 150 * MIB, .socket_bytes = 150 * MIB });
+	run(1000);
+	ck_assert_str_eq(calls, _i ? "" : "B");
+}
+
 TEST(test_admitted_work_is_not_evicted_to_save_the_process)
 {
 	begin();
