@@ -358,12 +358,14 @@ static bool is_fuller_than(const struct history_queue *q, unsigned parts)
 	       value_bytes_used(q) > q->max_held_bytes / parts;
 }
 
-/* Deletions leave most of the queue to the changes that follow them, since a gap there would prevent their undo too. */
+/* Deletions leave most of the queue to the changes that follow them, since a gap there would prevent their undo too.
+ * An item is borrowed before its deletions have freed as much, so a flood of values must leave room for that. */
 static bool may_borrow(const struct history_queue *q, const struct wire_history_change *c)
 {
 	return c->kind == WIRE_HISTORY_KIND_DELETED && is_fuller_than(q, 8) &&
 	       q->borrowed_bytes + q->held_bytes < q->options.file_bytes &&
-	       value_bytes_used(q) < q->max_held_bytes;
+	       (value_bytes_used(q) < q->max_held_bytes ||
+		       less(q->borrowed_bytes, q->freed_bytes) / 2 < ITEM_BYTES);
 }
 
 /* A record with a long path takes more than its node frees. */

@@ -265,6 +265,34 @@ TEST(test_deletions_borrow_the_memory_that_they_free)
 	}
 }
 
+/* Its record takes more than its deletion frees. */
+static const char *long_child(int number)
+{
+	static char path[256];
+	(void)snprintf(path, sizeof path, "/busy/%0200d", number);
+	return path;
+}
+
+TEST(test_deletions_borrow_although_a_flood_holds_all_memory_for_values)
+{
+	rig.queue_bytes = MIB;
+	rig.borrowable_bytes = 100 * MIB;
+	begin();
+	for (int i = 0; i < 6000; i++) {
+		create(long_child(i), noise(96));
+		if (i % 100 == 99)
+			rig_settle(&rig);
+	}
+	for (int i = 0; rig.queue.dropped_changes == 0 && i < 1000; i++)
+		rig_set(&rig, long_child(i), noise(20000));
+	ck_assert_uint_eq(rig.queue.dropped_changes, 1);
+
+	rig.queue.headroom_bytes = 10 * (uint64_t)MIB;
+	for (int i = 1000; i < 6000; i++)
+		rig_delete(&rig, long_child(i));
+	ck_assert_uint_eq(rig.queue.dropped_changes, 1);
+}
+
 TEST(test_memory_that_the_tree_takes_again_is_not_borrowed_twice)
 {
 	rig.queue_bytes = MIB;
