@@ -389,8 +389,8 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 			log_err.text, conf->data_dir);
 	}
 	if (rc == 0) {
-		/* A server that finds the damage while it runs sets the file aside, and ends. */
-		bool lost_state = !meta.found &&
+		/* A server that finds the damage while it runs sets the file aside, and ends. Its log stays. */
+		bool lost_state = !meta.found && r->tail.last_index > 0 &&
 				  folder_has(r->fs, conf->data_dir, STORE_DAMAGED_NAME);
 		atomic_store(&r->gauges.corrupt_files, (unsigned)lost_state + r->tail.damaged);
 		recovery_flush(&v);

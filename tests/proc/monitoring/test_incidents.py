@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
@@ -208,6 +209,12 @@ def data_is_corrupt(t):
             victim.terminate()
             victim.start()
             await_content(t, e)
+
+        victim.terminate()
+        subprocess.run([victim.path, "--set-aside", victim.data], check=True, capture_output=True)
+        victim.start()
+        e.wait_whole()
+        t.eq([text for text in findings(e) if "corrupt" in text], [], "an old quarantine, beside no data")
 
 
 def a_clock_is_wrong(t):
