@@ -123,7 +123,9 @@ def across_a_failover(t):
         for waiter in second, third:
             waiter.wait_for("holding")
         t.eq([one.release() for one in (second, third, pair[1])], [0] * 3, "and then the rest")
-        t.eq((member.consul.read("jobs/", keys="").status, contenders(member)), (404, 0), "nothing is left")
+        t.eq(member.consul.read("jobs/", keys="").status, 404, "no key is left")
+        # `consul lock` ends its session in a goroutine that it does not wait for, so that may be left to the TTL.
+        pandotest.wait_until(lambda: contenders(member) == 0, "the sessions to end", PATIENCE)
 
 
 def moving_in(t):
