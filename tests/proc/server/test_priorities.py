@@ -20,6 +20,7 @@ import resource
 import subprocess
 import sys
 import threading
+import time
 import typing
 
 sys.dont_write_bytecode = True
@@ -180,6 +181,7 @@ class Bystanders:
             reply = web.Reply(connection.getresponse())
             if not re.search(rb"outcome_unknown|unavailable|No cluster leader", reply.body):
                 break
+            time.sleep(TICK_S)
         assert reply.status == 200, (request[:2], reply.status, reply.body)
 
     def repeat(self, name, calls):
