@@ -240,6 +240,7 @@ bool past_extent_next(struct past_extent *e)
 	if (e->next_subtree == e->subtree_count || e->id.after_zxid >= e->base) {
 		e->unseen_count = e->total_count > e->seen_count ? e->total_count - e->seen_count
 								 : 0;
+		e->unseen_count += e->has_gap_elsewhere;
 		past_parts_end(&e->parts);
 		bound_regions(e);
 		return false;

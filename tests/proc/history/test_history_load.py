@@ -66,6 +66,23 @@ def thinned(t):
         t.eq([client.must("get", path)[0] for path in ("/app/db", "/app/blob")], [b"good", value(599, 50000)], "data")
 
 
+def beside_a_fold(t):
+    with t.server({"memoryBudgetBytes": "128m"}) as server, server.client() as client:
+        for path in "/beat", "/a", "/b", "/a/x", "/b/x":
+            client.must("create", path, b"good")
+        with server.client() as culprit:
+            beats = [("set", "/beat", b"%d" % i) for i in range(15000)]
+            mistake = hex(culprit.call("multi", [("delete", "/a/x"), *beats, ("delete", "/b/x")]).zxid)
+            by = ("--by", hex(culprit.session.id))
+
+        expect(t, pando(server, "undo", "--yes", *by, "/a"), 0, "elsewhere, where the history has a gap")
+        t.eq([client.call("exists", path).err == 0 for path in ("/a/x", "/b/x")], [True, False], "only the area")
+        expect(t, pando(server, "undo", "--yes", mistake), NO_HISTORY, f"pando undo {mistake} PATH")
+        expect(t, pando(server, "undo", "--yes", mistake, "/b", "/beat"), NO_HISTORY)
+        expect(t, pando(server, "undo", "--yes", mistake, "/b"), 0)
+        t.eq([client.must("get", path)[0] for path in ("/a/x", "/b/x")], [b"good"] * 2, "the values")
+
+
 def excluded(t):
     with t.server({"history.exclude": "/app/secrets"}) as server, server.client() as client:
         for path in "/app", "/app/secrets", "/app/db":
@@ -81,7 +98,7 @@ def excluded(t):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in large_delete, flood, thinned, excluded:
+    for case in large_delete, flood, thinned, beside_a_fold, excluded:
         t.run(case.__name__.replace("_", " "), case)
     t.finish()
 

@@ -241,16 +241,18 @@ int changesets_find(struct app *a, struct changeset_search *s)
 
 /* ---- Ids ---- */
 
-/* An older server can only list everybody's changes. */
+/* An older server can only list everybody's changes, and so can one with a gap that may hide some of the writer's. */
+static enum pando_history_scope scope_of(struct app *a, const struct past_extent *e)
+{
+	if (e->has_gap_elsewhere || !(pando_features(a->main.client) & PANDO_COMMANDS))
+		return PANDO_SCOPE_SUBTREE;
+	return e->id.is_command ? PANDO_SCOPE_COMMAND : PANDO_SCOPE_WRITER;
+}
+
 static int answer_query(struct app *a, struct past_extent *e)
 {
-	enum pando_history_scope scope = e->id.is_command ? PANDO_SCOPE_COMMAND
-							  : PANDO_SCOPE_WRITER;
 	struct history_scan scan = { .query = { .path = e->query.path,
-					     .scope = pando_features(a->main.client) &
-								      PANDO_COMMANDS
-							      ? scope
-							      : PANDO_SCOPE_SUBTREE,
+					     .scope = scope_of(a, e),
 					     .session_id = e->query.key,
 					     .from = position_after(e->query.after_zxid),
 					     .to = position_after(e->query.last_zxid) },
@@ -278,14 +280,20 @@ static int resolve_in(struct app *a, const struct patterns *subtrees, struct pas
 	return r;
 }
 
-int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
-	struct past_extent *ret)
+static struct past_extent extent_of(
+	struct app *a, struct past_id id, int64_t base, const struct area *area)
 {
-	const struct past_extent wanted = { .id = id,
+	return (struct past_extent){ .id = id,
 		.base = base,
 		.has_system_nodes = *link_chroot(&a->main) == 0,
 		.selects = area != NULL ? area_selects : NULL,
 		.selects_arg = area };
+}
+
+static int resolve_whole(struct app *a, struct past_id id, int64_t base, const struct area *area,
+	struct past_extent *ret)
+{
+	const struct past_extent wanted = extent_of(a, id, base, area);
 	struct path_list own = subtrees_of_history(a);
 	struct patterns subtrees = { 0 };
 	patterns_add(&subtrees, "/", 1);
@@ -305,24 +313,51 @@ int changesets_resolve(struct app *a, struct past_id id, int64_t base, const str
 	return r;
 }
 
-/* An id that cannot be resolved, as before a gap, cannot be undone either, so its line stays. */
+int changesets_try_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+	struct past_extent *ret, bool *ret_is_resolved)
+{
+	out_flush(&a->err);
+	int fd = app_mute(a), r = resolve_whole(a, id, base, area, ret);
+	app_unmute(a, fd);
+	*ret_is_resolved = r == OK;
+	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+}
+
+/* A fold or a subtree's gap does not stop the query for a command, so only a range needs the second attempt. Any other
+ * cause of the first failure recurs in the area, and is reported there. */
+int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+	struct past_extent *ret)
+{
+	if (id.is_command || area == NULL || area->subtrees.count == 0)
+		return resolve_whole(a, id, base, area, ret);
+	bool is_resolved;
+	int r = changesets_try_resolve(a, id, base, area, ret, &is_resolved);
+	if (r != OK || is_resolved)
+		return r;
+
+	past_extent_done(ret);
+	*ret = extent_of(a, id, base, area);
+	ret->has_gap_elsewhere = true;
+	return resolve_in(a, &area->subtrees, ret);
+}
+
+/* An id that cannot be resolved, as before a gap, cannot be undone as a whole either, so its line stays. */
 int changesets_complete(struct app *a, struct changeset_search *s)
 {
 	int r = OK;
 	if (area_selects(s->area, "/") && !s->listing.has_given_up && s->since == 0)
 		return OK;
-	out_flush(&a->err);
-	int fd = app_mute(a);
-	for (size_t i = s->listing.count; r != INTERRUPTED && r != NO_SERVER && i-- > 0;) {
+	for (size_t i = s->listing.count; r == OK && i-- > 0;) {
 		struct past_extent e;
-		r = changesets_resolve(a, s->listing.lines[i].who.id, s->base, s->area, &e);
-		if (r == OK)
+		bool is_resolved;
+		r = changesets_try_resolve(
+			a, s->listing.lines[i].who.id, s->base, s->area, &e, &is_resolved);
+		if (is_resolved)
 			past_listing_correct(&s->listing, i, &e.parts);
 		past_extent_done(&e);
 	}
-	app_unmute(a, fd);
 	past_listing_sort(&s->listing);
-	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+	return r;
 }
 
 /* ---- Showing them ---- */

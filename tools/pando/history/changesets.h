@@ -39,10 +39,14 @@ int changesets_find(struct app *a, struct changeset_search *search);
 /* Makes each line of the result say all that its id stands for, also outside the area. */
 int changesets_complete(struct app *a, struct changeset_search *search);
 
-/* What an id stands for, wherever the caller may look; with an area, only its changes there are selected.
- * past_extent_done either way. */
+/* What an id stands for, wherever the caller may look; with an area, only its changes there are selected, and a gap
+ * outside it is no error. past_extent_done either way. */
 int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret);
+/* The same for a caller that can do without the answer. It fails only if the command has to stop, and any gap leaves
+ * the id unresolved. */
+int changesets_try_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+	struct past_extent *ret, bool *ret_is_resolved);
 
 /* Prints the changeset's time, description and author, as the rest of a line. */
 void changeset_show(struct out *o, const struct past_changeset *changeset);

@@ -178,12 +178,11 @@ static int check_change(struct move_search *s, const struct pando_change *change
 				s->run->name, LOOKUPS_MAX);
 		past_extent_done(&s->extent);
 		/* The plan stands even if the history has lost something outside the area. */
-		out_flush(&a->err);
-		int fd = app_mute(a),
-		    r = changesets_resolve(a, id, s->run->x.base, NULL, &s->extent);
-		app_unmute(a, fd);
-		if (r == INTERRUPTED || r == NO_SERVER)
-			return app_stopped(a, r);
+		bool is_resolved;
+		int r = changesets_try_resolve(
+			a, id, s->run->x.base, NULL, &s->extent, &is_resolved);
+		if (r != OK)
+			return r;
 	}
 	char *other = change->after != NULL ? past_extent_source_of(&s->extent, change->path)
 					    : past_extent_destination_of(&s->extent, change->path);
@@ -253,6 +252,10 @@ static int aim_at_id(struct undo *u, struct past_id id, const struct area *area)
 	(void)snprintf(u->rest, sizeof u->rest, "%s", past_id_format(id).text);
 	past_extent_done(e);
 	int r = changesets_resolve(a, id, u->base, area, e);
+	if (r == NO_HISTORY && area == NULL && !id.is_command && !a->out.json)
+		app_warn(a,
+			"if a subtree's own history is complete, `pando undo %s PATH` undoes that part",
+			u->rest);
 	if (r != OK)
 		return r;
 	if (area == NULL && e->unseen_count > 0)
@@ -449,7 +452,10 @@ static void show_elsewhere(const struct undo *u, struct out *o)
 	}
 	if (e->elsewhere_count > PAST_ELSEWHERE_NAMED)
 		out_fmt(o, "  and %zu more\n", e->elsewhere_count - PAST_ELSEWHERE_NAMED);
-	if (e->unseen_count > 0)
+	if (e->has_gap_elsewhere)
+		out_str(o,
+			"left as they are: any changes that it made elsewhere, where the history has a gap\n");
+	else if (e->unseen_count > 0)
 		out_str(o,
 			"left as they are: its changes elsewhere, some of which you cannot see\n");
 	if (e->system_count > 0 || u->leaves_system)
