@@ -275,6 +275,7 @@ static int read_state(struct data *r, struct store_db_meta *ret_meta, struct sta
 	if (rc == PANDO_ECORRUPT && start_has_others(r->conf)) {
 		store_db_close(r->db);
 		r->db = NULL;
+		atomic_store(&r->gauges.corrupt_files, 1);
 		rc = start_set_aside(r, ret_err);
 		if (rc == 0)
 			rc = start_open_state(r, NULL, ret_meta, ret_err);
@@ -390,9 +391,10 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	}
 	if (rc == 0) {
 		/* A server that finds the damage while it runs sets the file aside, and ends. Its log stays. */
-		bool lost_state = !meta.found && r->tail.last_index > 0 &&
-				  folder_has(r->fs, conf->data_dir, STORE_DAMAGED_NAME);
-		atomic_store(&r->gauges.corrupt_files, (unsigned)lost_state + r->tail.damaged);
+		if (!meta.found && r->tail.last_index > 0 &&
+			folder_has(r->fs, conf->data_dir, STORE_DAMAGED_NAME))
+			atomic_store(&r->gauges.corrupt_files, 1);
+		atomic_fetch_add(&r->gauges.corrupt_files, r->tail.damaged);
 		recovery_flush(&v);
 		grow_if_standalone(r, &v.history);
 	}

@@ -216,6 +216,15 @@ def data_is_corrupt(t):
         e.wait_whole()
         t.eq([text for text in findings(e) if "corrupt" in text], [], "an old quarantine, beside no data")
 
+        victim.terminate()
+        shutil.rmtree(pathlib.Path(victim.data, "log"))
+        with datadir.database(state := pathlib.Path(victim.data, "state.db")):
+            pass
+        state.write_bytes(state.read_bytes()[:100].ljust(state.stat().st_size, b"x"))
+        victim.start()
+        e.wait_whole()
+        t.eq(victim.metric("zk_pando_corrupt_files"), 1, "a corrupt state file, beside no log")
+
 
 def a_clock_is_wrong(t):
     with ShiftedClocks(t) as e:
