@@ -71,13 +71,15 @@ def beside_a_fold(t):
         for path in "/beat", "/a", "/b", "/a/x", "/b/x":
             client.must("create", path, b"good")
         with server.client() as culprit:
+            earlier = hex(culprit.call("create", "/c", b"").zxid)
             beats = [("set", "/beat", b"%d" % i) for i in range(15000)]
             mistake = hex(culprit.call("multi", [("delete", "/a/x"), *beats, ("delete", "/b/x")]).zxid)
             by = ("--by", hex(culprit.session.id))
 
         expect(t, pando(server, "undo", "--yes", *by, "/a"), 0, "elsewhere, where the history has a gap")
         t.eq([client.call("exists", path).err == 0 for path in ("/a/x", "/b/x")], [True, False], "only the area")
-        expect(t, pando(server, "undo", "--yes", mistake), NO_HISTORY, f"pando undo {mistake} PATH")
+        expect(t, pando(server, "undo", "--yes", mistake), NO_HISTORY, "gap")
+        expect(t, pando(server, "undo", "--yes", f"{earlier}..{mistake}", "/b"), NO_HISTORY, "gap")
         expect(t, pando(server, "undo", "--yes", mistake, "/b", "/beat"), NO_HISTORY)
         expect(t, pando(server, "undo", "--yes", mistake, "/b"), 0)
         t.eq([client.must("get", path)[0] for path in ("/a/x", "/b/x")], [b"good"] * 2, "the values")

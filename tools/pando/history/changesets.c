@@ -338,7 +338,13 @@ int changesets_resolve(struct app *a, struct past_id id, int64_t base, const str
 	past_extent_done(ret);
 	*ret = extent_of(a, id, base, area);
 	ret->has_gap_elsewhere = true;
-	return resolve_in(a, &area->subtrees, ret);
+	r = resolve_in(a, &area->subtrees, ret);
+	if (r != OK || ret->changeset.author != NULL)
+		return r;
+
+	/* A range that begins outside the area has no author there, so the gap has to be reported after all. */
+	past_extent_done(ret);
+	return resolve_whole(a, id, base, area, ret);
 }
 
 /* An id that cannot be resolved, as before a gap, cannot be undone as a whole either, so its line stays. */

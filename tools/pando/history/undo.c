@@ -252,10 +252,6 @@ static int aim_at_id(struct undo *u, struct past_id id, const struct area *area)
 	(void)snprintf(u->rest, sizeof u->rest, "%s", past_id_format(id).text);
 	past_extent_done(e);
 	int r = changesets_resolve(a, id, u->base, area, e);
-	if (r == NO_HISTORY && area == NULL && !id.is_command && !a->out.json)
-		app_warn(a,
-			"if a subtree's own history is complete, `pando undo %s PATH` undoes that part",
-			u->rest);
 	if (r != OK)
 		return r;
 	if (area == NULL && e->unseen_count > 0)
@@ -453,8 +449,8 @@ static void show_elsewhere(const struct undo *u, struct out *o)
 	if (e->elsewhere_count > PAST_ELSEWHERE_NAMED)
 		out_fmt(o, "  and %zu more\n", e->elsewhere_count - PAST_ELSEWHERE_NAMED);
 	if (e->has_gap_elsewhere)
-		out_str(o,
-			"left as they are: any changes that it made elsewhere, where the history has a gap\n");
+		out_str(o, "left as they are: any of its changes that you cannot see, "
+			   "and any elsewhere, where the history has a gap\n");
 	else if (e->unseen_count > 0)
 		out_str(o,
 			"left as they are: its changes elsewhere, some of which you cannot see\n");
@@ -583,8 +579,9 @@ static int review(struct restore_run *run)
 	if (risk != NULL && !asks && !call_has(c, 'n'))
 		return app_fail(a, USAGE,
 			"%s: this would delete nodes, and %s, so nothing was changed; "
-			"if you mean it, use `pando undo %s`",
-			run->name, risk, u->rest);
+			"if you mean it, use `pando undo %s`%s",
+			run->name, risk, u->rest,
+			u->extent.has_gap_elsewhere ? " with the same paths" : "");
 	if (risk != NULL && !a->out.json)
 		app_warn(a, "this deletes nodes, and %s%s", risk,
 			asks ? "" : ", so --yes needs the id");
