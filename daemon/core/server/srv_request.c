@@ -16,10 +16,10 @@ static bool numbered_op(int32_t op)
 
 /* A connection that numbers its writes must put later ones inside a multi. Its session may move to
  * an older member, which would not know the opcode for a write and would leave a gap in the numbers.
- * One that no multi can hold is sent without a number. */
+ * One that no multi can hold is sent without a number. A caller has a carrier only for a delegated write. */
 static bool write_is_served(const struct srv *s, const struct srv_conn *c, const struct op_def *def)
 {
-	return def->route == OP_ROUTE_WRITE &&
+	return def->route == OP_ROUTE_WRITE && (!c->for_caller || c->caller.carrier != NULL) &&
 	       (def->level == 0 ||
 		       ((!c->extended || def->multi == OP_MULTI_NEVER) && s->level >= def->level));
 }
