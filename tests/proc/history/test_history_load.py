@@ -85,6 +85,26 @@ def beside_a_fold(t):
         t.eq([client.must("get", path)[0] for path in ("/a/x", "/b/x")], [b"good"] * 2, "the values")
 
 
+def a_move_beside_a_fold(t):
+    with t.server({"memoryBudgetBytes": "128m"}) as server, server.client() as client:
+        def copies():
+            return [path for path in ("/a/x", "/b/x") if client.call("exists", path).err == 0]
+
+        for path in "/beat", "/a", "/a/x":
+            client.must("create", path, b"good")
+        with server.client() as culprit:
+            beats = [("set", "/beat", b"%d" % i) for i in range(15000)]
+            move = hex(culprit.call("multi", [("create", "/b", b""), ("create", "/b/x", b"good"), *beats,
+                                              ("delete", "/a/x")]).zxid)
+            by = ("--by", hex(culprit.session.id))
+
+        for choice in (), by, (move,):
+            expect(t, pando(server, "undo", "--yes", *choice, "/b"), NO_HISTORY, "may have been moved here")
+        t.eq(copies(), ["/b/x"], "the only copy")
+        expect(t, pando(server, "undo", "--yes", "--skip-conflicts", move, "/a", "/b"), 0)
+        t.eq(copies(), ["/a/x"], "after the remedy")
+
+
 def excluded(t):
     with t.server({"history.exclude": "/app/secrets"}) as server, server.client() as client:
         for path in "/app", "/app/secrets", "/app/db":
@@ -100,7 +120,7 @@ def excluded(t):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in large_delete, flood, thinned, beside_a_fold, excluded:
+    for case in large_delete, flood, thinned, beside_a_fold, a_move_beside_a_fold, excluded:
         t.run(case.__name__.replace("_", " "), case)
     t.finish()
 

@@ -556,6 +556,20 @@ static const char *risk_of_deletes(const struct undo *u)
 	return past_extent_lacks_sources(e) ? "the rest of their move is not recorded" : NULL;
 }
 
+/* A gap may hide the other half of a move, so no node is deleted beside one unless the user insists. */
+static int check_deletes_beside_gap(const struct undo *u)
+{
+	if (!u->extent.has_gap_elsewhere || past_plan_deletes(&u->run.x.plan) == 0)
+		return OK;
+	bool skips = u->run.x.options.skips_conflicts;
+	return app_fail(u->run.app, skips ? OK : NO_HISTORY,
+		"%s: this deletes nodes that may have been moved here, but the history has a gap elsewhere%s",
+		u->run.name,
+		skips ? ""
+		      : ", so nothing was changed; name any path that they came from too, "
+			"and go on with --skip-conflicts");
+}
+
 static int review(struct restore_run *run)
 {
 	const struct undo *u = (const struct undo *)run;
@@ -572,7 +586,7 @@ static int review(struct restore_run *run)
 		show_plan(u, &a->out, SIZE_MAX, !call_has(c, 'y'));
 	int r = call_has(c, OPT_FROM) && run->x.outcome == PAST_RESTORED
 			? check_half_moves(run, &u->area)
-			: OK;
+			: check_deletes_beside_gap(u);
 	if (r != OK)
 		return r;
 	const char *risk = risk_of_deletes(u);
