@@ -104,6 +104,7 @@ def etcd_call(etcd, method, message):
         stream = etcd.call("/etcdserverpb.KV/" + method, message)
         if stream.status[0] == 0 or "timed out" not in stream.status[1]:
             break
+        time.sleep(TICK_S)  # a member that is out of contact refuses at once
     assert stream.status[0] == 0, stream.status
     return stream.messages[0]
 
