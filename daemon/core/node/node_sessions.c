@@ -178,6 +178,12 @@ static int64_t last_contact_ms(const struct clock_session *s)
 	return s->heard_ms > s->earlier_ms ? s->heard_ms : s->earlier_ms;
 }
 
+/* For the leader (S3). */
+static int64_t contact_ago_ms(const struct node *n, const struct clock_session *s)
+{
+	return n->now_ms - (s != NULL && last_contact_ms(s) > n->knows_ms ? last_contact_ms(s) : n->knows_ms);
+}
+
 /* Servers that share a bit only cause needless questions. */
 static uint64_t bit_of(uint32_t server_id)
 {
@@ -425,7 +431,7 @@ void sessions_touched(struct node *n, const struct node_touch *touches, size_t c
 			.generation = t->generation,
 			.here = t->here,
 			.silent = t->silent,
-			.ago_ms = last_contact_ms(s) != 0 ? n->now_ms - last_contact_ms(s) : -1 };
+			.ago_ms = contact_ago_ms(n, s) };
 	}
 	tell_leader(n, told, told_count, true);
 	rt_free(told);
@@ -453,8 +459,6 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 				.session_id = q.session_id, .generation = q.generation, .here = true };
 			continue;
 		}
-		int64_t heard_ms = s != NULL && last_contact_ms(s) > n->knows_ms ? last_contact_ms(s)
-										 : n->knows_ms; /* S3 */
 		bool may_come = !known && forward_has_attach(n, q.session_id); /* S2 */
 		if (same && s->shard != FEED_NO_SHARD && !may_come)
 			ask_shard(n, s, q.generation); /* the leader learns what it says */
@@ -462,7 +466,7 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 			answers[count++] = (struct peer_touch){ .session_id = q.session_id,
 				.generation = q.generation,
 				.here = may_come,
-				.ago_ms = n->now_ms - heard_ms };
+				.ago_ms = contact_ago_ms(n, s) };
 	}
 	tell_leader(n, answers, count, false);
 	rt_free(answers);

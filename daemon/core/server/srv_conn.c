@@ -249,23 +249,33 @@ void conn_index_session(struct srv *s, struct srv_conn *c)
 	rt_set_add(&s->by_session, session_hash(s, c->session_id), c);
 }
 
-void conn_forget_session(struct srv *s, struct srv_conn *c)
+static void touch(struct srv *s, struct node_touch t) { message_add(s, SRV_TOUCH)->touch = t; }
+
+/* The only way out of by_session. The connection alone knows when its client was last heard, and without that the
+ * leader would expire a session that the client still relies on. */
+static void detach(struct srv *s, struct srv_conn *c, struct node_touch report)
 {
-	if (c->session_id != 0 && conn_by_session(s, c->session_id) == c)
+	if (c->session_id != 0 && conn_by_session(s, c->session_id) == c) {
 		rt_set_remove(&s->by_session, session_hash(s, c->session_id), c);
+		report.session_id = c->session_id;
+		report.heard_ms = c->heard_ms;
+		touch(s, report);
+	}
 	c->session_id = 0;
 }
 
-static void touch(struct srv *s, struct node_touch t) { message_add(s, SRV_TOUCH)->touch = t; }
+void conn_forget_session(struct srv *s, struct srv_conn *c)
+{
+	detach(s, c,
+		(struct node_touch){ .generation = c->generation,
+			.grace_ms = c->grace.peer_closed ? c->grace.ms : 0 });
+}
 
 void conn_terminate(struct srv *s, struct srv_conn *c)
 {
 	conn_notice(s, c, "connection closed: the super user has ended session", c->session_id,
 		NOTICE_INFO_HEX);
-	touch(s, (struct node_touch){ .session_id = c->session_id,
-			 .generation = DISK_TERMINATED_GENERATION,
-			 .heard_ms = c->heard_ms });
-	conn_forget_session(s, c);
+	detach(s, c, (struct node_touch){ .generation = DISK_TERMINATED_GENERATION });
 	conn_cut(s, c);
 }
 
@@ -274,11 +284,6 @@ void srv_closed(struct srv *s, struct srv_conn *c)
 	limits_conn_closed(s, c);
 	if (c->for_caller || c->refused_by != NULL)
 		callers_add(&s->callers, c, accounts_would_admit(s, c), s->now_ms);
-	if (c->session_id != 0 && conn_by_session(s, c->session_id) == c)
-		touch(s, (struct node_touch){ .session_id = c->session_id,
-				 .generation = c->generation,
-				 .heard_ms = c->heard_ms,
-				 .grace_ms = c->grace.peer_closed ? c->grace.ms : 0 });
 	backup_conn_closed(s, c);
 	conn_forget_session(s, c);
 	conn_free(s, c);
@@ -360,8 +365,9 @@ void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
 	if (t.silent) {
 		conn_notice(s, c, "connection closed: client was silent for its session timeout; session",
 			session_id, NOTICE_INFO_HEX);
-		conn_forget_session(s, c);
+		detach(s, c, t);
 		conn_cut(s, c);
+		return;
 	}
 	touch(s, t);
 }

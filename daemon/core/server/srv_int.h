@@ -420,6 +420,7 @@ uint64_t conn_token(const struct srv_conn *c);
 struct srv_conn *conn_by_token(const struct srv *s, uint64_t token);
 struct srv_conn *conn_by_session(const struct srv *s, int64_t session_id);
 void conn_index_session(struct srv *s, struct srv_conn *c);
+/* Detaches the connection from its session, and reports the client as gone, with its last contact. */
 void conn_forget_session(struct srv *s, struct srv_conn *c);
 void conn_mark_dirty(struct srv *s, struct srv_conn *c);
 void conn_mark_ready(struct srv *s, struct srv_conn *c);

@@ -310,7 +310,7 @@ TEST(test_a_follower_asks_its_shard_or_says_what_it_remembers)
 	say_ask(1, n->now.term);
 	ck_assert(fx.ask_count == 1 && told(-1).generation == 0);
 	touch((struct node_touch){ .generation = 1, .here = true });
-	ck_assert(told(-1).here && told(-1).ago_ms == -1);
+	ck_assert(told(-1).here && told(-1).ago_ms == now_ms - n->knows_ms);
 	touch((struct node_touch){ .generation = 1, .heard_ms = now_ms - 30 });
 	ck_assert(!told(-1).here && told(-1).ago_ms == 30);
 	live(20);

@@ -552,6 +552,24 @@ TEST(test_client_that_was_silent_for_its_timeout_only_just_is_kept)
 	zk_free(a);
 }
 
+TEST(test_a_shard_that_loses_its_tree_reports_when_each_client_was_heard)
+{
+	begin_without_asks();
+	struct zk_client *a = zk_session(p, 0);
+	inproc_advance(p, 10);
+	zk_ping(a);
+	inproc_settle(p);
+	struct feed_batch fb;
+	feed_init(&fb);
+	*feed_change(&fb) = (struct change){ .kind = CHANGE_REPLACED };
+	ck_assert(srv_feed(p->shards[0], &fb));
+	feed_done(&fb);
+	struct node_touch t = take_touches(0, 1);
+	ck_assert(!t.here && t.session_id == a->session_id && t.generation == 1);
+	ck_assert_int_eq(t.heard_ms, p->now_ms);
+	zk_free(a);
+}
+
 TEST(test_question_right_after_the_end_of_a_connection_knows_when_it_was_heard)
 {
 	begin_without_asks();
