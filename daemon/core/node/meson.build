@@ -5,6 +5,6 @@ node_lib = static_library('pando_node',
   'node_fitness.c', 'node_renewals.c', 'node_space.c',
   'node_budget.c', 'node_memory.c', 'node_readiness.c', 'node_room.c', 'node_sessions.c',
   'node_grace.c', 'node_leases.c', 'node_probe.c', 'node_quiet.c', 'node_transfer.c', 'node_time.c',
-  'node_timeouts.c',
+  'node_timeouts.c', 'node_entry.c', 'node_ttl.c',
   include_directories: root_inc, dependencies: [raft_dep, state_dep])
 node_dep = declare_dependency(link_with: node_lib, dependencies: [raft_dep, state_dep])

@@ -254,16 +254,6 @@ uint64_t node_catch_up_pin(const struct node *n) { return raft_catch_up_pin(n->r
 
 /* ---- proposals ---- */
 
-static void release_own(struct raft_chunk *chunk) { rt_free(chunk); }
-
-struct own_entry *own_new(size_t bytes)
-{
-	struct own_entry *x = rt_alloc(sizeof *x + bytes);
-	x->chunk = (struct raft_chunk){ .refs = 1, .release = release_own };
-	x->bytes = (uint32_t)bytes;
-	return x;
-}
-
 void node_propose(struct node *n, uint8_t *payload, uint32_t bytes, struct raft_chunk *chunk,
 	struct feed_origin origin)
 {
@@ -541,6 +531,7 @@ static void look(struct node *n)
 	if (n->leads && !led) {
 		keep_level(n);
 		sessions_lead(n);
+		ttl_lead(n);
 		leases_lead(n);
 		forward_lead(n);
 		timeouts_lead(n);
@@ -574,6 +565,7 @@ static void step_tick(struct node *n)
 	time_tick(n);
 	probe_tick(n);
 	links_tick(n);
+	ttl_tick(n);
 	sessions_tick(n);
 	renewals_tick(n);
 	leases_tick(n);
@@ -769,8 +761,8 @@ int64_t node_wake_at_ms(const struct node *n)
 		due_ms = leases_wake_at_ms(n);
 	if (time_wake_at_ms(n) < due_ms)
 		due_ms = time_wake_at_ms(n);
-	if (sessions_search_at_ms(n) < due_ms)
-		due_ms = sessions_search_at_ms(n);
+	if (ttl_search_at_ms(n) < due_ms)
+		due_ms = ttl_search_at_ms(n);
 	return due_ms;
 }
 

@@ -2,7 +2,9 @@
  *
  *     node.c            life, events, effects, apply
  *     node_forward.c    what this server's clients wait for, on its way to the leader
- *     node_sessions.c   who is asked before a session ends, and what the leader proposes by itself
+ *     node_sessions.c   who is asked before a session ends
+ *     node_ttl.c        the end of containers and TTL nodes
+ *     node_entry.c      entries in memory of their own
  *     node_timeouts.c   that no handshake shortens a session's timeout
  *     node_grace.c      sessions that end early because their client has closed its connection
  *     node_renewals.c   renewals of leases, which are no entries
@@ -102,8 +104,6 @@ void sessions_lead(struct node *n);
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms);
 /* Time has passed: what is due, when this server leads. */
 void sessions_tick(struct node *n);
-/* When that is to look for containers and TTL nodes that are due; INT64_MAX for never. */
-int64_t sessions_search_at_ms(const struct node *n);
 /* This process has a leader, or is one, and has not caught up since its start. */
 void sessions_admitted(struct node *n);
 /* Remembers the leader that reports of sessions go to, if there is one. */
@@ -113,6 +113,15 @@ void sessions_expire(struct node *n, const struct clock_session *s);
 void sessions_touched(struct node *n, const struct node_touch *touches, size_t count);
 void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt_reader *r);
 void sessions_receive_touched(struct node *n, const struct peer_header *h, struct rt_reader *r);
+
+/* ---- node_ttl.c ---- */
+
+/* This server leads, and clients can connect, from now on. */
+void ttl_lead(struct node *n);
+/* A leader proposes the end of the containers and TTL nodes that are due. */
+void ttl_tick(struct node *n);
+/* When it next looks for them; INT64_MAX for never. */
+int64_t ttl_search_at_ms(const struct node *n);
 
 /* ---- node_timeouts.c ---- */
 
@@ -639,14 +648,14 @@ static inline bool forward_has_unsent(const struct node *n)
 void node_propose(struct node *n, uint8_t *payload, uint32_t bytes, struct raft_chunk *chunk,
 	struct feed_origin origin);
 
-/* An entry in memory of its own. */
+/* node_entry.c: an entry in memory of its own. */
 struct own_entry {
 	struct raft_chunk chunk;
 	uint32_t bytes;
 	uint8_t payload[];
 };
 struct own_entry *own_new(size_t bytes);
-/* node_sessions.c: an entry of the leader's own, with so many bytes after its header for *ret to write. */
+/* An entry of the leader's own, with so many bytes after its header for *ret to write. */
 struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer *ret);
 /* Proposes it once it is written, and gives it up. */
 void own_propose(struct node *n, struct own_entry *x, const struct rt_writer *w);

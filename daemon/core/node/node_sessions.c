@@ -1,5 +1,4 @@
-/* What the leader proposes by itself: the end of sessions that nobody heard of, of containers that are empty, and of
- * nodes whose time to live is over.
+/* Session expiry.
  *
  * S1  an expiry is proposed only when the session's deadline has passed, its shard here has let it go or there is
  *     none, and every other member has said that it does not hear it, or can have told nobody for the session's
@@ -27,30 +26,8 @@
 
 #include "schema/runtime/rt_mem.h"
 
-#define MINUTE_MS 60000
-#define EXPIRE_BACKLOG 1024 /* so many new candidates start a search early */
-#define EXPIRE_PENDING_MAX 8192
-#define EXPIRE_PAUSE_MS 20
 #define ASK_AGAIN 16 /* a member that does not answer is asked so often in a session's timeout */
 #define SESSIONS_MAX 8192 /* in one message: after a change of leader all may be due together */
-
-struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer *ret)
-{
-	struct own_entry *x = own_new(DISK_ENTRY_HEADER_BYTES + bytes);
-	*ret = rt_writer_of(x->payload, x->bytes);
-	disk_entry_header_encode(
-		ret, &(struct disk_entry_header){ .kind = kind, .level = DISK_LEVEL });
-	return x;
-}
-
-void own_propose(struct node *n, struct own_entry *x, const struct rt_writer *w)
-{
-	ASSERT(!w->full);
-	ASSERT(w->p == w->end);
-	node_propose(
-		n, x->payload, x->bytes, &x->chunk, (struct feed_origin){ .shard = FEED_NO_SHARD });
-	raft_chunk_unref(&x->chunk);
-}
 
 /* For the history. If the session's member did not answer, only the timeout is certain. */
 static struct disk_entry_silence silence_of(const struct node *n, const struct clock_session *s)
@@ -75,77 +52,6 @@ void sessions_expire(struct node *n, const struct clock_session *s)
 	disk_entry_silence_encode(&w, &silence);
 	own_propose(n, x, &w);
 	n->expired_sessions++;
-}
-
-int64_t sessions_search_at_ms(const struct node *n)
-{
-	if (n->config.expire_every_ms == 0 || !state_has_due(n->state))
-		return INT64_MAX;
-	bool piles_up = n->config.expire_per_minute == 0 && n->applied >= n->expire_index &&
-			state_due_count(n->state) >= n->expire_low + EXPIRE_BACKLOG;
-	int64_t at_ms = piles_up ? n->now_ms : n->expire_at_ms;
-	return at_ms > n->expire_from_ms ? at_ms : n->expire_from_ms;
-}
-
-/* A restore empties the container of every election, and Curator's LeaderLatch never rejoins one that has gone. So once
- * the wait is over, clients get as long again to return, and one interval. Every member keeps this time, since any may
- * lead by then. */
-static void postpone_search_after_restore(struct node *n)
-{
-	const struct clock_session *wait = clock_find(&n->clock, (int64_t)DISK_RESTORE_SESSION);
-	if (wait != NULL)
-		n->expire_from_ms = n->now_ms + wait->timeout_ms + n->config.expire_every_ms;
-}
-
-/* Proposes the end of containers and nodes with a time to live that are due: as many as fit into this minute, and
- * not so many in one step that others would wait. */
-static void expire_nodes(struct node *n)
-{
-	int64_t now_ms = n->now_ms;
-	int64_t per_minute = n->config.expire_per_minute ?: INT64_MAX;
-	if (now_ms < sessions_search_at_ms(n))
-		return;
-	n->expire_low = state_due_count(n->state);
-	if (n->applied >= n->expire_index)
-		n->expire_pending = 0;
-	if (n->expire_pending >= EXPIRE_PENDING_MAX) {
-		n->expire_at_ms = now_ms + EXPIRE_PAUSE_MS;
-		return;
-	}
-	int64_t time_ms;
-	if (!time_for_expiry(n, &time_ms)) {
-		n->expire_at_ms = now_ms + n->config.tick_ms;
-		return;
-	}
-	if (now_ms - n->expire_minute_ms >= MINUTE_MS) {
-		n->expire_minute_ms = now_ms;
-		n->expire_count = 0;
-	}
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
-	uint32_t left = LIMIT_EXPIRE_STEP;
-	struct disk_entry_node_expire e = { .never_used_ms = n->config.never_used_ms };
-	while (left > 0 && n->expire_count < per_minute &&
-		(e.node_id = state_next_due(
-			 n->state, time_ms, n->config.never_used_ms, &path)) != 0) {
-		struct rt_writer w;
-		e.path = rt_slice_of(path.p, path.len);
-		struct own_entry *x =
-			own_begin(DISK_ENTRY_KIND_NODE_EXPIRE, disk_entry_node_expire_size(&e), &w);
-		disk_entry_node_expire_encode(&w, &e);
-		own_propose(n, x, &w);
-		n->expire_count++;
-		n->expire_pending++;
-		n->expire_index = raft_last_index(n->raft);
-		left--;
-	}
-	rt_buf_done(&path);
-	n->expire_low = state_due_count(n->state);
-	n->expire_low -= n->expire_pending < n->expire_low ? n->expire_pending : n->expire_low;
-	n->expire_at_ms = left == 0 ? now_ms + 1
-			  : n->expire_count >= per_minute
-				  ? n->expire_minute_ms + MINUTE_MS
-				  : now_ms + n->config.expire_every_ms;
 }
 
 /* ---- questions ---- */
@@ -335,24 +241,18 @@ void sessions_note_leader(struct node *n)
 void sessions_lead(struct node *n)
 {
 	clock_begin(&n->clock, n->now_ms);
-	/* clients get time to set what would be due */
-	n->expire_at_ms = n->now_ms + n->config.expire_every_ms;
-	n->expire_low = state_due_count(n->state);
-	n->expire_index = 0;
 }
 
 void sessions_tick(struct node *n)
 {
-	postpone_search_after_restore(n);
 	if (!n->leads || !raft_accepts(n->raft))
 		return;
 	if (n->claims.unconfirmed || n->config.never_expires) {
 		/* no client can be heard, so every deadline is put off */
-		if (clock_next_ms(&n->clock) <= n->now_ms || sessions_search_at_ms(n) <= n->now_ms)
+		if (clock_next_ms(&n->clock) <= n->now_ms)
 			sessions_lead(n);
 		return;
 	}
-	expire_nodes(n);
 	struct questions *q = NULL;
 	struct clock_session *s;
 	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL) {

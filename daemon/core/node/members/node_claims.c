@@ -30,8 +30,10 @@ void claims_confirm(struct node *n)
 	if (!n->claims.unconfirmed)
 		return;
 	n->claims.unconfirmed = false;
-	if (n->leads)
+	if (n->leads) {
 		sessions_lead(n); /* only now can clients come back */
+		ttl_lead(n);
+	}
 }
 
 void claims_status(const struct node *n, struct node_status *st)
