@@ -1,9 +1,10 @@
-/* Looking up a server's addresses, for libpando and for the commands that open sockets themselves. */
+/* Looking up a server's addresses, for libpando, pandod and the commands that open sockets themselves. */
 #ifndef PANDO_COMMON_LOOKUP_H
 #define PANDO_COMMON_LOOKUP_H
 
 #include <netdb.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -12,7 +13,26 @@ static inline bool lookup_is_localhost(const char *host)
 	static const char name[] = "localhost";
 	const char *dot = strrchr(host, '.');
 	return (strcspn(host, ".") == strlen(name) && strncasecmp(host, name, strlen(name)) == 0) ||
-	       (dot != NULL && strcasecmp(dot + 1, name) == 0);
+	       (dot != NULL && strcasecmp(dot + 1, name) == 0) ||
+	       strcasecmp(host, "ip6-localhost") == 0 || strcasecmp(host, "ip6-loopback") == 0;
+}
+
+/* Whether this host has link-local IPv6 addresses, and no others but ::1. Nearly every host of an IPv4 network does,
+ * and AI_ADDRCONFIG takes that for IPv6. getifaddrs would need a netlink socket, which pandod's unit forbids. */
+static inline bool lookup_has_only_link_local_ipv6(void)
+{
+	FILE *file = fopen("/proc/net/if_inet6", "re");
+	if (file == NULL)
+		return false;
+	bool has_link_local = false, has_other = false;
+	for (char line[128]; !has_other && fgets(line, sizeof line, file) != NULL;) {
+		if (strncmp(line, "fe80", 4) == 0)
+			has_link_local = true;
+		else
+			has_other = strncmp(line, "00000000000000000000000000000001", 32) != 0;
+	}
+	(void)fclose(file);
+	return has_link_local && !has_other;
 }
 
 /* getaddrinfo for TCP, with its result and its rule of ownership. It asks only for the address families that this host
@@ -22,11 +42,12 @@ static inline int lookup_host(const char *host, const char *port, struct addrinf
 {
 	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG };
 	if (!lookup_is_localhost(host)) {
+		hints.ai_family = lookup_has_only_link_local_ipv6() ? AF_INET : AF_UNSPEC;
 		int err = getaddrinfo(host, port, &hints, ret);
 		if (err != EAI_NONAME && err != EAI_NODATA && err != EAI_ADDRFAMILY)
 			return err;
 	}
-	hints.ai_flags = 0;
+	hints = (struct addrinfo){ .ai_socktype = SOCK_STREAM };
 	return getaddrinfo(host, port, &hints, ret);
 }
 

@@ -46,6 +46,7 @@ client_holder_exe = executable('client_holder', 'holder.c', dependencies: recipe
 test('client-lease', debian_python, args: [files('test_lease.py'), client_holder_exe], env: client_env,
   depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
 test('client-lease-zookeeper', debian_python, args: [files('test_lease.py'), client_holder_exe, '--zookeeper'],
+  env: {'PANDO_DETOUR': faults['detour'].full_path()}, depends: faults['detour'],
   suite: ['fast', 'client', 'interop', 'jars', 'slow'], timeout: 600)
 
 # Members with unequal limits, and the kinds of member that the test of liveness models.
@@ -56,6 +57,9 @@ test('client-reconnect', debian_python, args: [files('test_reconnect.py'), clien
 fake_names = shared_module('fake_names', 'fake_names.c', name_prefix: '', override_options: ['b_sanitize=none'],
   dependencies: cc.find_library('dl', required: false), build_by_default: false)
 test('client-names', debian_python, args: [files('test_names.py'), client_holder_exe, fake_names],
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'client'], timeout: 600)
+test('client-dns', debian_python, args: files('test_dns.py'),
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'client'], timeout: 600)
 

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/net/lookup.h"
 #include "schema/runtime/rt_mem.h"
 
 enum name_state { NAME_RUNS, NAME_KNOWN, NAME_FORGOTTEN };
@@ -39,10 +40,11 @@ static void name_free(struct pr_name *n)
 	rt_free(n);
 }
 
-static void look_up(struct pr_name *n, int flags)
+static void look_up(struct pr_name *n, bool is_numeric)
 {
-	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = flags };
-	n->error = getaddrinfo(n->host, n->port, &hints, &n->found);
+	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV };
+	n->error = is_numeric ? getaddrinfo(n->host, n->port, &hints, &n->found)
+			      : lookup_host(n->host, n->port, &n->found);
 	if (n->error != 0)
 		n->found = NULL;
 }
@@ -51,7 +53,7 @@ static void *name_main(void *arg)
 {
 	struct pr_name *n = arg;
 	int wake_fd = n->wake_fd;
-	look_up(n, 0);
+	look_up(n, false);
 	if (atomic_exchange(&n->state, NAME_KNOWN) == NAME_FORGOTTEN)
 		name_free(n); /* N1 */
 	uint64_t one = 1;
@@ -66,7 +68,7 @@ struct pr_name *pr_name_new(const char *host, const char *port, int wake_fd)
 	struct pr_name *n = rt_calloc(1, sizeof *n);
 	n->host = copy(host);
 	n->port = copy(port);
-	look_up(n, AI_NUMERICHOST | AI_NUMERICSERV);
+	look_up(n, true);
 	atomic_init(&n->state, n->error == 0 ? NAME_KNOWN : NAME_RUNS);
 	if (n->error == 0)
 		return n;

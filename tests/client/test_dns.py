@@ -1,0 +1,76 @@
+#!/usr/bin/env python3
+"""Which queries the real resolver sends for pando and pandod, in a network of the test's own."""
+
+import os
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import threading
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+import wires  # noqa: E402
+from command import expect, pando  # noqa: E402
+
+A, AAAA = 1, 28
+queries = []
+
+
+def serve_names(sock):
+    """nN.test is the host N, which has no IPv6 address."""
+    while True:
+        query, sender = sock.recvfrom(512)
+        question = query[12:query.index(0, 12) + 5]
+        kind = int.from_bytes(question[-4:-2], "big")
+        answer = b""
+        if question[:2] == b"\x02n":
+            queries.append(kind)
+            if kind == A:
+                answer = struct.pack(">HHHIH", 0xc00c, A, 1, 0, 4) + socket.inet_aton(wires.host(int(question[2:3])))
+        sock.sendto(query[:2] + struct.pack(">5H", 0x8180, 1, bool(answer), 0, 0) + question + answer, sender)
+
+
+def add_address(prefix, address, device):
+    subprocess.run([*prefix, "ip", "addr", "add", address, "dev", device, "nodad"], check=True)
+
+
+def link_local(t):
+    if not os.path.exists("/proc/net/if_inet6"):
+        t.skip("this kernel has no IPv6")
+    with ensemble.Ensemble(t.server_class, start=False) as members, tempfile.NamedTemporaryFile("w") as conf:
+        sock = socket.socket(type=socket.SOCK_DGRAM)
+        sock.bind((wires.host(wires.HERE), 53))
+        threading.Thread(target=serve_names, args=(sock,), daemon=True).start()
+        print("nameserver", wires.host(wires.HERE), file=conf, flush=True)
+        subprocess.run(["mount", "--bind", conf.name, "/etc/resolv.conf"], check=True)
+        for member in members:
+            add_address(members.prefix(member.number), "fe80::%d/64" % member.number, "wire")
+            member.own = {"server.%d" % n: "n%d.test:2888:3888;%s:2181" % (n, wires.host(n)) for n in (1, 2, 3)}
+            member.start()
+        members.wait_whole()
+        t.eq(set(queries), {A}, "the members' queries")
+
+        for address, kinds in ("fe80::9/64", {A}), ("2001:db8::9/64", {A, AAAA}):
+            add_address([], address, wires.BRIDGE)
+            for command in ["ls", "/"], ["status"]:
+                queries.clear()
+                expect(t, pando("-s", "n1.test:2181", *command), 0)
+                t.eq(set(queries), kinds, "the queries of %s, beside %s" % (command[0], address))
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    ensemble.enter()
+    if ensemble.uncuttable:
+        pandotest.lacks_privilege(ensemble.uncuttable)
+    runner.run("a link-local address causes no AAAA query", link_local)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
