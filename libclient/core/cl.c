@@ -466,7 +466,8 @@ size_t cl_output(struct cl *cl, uint32_t slot, const uint8_t **ret_bytes, int64_
 			write_some(cl);
 			continue;
 		}
-		if (cl->want_ping) {
+		/* A ZooKeeper that requires a login ends the session of whoever syncs before it. */
+		if (cl->want_ping && (cl->ready || cl->extended || rt_list_empty(&cl->first))) {
 			cl->want_ping = false;
 			if (lease_needs_syncs(cl))
 				cl->lease.sync_xid = send_sync(cl);

@@ -234,9 +234,13 @@ static void dial(struct cl *cl, uint32_t server)
 	a->handshake = (struct cl_handshake){ 0 };
 	enter(cl, a, ATTEMPT_DIALING);
 	cl->dial.slot = (uint32_t)(a - cl->dial.attempts);
+	/* A server that has answered goes first, or a nearer one that is frozen would be its rival each time (D3). */
+	int64_t lead_ms = step_ms(cl);
+	if (server == cl->dial.answer.server && cl->config.servers > 1)
+		lead_ms = most(lead_ms, 2 * cl->dial.answer.took_ms);
 	cl->dial.step_until_ms = server == cl->dial.answer.server && !must_redraw(cl)
 					 ? a->late_ms
-					 : least(cl->now_ms + step_ms(cl), a->late_ms);
+					 : least(cl->now_ms + lead_ms, a->late_ms);
 	rotate_to(cl, server, 1);
 	if (!plan_pause(cl)) /* hurried attempts must not lengthen later pauses */
 		cl->failures++;

@@ -586,6 +586,8 @@ void session_results(struct cl *cl, const struct wire_reply_header *h, uint8_t *
 void session_renumber(struct cl *cl, int64_t applied);
 /* The session is there: identities, watches, then everybody's requests. */
 void session_begin(struct cl *cl);
+/* The part after the identities, which at ZooKeeper may have to wait for a sync. */
+void session_ready(struct cl *cl);
 /* No more sessions: whatever is left fails with `why`. */
 void session_stop(struct cl *cl, int why);
 /* The same, and watches and the state callback are told: closeSession was answered, or the login refused. */

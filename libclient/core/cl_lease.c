@@ -18,7 +18,11 @@
  * L2  the first goes out a quarter of the timeout after the previous round's first was answered. Its answer comes
  *     after a ping, to which the follower has replied with this session
  * L3  the second goes out after that answer, so it reaches the leader after that reply. When it is answered, the lease
- *     counts from the previous round */
+ *     counts from the previous round
+ * L4  a follower keeps one waiting connection for each session, and gives it the leader's next verdict on that session.
+ *     That may be the verdict on an earlier handshake, held up on the way. So a handshake that resumes a session renews
+ *     the lease only once a sync has followed it to the leader and back. The program hears of the connection then.
+ *     A session that is new to the program needs no sync, since the write that takes a lock goes the same way */
 #include "libclient/core/cl_int.h"
 
 enum { DOUBLINGS_MAX = 16, BACKOFF_MIN_MS = 100, NOTICE_MAX_MS = 100 };
@@ -102,8 +106,11 @@ void lease_begin(struct cl *cl, bool same_session)
 	int32_t most_ms = (same_session ? cl->timeout_ms : lease_length_ms(cl));
 	if (cl->until_ms > cl->spoke_ms + most_ms)
 		set_lease(cl, cl->spoke_ms, most_ms);
-	renew(cl, cl->spoke_ms);
 	cl->lease.proving_ms = cl->lease.sync_xid = 0;
+	if (cl->told_session == cl->session_id && lease_needs_syncs(cl))
+		cl->lease.proving_ms = cl->spoke_ms; /* L4 */
+	else
+		renew(cl, cl->spoke_ms);
 	schedule_round(cl, cl->spoke_ms);
 }
 

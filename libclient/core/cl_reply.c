@@ -495,7 +495,10 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 		return command_answered(cl, h.err, &reader);
 	if (h.xid != 0 && h.xid == cl->lease.sync_xid) {
 		lease_sync_answered(cl, h.err);
-		cl->failures = cl->sessions_ended = 0;
+		if (cl->ready)
+			cl->failures = cl->sessions_ended = 0;
+		else if (!cl->over)
+			session_ready(cl);
 		return true;
 	}
 	if (take_sync(cl, &h))

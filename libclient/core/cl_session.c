@@ -273,6 +273,12 @@ void session_results(struct cl *cl, const struct wire_reply_header *h, uint8_t *
 void session_begin(struct cl *cl)
 {
 	rt_list_move(&cl->first, &cl->identities);
+	if (cl->lease.proving_ms == 0) /* L4 in cl_lease.c */
+		session_ready(cl);
+}
+
+void session_ready(struct cl *cl)
+{
 	if (watch_resume(cl, &cl->first) != 0) {
 		session_lost(cl, "out of memory"); /* again later */
 		return;

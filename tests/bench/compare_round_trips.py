@@ -10,7 +10,7 @@ from typing import Any
 import figures
 import pandotest
 import zkwire
-from slow_links import Delayer, SlowEnsemble
+from slow_links import SlowEnsemble
 
 ROUND_TRIP_S = 0.02
 REQUESTS = 20
@@ -18,12 +18,7 @@ REQUESTS = 20
 
 def slow_ensemble(kind: type[pandotest.Server], module: str) -> SlowEnsemble:
     """Not started, and without a delay yet."""
-    e = SlowEnsemble(kind, module, 0, figures.USUAL)
-    if kind.real:
-        # The module diverts every IPv4 connection, so the election ports need proxies too.
-        e.before.append("JAVA_TOOL_OPTIONS=-Djava.net.preferIPv4Stack=true")
-        e.delayers += [Delayer(e, server.ports[2]) for server in e]
-    return e
+    return SlowEnsemble(kind, module, 0, figures.USUAL)
 
 
 class RoundTrips:

@@ -17,6 +17,7 @@ import zkwire  # noqa: E402
 from pandotest import Runner, wait_until  # noqa: E402
 from programs import Program  # noqa: E402
 from proxy import Proxy  # noqa: E402
+from slow_links import SlowEnsemble  # noqa: E402
 
 EVENT = struct.pack(">iiqiiii2s", 30, -1, 1, 0, 3, 3, 2, b"/e")
 
@@ -141,6 +142,30 @@ def cut_off_follower(t: Runner, holder: str) -> None:
                 t.ok(lead_ms > 0, "the first holder is told first")
 
 
+def stale_verdict(t: Runner, holder: str) -> None:
+    """The follower answers the second handshake with the leader's verdict on the first, and is cut off."""
+    settings = {"tickTime": 1000, "initLimit": 20, "syncLimit": 60}
+    with SlowEnsemble(t.server_class, os.environ["PANDO_DETOUR"], 0, settings) as members:
+        for member in members:
+            member.start()
+        leader = members.wait_whole()
+        follower, other = members.others(leader)
+        link = members.proxy(leader)
+        other.kill9()
+        with Proxy(follower.address) as proxy, Program(holder, proxy.hosts, "30000") as first:
+            first.line("TAKEN")
+            verdicts = link.hold(replies=True)
+            proxy.cut()
+            wait_until(lambda: leader.metric("zk_revalidate_count"), "the first handshake")
+            link.hold(replies=False)
+            other.start()
+            wait_until(lambda: follower.metric("zk_connection_revalidate_count") > 1, "the second handshake")
+            verdicts.set()
+            with Program(holder, leader.hosts, "60000") as second:
+                lead_ms = time_of(second, "TAKEN") - time_of(first, "LOST")
+                t.ok(lead_ms > 0, "the first holder is told %d ms before the next one" % lead_ms)
+
+
 def main() -> None:
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("holder"))
     runner = Runner(options, server_class)
@@ -150,6 +175,7 @@ def main() -> None:
             pandotest.lacks_privilege(ensemble.uncuttable)
         runner.run("a leader gets 600 locks through a slow link, and still leads", many_locks, options.holder)
         runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
+        runner.run("a follower's stale verdict renews no lease", stale_verdict, options.holder)
     else:
         runner.run("a holder whose requests stall while events arrive is told", stalled_requests, options.holder)
         runner.run("a quiet client sends 64 claims before any is answered", burst_of_claims, options.holder)

@@ -133,7 +133,7 @@ struct wire_connect_request peer_handshake(const struct peer *p)
 	return b;
 }
 
-void peer_accept(struct peer *p, int64_t session_id, int64_t last_number)
+void peer_answer_handshake(struct peer *p, int64_t session_id, int64_t last_number)
 {
 	static const uint8_t passwd[16] = "a password of 16";
 	peer_run(p);
@@ -158,6 +158,19 @@ void peer_accept(struct peer *p, int64_t session_id, int64_t last_number)
 		wire_connect_extension_encode(&w, &e);
 	p->got_at = 4 + rt_load32(p->got.p);
 	peer_frame(p, rt_slice_of(frame, (size_t)(w.p - frame)));
+}
+
+void peer_accept(struct peer *p, int64_t session_id, int64_t last_number)
+{
+	peer_answer_handshake(p, session_id, last_number);
+	size_t at = p->got_at;
+	struct peer_request q;
+	if (p->extended || session_id == 0 || cl_state(p->cl) != PANDO_STATE_SUSPENDED || !peer_next(p, &q))
+		return;
+	if (q.op == WIRE_OP_SYNC)
+		peer_reply(p, q.xid, 0, (struct rt_slice){ 0 });
+	else
+		p->got_at = at;
 }
 
 static bool is_numbered(int32_t op)

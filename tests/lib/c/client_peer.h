@@ -49,6 +49,8 @@ void peer_run(struct peer *p);
 void peer_advance(struct peer *p, int64_t ms);
 
 /* Answers the handshake. last_number from 0: as pandod does; -1: as ZooKeeper. session_id 0: that is over. */
+void peer_answer_handshake(struct peer *p, int64_t session_id, int64_t last_number);
+/* The same, and the sync with which a client resumes its session at ZooKeeper, unless a login comes first. */
 void peer_accept(struct peer *p, int64_t session_id, int64_t last_number);
 /* The handshake that was sent last. */
 struct wire_connect_request peer_handshake(const struct peer *p);

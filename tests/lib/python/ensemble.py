@@ -134,11 +134,11 @@ class ZooKeeperMember(Member, ZooKeeper):
 class Ensemble:
     """Usable in `with`. `servers` are its members by number, from 1 on."""
 
-    def __init__(self, server_class, count=3, settings=None, start=True, folders=None, before=()):
+    def __init__(self, server_class, count=3, settings=None, start=True, folders=None, before=(), wired=True):
         self.real = server_class.real
         self.before = list(before)  # words before each server's command
         self.settings = {**FAST, **({} if self.real else {"bootstrapWaitMs": 0}), **(settings or {})}
-        self.wires = wires.Wires() if uncuttable is None else None
+        self.wires = wires.Wires() if wired and uncuttable is None else None
         self.broken = set()
         kind = ZooKeeperMember if self.real else PandodMember
         self.kind = kind

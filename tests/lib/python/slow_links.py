@@ -58,6 +58,7 @@ class Delayer:
         self.most_bytes_in_flight = 0  # of chunks
         self.sockets = []
         self.forgotten = set()
+        self.gates = {}  # what goes to such a socket waits for its event
         self.listener = socket.create_server(("127.0.0.2", port))
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -75,6 +76,12 @@ class Delayer:
     def forget_connections(self):
         """They stay open, and pass on neither bytes nor their end. New ones work."""
         self.forgotten.update(self.sockets)
+
+    def hold(self, replies):
+        """The present connections deliver nothing to this port, or from it, until the returned event is set."""
+        gate = threading.Event()
+        self.gates.update(dict.fromkeys(self.sockets[0 if replies else 1::2], gate))
+        return gate
 
     def _accept(self):
         while True:
@@ -146,6 +153,8 @@ class Delayer:
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             for due, data in iter(wire.get, None):
                 time.sleep(max(0, due - time.monotonic()))
+                if target in self.gates:
+                    self.gates[target].wait()
                 if target in self.forgotten:
                     continue
                 if not data:
@@ -168,8 +177,12 @@ class SlowEnsemble(Ensemble):
         self.slow = {}
         self.pushes_back = False  # the proxies read no faster than they send, which closes the senders' windows
         self.delayers = []
-        super().__init__(server_class, settings=settings, start=False, before=preloaded(module))
+        super().__init__(server_class, settings=settings, start=False, before=preloaded(module), wired=False)
         self.delayers = [Delayer(self, server.ports[1], None if self.real else server.number) for server in self]
+        if self.real:
+            # The module diverts every IPv4 connection, so the election ports need proxies too.
+            self.before.append("JAVA_TOOL_OPTIONS=-Djava.net.preferIPv4Stack=true")
+            self.delayers += [Delayer(self, server.ports[2]) for server in self]
 
     def shape(self, ends):
         """The delay and the bandwidth between those members."""

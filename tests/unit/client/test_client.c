@@ -464,6 +464,7 @@ TEST(test_identities)
 		(void)peer_expect(p, WIRE_OP_AUTH);
 		peer_reply(p, WIRE_XID_AUTH, 0, nothing);
 	}
+	peer_reply(p, peer_expect(p, WIRE_OP_SYNC).xid, 0, nothing);
 	struct peer_request next;
 	ck_assert(!peer_next(p, &next));
 	ck_assert_int_eq(g[2].result, PANDO_OK);

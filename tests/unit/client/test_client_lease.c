@@ -72,7 +72,7 @@ TEST(test_only_a_whole_round_of_syncs_renews_at_zookeeper)
 	ck_assert_int_eq(left_ms(), TIMEOUT / 2);
 }
 
-TEST(test_a_cut_off_zookeeper_is_left_in_time_and_a_handshake_renews)
+TEST(test_a_cut_off_zookeeper_is_left_in_time_and_a_handshake_renews_after_a_sync)
 {
 	peer_accept(p, 7, -1);
 	peer_advance(p, TIMEOUT / 4);
@@ -81,8 +81,13 @@ TEST(test_a_cut_off_zookeeper_is_left_in_time_and_a_handshake_renews)
 	while (cl_state(p->cl) == PANDO_STATE_CONNECTED)
 		peer_advance(p, 1);
 	ck_assert_int_eq(left_ms(), TIMEOUT / 4);
-	peer_accept(p, 7, -1);
-	ck_assert_int_eq(left_ms(), TIMEOUT);
+	peer_answer_handshake(p, 7, -1);
+	ck_assert_int_eq(left_ms(), TIMEOUT / 4);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_SUSPENDED);
+	peer_advance(p, 10);
+	answer_a_sync(0);
+	ck_assert_int_eq(left_ms(), TIMEOUT - 10);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_RECONNECTED);
 }
 
 static void accept_read_only(struct cl_config *config) { config->read_only = true; }

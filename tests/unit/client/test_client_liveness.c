@@ -47,6 +47,7 @@ struct conn {
 	const struct member *member;
 	int64_t due_ms[EVENTS]; /* 0 for none */
 	bool has_handshake;
+	int32_t xid; /* of its ping or sync */
 };
 
 struct verdict {
@@ -122,6 +123,14 @@ static void take_handshake(struct conn *c, bool wants_receipt)
 	c->due_ms[ACCEPTED] = c->due_ms[APPLIED] + way_ms;
 }
 
+/* ZooKeeper's sync goes to the leader and back, as a handshake does. */
+static void take_ping(struct conn *c, const uint8_t *frame)
+{
+	c->xid = (int32_t)rt_load32(frame + 4);
+	c->due_ms[PONG] = w.now_ms + c->member->trip_ms +
+			  (w.s.is_zookeeper && c != conns ? w.s.commit_ms : 0);
+}
+
 static bool is_open(const struct conn *c) { return cl_link(w.cl, c->slot).id == c->id; }
 
 static void send_bytes(const struct conn *c, struct rt_slice bytes)
@@ -166,7 +175,7 @@ static void happen(struct conn *c, enum event event)
 	else if (event == CLOSED)
 		cl_lost(w.cl, c->slot, w.now_ms);
 	else if (event == PONG)
-		send_frame(c, PEER_RECORD(reply_header, .xid = WIRE_XID_PING), nothing);
+		send_frame(c, PEER_RECORD(reply_header, .xid = c->xid), nothing);
 	else if (event == ACCEPTED && w.s.is_zookeeper)
 		send_frame(c,
 			PEER_RECORD(connect_response, .timeout_ms = w.s.timeout_ms,
@@ -204,7 +213,7 @@ static void follow_client(void)
 		if (len > 0 && !c->has_handshake)
 			take_handshake(c, bytes[len - 1] != 0);
 		else if (len > 0 && (c != conns || w.now_ms < w.fault_ms))
-			c->due_ms[PONG] = w.now_ms + c->member->trip_ms;
+			take_ping(c, bytes);
 		cl_sent(w.cl, slot, len);
 	}
 }
@@ -233,6 +242,11 @@ static bool step(int64_t limit_ms)
 	return true;
 }
 
+static int64_t handshake_ms(const struct member *m)
+{
+	return (2 + w.s.has_tls) * m->trip_ms + w.s.commit_ms;
+}
+
 static bool rule_applies(int64_t stop_ms)
 {
 	int64_t round_ms = 0, late_ms = most(200, (cl_session_until_ms(w.cl) - w.now_ms) / 16);
@@ -241,10 +255,12 @@ static bool rule_applies(int64_t stop_ms)
 		round_ms +=
 			200 +
 			(m->kind >= FROZEN || m->kind == READY || m->outage_ms != 0 ? late_ms : 0);
+	/* At ZooKeeper, an answer with a rival renews nothing. A wait, another handshake and a sync follow there. */
+	int64_t again_ms = 0;
+	for (const struct member *m = w.s.members; w.s.is_zookeeper && m < end; m++)
+		again_ms = most(again_ms, 3 * handshake_ms(m));
 	for (const struct member *m = w.s.members; m < end; m++)
-		if (most(ready_ms(m), w.now_ms) + round_ms + (2 + w.s.has_tls) * m->trip_ms +
-				w.s.commit_ms <
-			stop_ms)
+		if (most(ready_ms(m), w.now_ms) + round_ms + handshake_ms(m) + again_ms < stop_ms)
 			return true;
 	return false;
 }
@@ -326,26 +342,39 @@ static struct situation draw(uint64_t seed, bool is_balanced)
 	return s;
 }
 
+/* libpando(3) asks for a timeout of ten times a request's latency there. */
+static struct situation draw_zookeepers(uint64_t seed, bool is_balanced)
+{
+	struct situation s = draw(seed, is_balanced);
+	s.is_zookeeper = true;
+	s.commit_ms = s.commit_ms < s.timeout_ms / 10 - 2 ? s.commit_ms : 2;
+	for (struct member *m = s.members; m < s.members + s.count; m++)
+		if (m->trip_ms + s.commit_ms > s.timeout_ms / 10)
+			m->trip_ms = 2;
+	return s;
+}
+
 TEST_CASE("reconnects");
 
 /* A balancer may draw a bad member any number of times, so there the rule holds only mostly. */
-TEST(test_a_holder_keeps_its_lock_if_a_member_is_ready_for_long_enough, .to = 2)
+TEST(test_a_holder_keeps_its_lock_if_a_member_is_ready_for_long_enough, .to = 4)
 {
+	bool is_balanced = _i & 1, is_zookeeper = _i & 2;
 	unsigned had_time = 0, lost = 0, last_lost = 0;
 	for (unsigned seed = 1; seed <= SEEDS; seed++) {
-		struct situation s = draw(seed, _i != 0);
+		struct situation s = (is_zookeeper ? draw_zookeepers : draw)(seed, is_balanced);
 		struct verdict v = judge(&s);
 		if (getenv("PANDO_VERDICTS") != NULL)
 			(void)fprintf(stderr,
-				"balanced %d seed %u had_time %d kept %d thefts %u dials %u\n", _i,
+				"kind %d seed %u had_time %d kept %d thefts %u dials %u\n", _i,
 				seed, v.had_time, v.is_kept, v.thefts, v.dials);
 		had_time += v.had_time;
 		lost += v.had_time && !v.is_kept;
 		last_lost = v.had_time && !v.is_kept ? seed : last_lost;
 	}
 	ck_assert_uint_gt(had_time, SEEDS / 5);
-	ck_assert_msg(lost <= (_i ? had_time / 25 : 0), "%u of %u lost, such as seed %u", lost,
-		had_time, last_lost);
+	ck_assert_msg(lost <= (is_balanced ? had_time / 25 : 0), "%u of %u lost, such as seed %u",
+		lost, had_time, last_lost);
 }
 
 static const struct situation known[] = {
