@@ -213,6 +213,8 @@ if with_etcd
     'renewals': ['etcd/test_renewals.py', ['threads'], bad_disk],
     'past-readers': ['etcd/test_past_readers.py', ['big']],
     'past-revisions': ['etcd/test_past_revisions.py', ['threads', 'slow']],
+    'takeovers-known': ['ensemble/test_takeovers.py', ['big', 'slow'], ['--known'], 2],
+    'takeovers': ['ensemble/test_takeovers.py', ['long'], ['--count', '24'], 3],
     'keyspace-records': ['etcd/test_keyspace_records.py'],
   }
 endif

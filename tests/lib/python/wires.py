@@ -67,12 +67,26 @@ def add_loopback_address(address):
 
 
 @contextlib.contextmanager
-def losing(prefix, percent):
-    """Drops that share of what arrives in the namespace that these words enter."""
-    rule = "type filter hook input priority 0; iif != lo numgen random mod 100 < %d drop;" % percent
-    subprocess.run([*prefix, "nft", "table inet loss { chain input { %s }; }" % rule], check=True)
+def filtering(prefix, rule):
+    """Applies that rule of nft(8) to what arrives in the namespace that these words enter."""
+    chain = "type filter hook input priority 0; %s;" % rule
+    subprocess.run([*prefix, "nft", "table inet loss { chain input { %s }; }" % chain], check=True)
     yield
     subprocess.run([*prefix, "nft", "delete table inet loss"], check=True)
+
+
+def losing(prefix, percent):
+    """Drops that share of what arrives there."""
+    return filtering(prefix, "iif != lo numgen random mod 100 < %d drop" % percent)
+
+
+@contextlib.contextmanager
+def thin(number, bytes_per_second):
+    """The wire to that namespace carries no more."""
+    tbf = "tbf rate %dbps burst 4k latency 300ms" % bytes_per_second
+    subprocess.run(("tc qdisc add dev wire%d root %s" % (number, tbf)).split(), check=True)
+    yield
+    subprocess.run(("tc qdisc del dev wire%d root" % number).split(), check=True)
 
 
 def _hardware(number):
@@ -165,3 +179,8 @@ class Wires:
 
     def mend(self, source, target):
         self._lead(source, target, True)
+
+    def divert(self, source, target, other):
+        """Until it is mended, `source` finds the address of `target` in the namespace `other`."""
+        self._within(other, "addr replace %s/32 dev wire" % host(target))
+        self._within(source, "neigh replace %s lladdr %s nud permanent dev wire" % (host(target), _hardware(other)))
