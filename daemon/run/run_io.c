@@ -304,6 +304,7 @@ void *io_main(void *arg)
 			usleep(200); /* at the very end nobody tells when the others are idle too */
 		}
 	}
+	shard_stop(&io->shard);
 	atomic_store(&io->shard.fed, UINT64_MAX); /* the core waits for this shard no more */
 	mail_poke(&io->run->core_mail);
 	return NULL;

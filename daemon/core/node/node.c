@@ -566,6 +566,7 @@ static void step_tick(struct node *n)
 	probe_tick(n);
 	links_tick(n);
 	ttl_tick(n);
+	sessions_repeat_questions(n);
 	sessions_tick(n);
 	renewals_tick(n);
 	leases_tick(n);
@@ -585,6 +586,7 @@ static void step_connected(struct node *n, uint32_t peer)
 	memory_tell(n, peer);
 	probe_connected(n, peer);
 	links_connected(n, peer);
+	sessions_connected(n, peer, false);
 	digest_soon(n);
 	if (peer == n->forward.leader)
 		forward_again(n);
@@ -601,6 +603,8 @@ static void step_met(struct node *n, const struct node_event *ev)
 	claims_confirm(n);
 	members_met(n, ev->peer, ev->folder_id, (uint32_t)ev->number);
 	files_note(n, ev->peer, ev->message);
+	if (ev->caller_life != 0)
+		sessions_connected(n, ev->peer, raft_note_caller(n->raft, ev->peer, ev->caller_life));
 }
 
 static void dispatch(struct node *n, const struct node_event *ev)

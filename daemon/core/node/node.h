@@ -136,6 +136,7 @@ struct node_event {
 	const uint8_t *ensemble_id;
 	bool damaged; /* something durable is missing from the log, or all of it: see raft_recovered */
 	const uint8_t *folder_id;
+	uint64_t caller_life; /* of a MET on the connection that carries the peer's messages: its process; else 0 */
 	uint64_t number; /* of a BARRIER, of one shard they rise; or a RECONFIG */
 	/* Of a RECONFIG: its client's session and that write's number, when the client numbers them; else 0. */
 	int64_t session_id;

@@ -56,7 +56,8 @@ struct clock_session *clock_set(struct node_clock *c, int64_t id, uint32_t gener
 	s->grace_ms = 0;
 	rt_heap_remove(&c->grace_queue, &s->grace_due);
 	s->alive_ms = now_ms;
-	s->silent = 0;
+	s->silent = s->owing = 0;
+	s->postponed_ms = 0;
 	s->asked = 0;
 	rt_heap_put(&c->queue, &s->due, now_ms - c->stalled_ms + timeout_ms);
 	return s;
@@ -68,7 +69,8 @@ void clock_begin(struct node_clock *c, int64_t now_ms)
 	for (struct clock_session *s = rt_set_each(&c->sessions, &at); s != NULL;
 		s = rt_set_each(&c->sessions, &at)) {
 		s->alive_ms = now_ms;
-		s->silent = s->released = 0;
+		s->silent = s->released = s->owing = 0;
+		s->postponed_ms = 0;
 		s->asked = 0;
 		rt_heap_put(&c->queue, &s->due, now_ms - c->stalled_ms + s->timeout_ms);
 	}
@@ -137,12 +139,6 @@ bool clock_heard(struct node_clock *c, struct clock_session *s, int64_t heard_ms
 void clock_ask_later(struct node_clock *c, struct clock_session *s, int64_t at_ms)
 {
 	rt_heap_put(&c->queue, &s->due, at_ms - c->stalled_ms);
-}
-
-void clock_postpone(struct node_clock *c, struct clock_session *s, int64_t until_ms)
-{
-	if (s->due.key + c->stalled_ms < until_ms)
-		clock_ask_later(c, s, until_ms);
 }
 
 int64_t clock_next_ms(const struct node_clock *c)

@@ -23,6 +23,7 @@ struct clock_session {
 	uint32_t server_id; /* that took the handshake, or CLOCK_ANY_SERVER */
 	uint32_t shard;   /* that has its connection, or FEED_NO_SHARD */
 	int64_t handshake_ms;   /* when the latest one was applied here; 0 if it came with a state */
+	int64_t former_handshake_ms; /* likewise, the latest one before its latest move */
 	int64_t moved_until_ms; /* until then, an earlier server's promise to the client may hold */
 	uint64_t moved_index;   /* a server that has applied this knows of the latest move */
 	uint64_t former;        /* the servers that it has moved away from, by their id modulo 64 */
@@ -35,6 +36,8 @@ struct clock_session {
 	uint32_t asked;
 	/* Likewise: members that have closed its connection, and have taken no handshake of it since. */
 	uint64_t released;
+	uint64_t owing;       /* likewise: members whose answer has yet to come */
+	int64_t postponed_ms; /* until then, a promise of a member's earlier process may hold; or 0 */
 	/* Not 0: the client has closed the connection of this attach, and had this grace period (node_grace.c). */
 	int32_t grace_ms;
 	struct rt_heap_item grace_due; /* on the same clock as `due` */
@@ -79,8 +82,6 @@ struct clock_session *clock_pop_due(struct node_clock *c, int64_t now_ms);
 bool clock_heard(struct node_clock *c, struct clock_session *s, int64_t heard_ms, int64_t now_ms);
 /* It was heard of, though long ago, and is not to be expired: the question is asked again at that time. */
 void clock_ask_later(struct node_clock *c, struct clock_session *s, int64_t at_ms);
-/* Moves a queued session's deadline to that time, unless it is later already. */
-void clock_postpone(struct node_clock *c, struct clock_session *s, int64_t until_ms);
 /* When the next deadline is; INT64_MAX for never. */
 int64_t clock_next_ms(const struct node_clock *c);
 

@@ -104,6 +104,14 @@ void sessions_lead(struct node *n);
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms);
 /* Time has passed: what is due, when this server leads. */
 void sessions_tick(struct node *n);
+/* A connection to or from that server has opened. is_replaced: by another process than the last one. */
+void sessions_connected(struct node *n, uint32_t server_id, bool is_replaced);
+/* Asks again what the earlier connections may have lost. Only in a NODE_TICK, which the effects follow at once. */
+void sessions_repeat_questions(struct node *n);
+/* At the leader: until when the session cannot expire for want of an answer from the member at that place, or because
+ * of the processes that it cannot ask. Either may be in the past. */
+int64_t sessions_awaited_until_ms(const struct node *n, const struct clock_session *s, uint32_t place);
+int64_t sessions_postponed_until_ms(const struct node *n, const struct clock_session *s);
 /* This process has a leader, or is one, and has not caught up since its start. */
 void sessions_admitted(struct node *n);
 /* Remembers the leader that reports of sessions go to, if there is one. */
@@ -495,6 +503,8 @@ int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded);
 /* Whether the member at that place may not have applied that index when this server began to lead. False for one whose
  * release does not report that. */
 bool probe_may_have_lagged(const struct node *n, uint32_t place, uint64_t index);
+/* Whether it is of such a release, which is one before 0.10.0. */
+bool probe_hides_applied(const struct node *n, uint32_t place);
 /* See session_floor_ms in node_status. */
 int64_t probe_session_floor_ms(const struct node *n);
 
@@ -554,6 +564,7 @@ struct node {
 	uint64_t followed_term; /* and in which term; 0 for none */
 	uint64_t admitted_term; /* see sessions_admitted */
 	int64_t admitted_ms;
+	uint64_t reconnected; /* members, by place, since the last sessions_repeat_questions */
 	uint32_t member_count;
 	uint64_t members_index; /* of that entry */
 	uint64_t voters;        /* by place among them */

@@ -15,7 +15,7 @@
 #define PROBES_LEVEL 3
 #define WALL_LIMIT_MS (INT64_C(1) << 60)
 
-/* A member's last quorum contact is this many round trips and heartbeats old at worst: see raft_lead.c. */
+/* A member's last quorum contact is this many round trips and heartbeats old at worst: see raft_contact.c. */
 #define CONTACT_ROUND_TRIPS 4
 #define CONTACT_HEARTBEATS 3
 
@@ -190,6 +190,11 @@ bool probe_may_have_lagged(const struct node *n, uint32_t place, uint64_t index)
 {
 	const struct probe_peer *p = &n->probes.peers[place];
 	return !has_record(n, place) || (!p->hides_applied && p->applied < index);
+}
+
+bool probe_hides_applied(const struct node *n, uint32_t place)
+{
+	return has_record(n, place) && n->probes.peers[place].hides_applied;
 }
 
 void probe_pad(struct node *n, uint32_t place, uint32_t bytes)

@@ -1,4 +1,20 @@
-/* Session expiry.
+/* Session expiry: never while a client may still rely on its session, and soon after that.
+ *
+ * Only the leader ends sessions, but clients ping whichever member they use, and nobody forwards pings. Each reply
+ * promises the client that its session lasts for another timeout, T. So when a deadline passes, the leader asks the
+ * members that may have the client. "Here, heard 2 s ago" moves the deadline. "Gone, last heard 30 s ago" means that
+ * this member will make no more promises.
+ *
+ * A member may not answer, and yet serve its clients. So the right to serve is a lease: a member answers a client for
+ * L = T/3 after the last contact that the leader has granted it (raft_contact.c). If T is 30 s and a member is cut off
+ * at 0 s, it replies to pings until 10 s, and its last promise ends at 40 s. Then the leader needs no answer any more.
+ *
+ * A member may also be half alive. On a path with a wrong MTU, heartbeats pass and long lists of sessions do not. If
+ * heartbeats renewed its lease, the leader would wait for good. So the leader renews a lease only while its questions
+ * get through, with a patience of P = max(L, 4 s). If the client dies at 0 s and the path fails at the deadline, 30 s,
+ * the lease is last renewed at 40 s, and the session ends at 80 s. That is the worst case: 2T + L + P.
+ *
+ * S1 to S8 keep expiry from coming early:
  *
  * S1  an expiry is proposed only when the session's deadline has passed, its shard here has let it go or there is
  *     none, and every other member has said that it does not hear it, or can have told nobody for the session's
@@ -21,12 +37,30 @@
  * S8  a server answers on a connection until it applies the handshake that replaces it, which may be long after the
  *     leader did. So it claims the client until then, and afterwards reports those answers as contact. No time bounds
  *     that lag, so S1 is also about each former server of the session, unless that one said before this leader's
- *     deadlines began that it had applied the move, or has told this leader that the client's connection is closed */
+ *     deadlines began that it had applied the move, or has told this leader that the client's connection is closed
+ *
+ * S9 to S12 keep it from coming late. Refusing contact is always safe, since it only prevents promises:
+ *
+ * S9  a connection is ordered, so a member that replies to a heartbeat has received all earlier questions. While it is
+ *     being asked, it gets contact only for heartbeats of the last P. Disks play no part in that
+ * S10 a new connection, either way, loses that order. So the unanswered questions are repeated on it, and only later
+ *     heartbeats count. Asking about all sessions would swamp a thin link that is often reset
+ * S11 a member that receives questions may still not answer, for example if an I/O thread hangs. Once a session is P
+ *     overdue, each question that it leaves unanswered denies it contact until after the next one
+ * S12 a restart adds no time. The new process cannot say what the old one promised, but the leader knows what contact
+ *     it granted. And if the old one had said "gone", it promised nothing more. The new process is asked all the same,
+ *     since it may be an older one that has got its address back, and still has the client
+ *
+ * S12 assumes that two live processes with one id do not take turns repeatedly, and do not both take handshakes of one
+ * session. */
 #include "daemon/core/node/node_int.h"
 
+#include "daemon/base/minmax.h"
 #include "schema/runtime/rt_mem.h"
 
 #define ASK_AGAIN 16 /* a member that does not answer is asked so often in a session's timeout */
+#define PATIENCE_MIN_MS 4000
+#define OVERDUE_AGAIN_MS 500 /* at most, so that a member has its contact back soon after it answers (S11) */
 #define SESSIONS_MAX 8192 /* in one message: after a change of leader all may be due together */
 
 /* For the history. If the session's member did not answer, only the timeout is certain. */
@@ -70,13 +104,20 @@ static int64_t answers_until_ms(int64_t heard_ms, int32_t timeout_ms)
 	return heard_ms + timeout_ms / 3 + 1;
 }
 
-/* The same for one session. Its handshake counts as contact there, and may be newer than all that Raft has heard. */
-static int64_t promised_ms(const struct clock_session *s, uint32_t member, int64_t heard_ms)
+/* When the last promise of such a server ends. */
+static int64_t promise_ends_ms(const struct clock_session *s, int64_t contact_ms)
 {
-	bool may_have_taken_it = s->server_id == member || s->server_id == CLOCK_ANY_SERVER;
-	return answers_until_ms(
-		may_have_taken_it && s->handshake_ms > heard_ms ? s->handshake_ms : heard_ms, s->timeout_ms);
+	return answers_until_ms(contact_ms, s->timeout_ms) + s->timeout_ms;
 }
+
+/* A handshake counts as contact for its session at the member that took it, and may be newer than what was granted. */
+static int64_t with_handshake_ms(const struct clock_session *s, uint32_t member, int64_t granted_ms)
+{
+	bool may_have_taken_latest = s->server_id == member || s->server_id == CLOCK_ANY_SERVER;
+	return max_i64(granted_ms, may_have_taken_latest ? s->handshake_ms : s->former_handshake_ms);
+}
+
+static int64_t patience_ms(const struct clock_session *s) { return max_i64(s->timeout_ms / 3, PATIENCE_MIN_MS); }
 
 /* With the client, on any connection to this server; 0 for none (S8). */
 static int64_t last_contact_ms(const struct clock_session *s)
@@ -110,6 +151,7 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 	}
 	if (before != NULL && before->server_id != x->server_id) {
 		before->former |= bit_of(before->server_id);
+		before->former_handshake_ms = before->handshake_ms;
 		before->moved_index = n->applied;
 		before->moved_until_ms = answers_until_ms(now_ms, x->timeout_ms) + x->timeout_ms;
 	}
@@ -133,11 +175,15 @@ static bool is_located(const struct node *n, const struct clock_session *s)
 	       members_place(n, s->server_id) < n->member_count;
 }
 
-/* S8 */
-static bool may_have_missed_move(const struct node *n, const struct clock_session *s, uint32_t place)
+/* Whether the member at that place may have the client, or promises to it that the leader does not know (S5, S8). */
+static bool may_have_client(const struct node *n, const struct clock_session *s, uint32_t place)
 {
-	return (s->former & bit_of(n->members[place])) != 0 && !(s->released >> place & 1) &&
-	       probe_may_have_lagged(n, place, s->moved_index);
+	if (s->released >> place & 1)
+		return false;
+	if (s->server_id == CLOCK_ANY_SERVER || n->members[place] == s->server_id)
+		return true;
+	return (s->former & bit_of(n->members[place])) != 0 &&
+	       (n->now_ms <= s->moved_until_ms || probe_may_have_lagged(n, place, s->moved_index));
 }
 
 static bool has_been_at_former_member(const struct node *n, const struct clock_session *s)
@@ -148,17 +194,25 @@ static bool has_been_at_former_member(const struct node *n, const struct clock_s
 	return others != 0;
 }
 
-/* Members whose word is missing, by their place among them (S1). */
-static uint64_t open_questions(const struct node *n, const struct clock_session *s)
+int64_t sessions_awaited_until_ms(const struct node *n, const struct clock_session *s, uint32_t place)
+{
+	struct raft_peer_status p;
+	bool has_said_gone = (s->silent & ~s->owing) >> place & 1; /* S12 */
+	if (has_said_gone || !may_have_client(n, s, place) || !raft_peer_status(n->raft, n->members[place], &p))
+		return INT64_MIN;
+	return promise_ends_ms(s, with_handshake_ms(s, n->members[place], p.granted_ms));
+}
+
+/* Members whose word is missing, by their place among them (S1); and when the last wait for one ends. */
+static uint64_t open_questions(const struct node *n, const struct clock_session *s, int64_t *ret_until_ms)
 {
 	uint64_t open = 0;
-	struct raft_peer_status p;
-	bool located = is_located(n, s);
-	for (uint32_t i = 0; i < n->member_count; i++)
-		if (!(s->silent >> i & 1) && raft_peer_status(n->raft, n->members[i], &p) &&
-			(!located || n->members[i] == s->server_id || may_have_missed_move(n, s, i)) &&
-			n->now_ms - promised_ms(s, n->members[i], p.heard_ms) <= s->timeout_ms)
-			open |= UINT64_C(1) << i;
+	*ret_until_ms = n->now_ms;
+	for (uint32_t i = 0; i < n->member_count; i++) {
+		int64_t until_ms = sessions_awaited_until_ms(n, s, i);
+		open |= (uint64_t)(n->now_ms <= until_ms) << i;
+		*ret_until_ms = max_i64(*ret_until_ms, until_ms);
+	}
 	return open;
 }
 
@@ -169,21 +223,31 @@ static bool may_be_out_of_reach(const struct node *n, const struct clock_session
 	       (s->server_id == n->config.server_id && s->heard_ms == 0);
 }
 
+int64_t sessions_postponed_until_ms(const struct node *n, const struct clock_session *s)
+{
+	return max_i64(s->postponed_ms, may_be_out_of_reach(n, s) ? promise_ends_ms(s, n->left_ms) : 0);
+}
+
 /* Sessions that are due together are asked about together. */
 struct questions {
 	struct rt_buf of[NODE_MEMBERS_MAX];
 	int32_t count[NODE_MEMBERS_MAX];
 };
 
+/* Those members get no more contact until they have replied to an append of required_ms or later. */
 static void ask_members(
-	struct node *n, struct questions **q, const struct clock_session *s, uint64_t open)
+	struct node *n, struct questions **q, struct clock_session *s, uint64_t open, int64_t required_ms)
 {
+	if (open == 0)
+		return;
+	s->owing |= open;
 	if (*q == NULL)
 		*q = rt_calloc(1, sizeof **q);
 	for (uint32_t i = 0; i < n->member_count; i++) {
 		struct rt_buf *b = &(*q)->of[i];
 		if (!(open >> i & 1))
 			continue;
+		raft_require_reply(n->raft, n->members[i], required_ms);
 		if (b->max == 0)
 			rt_buf_init(b, UINT32_MAX / 4);
 		uint8_t *p = rt_buf_grow(b, PEER_ASKED_BYTES);
@@ -191,13 +255,6 @@ static void ask_members(
 		peer_asked_store(p, &(struct peer_asked){ s->id, s->generation });
 		(*q)->count[i]++;
 	}
-}
-
-static void await_answers(struct node *n, struct clock_session *s)
-{
-	int64_t patience_ms = s->asked++ == 0 ? (int64_t)n->config.tick_ms
-					      : s->timeout_ms / ASK_AGAIN;
-	clock_ask_later(&n->clock, s, n->now_ms + patience_ms);
 }
 
 static void send_questions(struct node *n, struct questions *q)
@@ -219,6 +276,38 @@ static void send_questions(struct node *n, struct questions *q)
 		rt_buf_done(&q->of[i]);
 	}
 	rt_free(q);
+}
+
+void sessions_connected(struct node *n, uint32_t server_id, bool is_replaced)
+{
+	uint32_t place = members_place(n, server_id), at = 0;
+	if (!n->leads || place == n->member_count)
+		return;
+	n->reconnected |= UINT64_C(1) << place;
+
+	/* Before 0.10.0, a member that is asked early denies a client whose move it has yet to apply. */
+	if (!is_replaced || probe_hides_applied(n, place))
+		return;
+	for (struct clock_session *s; (s = rt_set_each(&n->clock.sessions, &at)) != NULL;)
+		s->owing |= (uint64_t)may_have_client(n, s, place) << place; /* S12 */
+}
+
+/* S10 */
+void sessions_repeat_questions(struct node *n)
+{
+	uint64_t reconnected = n->reconnected;
+	n->reconnected = 0;
+	if (reconnected == 0 || !n->leads)
+		return;
+
+	struct questions *q = NULL;
+	uint32_t at = 0;
+	for (struct clock_session *s; (s = rt_set_each(&n->clock.sessions, &at)) != NULL;)
+		ask_members(n, &q, s, s->owing & reconnected, n->now_ms + 1);
+	/* A member answers only its leader. Raft's messages leave first, so one that has just started learns of it. */
+	if (q != NULL)
+		raft_send_heartbeat(n->raft);
+	send_questions(n, q);
 }
 
 /* Once for each term: an earlier one's leader may have been deposed long before, without knowing. */
@@ -243,6 +332,31 @@ void sessions_lead(struct node *n)
 	clock_begin(&n->clock, n->now_ms);
 }
 
+/* The session's deadline has passed: asks about it, waits, or ends it. */
+static void handle_due(struct node *n, struct questions **q, struct clock_session *s)
+{
+	int64_t until_ms, again_ms = s->timeout_ms / ASK_AGAIN;
+	uint64_t open = open_questions(n, s, &until_ms), mute = 0;
+	if (((int64_t)s->asked - 1) * again_ms >= patience_ms(s)) {
+		again_ms = min_i64(again_ms, OVERDUE_AGAIN_MS);
+		mute = open & s->owing;
+	}
+	/* Also while the client is here: a former server that fails later then costs no wait. */
+	ask_members(n, q, s, open & ~mute, n->now_ms - patience_ms(s)); /* S9 */
+	ask_members(n, q, s, mute, n->now_ms + 2 * again_ms);           /* S11 */
+
+	if (s->shard != FEED_NO_SHARD) {
+		ask_shard(n, s, s->generation);
+	} else if (open != 0) {
+		int64_t next_ms = n->now_ms + (s->asked++ == 0 ? (int64_t)n->config.tick_ms : again_ms);
+		clock_ask_later(&n->clock, s, min_i64(next_ms, until_ms));
+	} else if (n->now_ms <= sessions_postponed_until_ms(n, s)) {
+		clock_ask_later(&n->clock, s, sessions_postponed_until_ms(n, s));
+	} else {
+		sessions_expire(n, s); /* S1 */
+	}
+}
+
 void sessions_tick(struct node *n)
 {
 	if (!n->leads || !raft_accepts(n->raft))
@@ -255,21 +369,8 @@ void sessions_tick(struct node *n)
 	}
 	struct questions *q = NULL;
 	struct clock_session *s;
-	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL) {
-		/* Also while the client is here: a former server that fails later then costs no wait. */
-		uint64_t open = open_questions(n, s);
-		if (open != 0)
-			ask_members(n, &q, s, open);
-		int64_t left_ms = answers_until_ms(n->left_ms, s->timeout_ms) + s->timeout_ms;
-		if (s->shard != FEED_NO_SHARD)
-			ask_shard(n, s, s->generation);
-		else if (open == 0 && may_be_out_of_reach(n, s) && n->now_ms <= left_ms)
-			clock_ask_later(&n->clock, s, left_ms);
-		else if (open == 0)
-			sessions_expire(n, s); /* S1 */
-		else
-			await_answers(n, s);
-	}
+	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL)
+		handle_due(n, &q, s);
 	send_questions(n, q);
 }
 
@@ -378,6 +479,54 @@ static bool is_last_handshake_at(const struct clock_session *s, uint32_t generat
 	return s->server_id != CLOCK_ANY_SERVER && s->generation == generation + (s->server_id != server_id);
 }
 
+/* S7, S12. The member's earlier processes had no contact after the present one took their place, nor any that this
+ * leader has not granted. */
+static void await_predecessor(struct node *n, struct clock_session *s, uint32_t member, int64_t admitted_ms)
+{
+	struct raft_peer_status p;
+	if (!raft_peer_status(n->raft, member, &p))
+		return; /* this server has just stepped down */
+	int64_t contact_ms =
+		min_i64(max_i64(admitted_ms, p.replaced_ms), with_handshake_ms(s, member, p.predecessor_ms));
+	s->postponed_ms = max_i64(s->postponed_ms, promise_ends_ms(s, contact_ms));
+}
+
+/* admitted_ago_ms: see touched_more in peer.def; negative if the answering process took the handshake itself. */
+static void take_answer(struct node *n, struct clock_session *s, uint32_t place, const struct peer_touch *t,
+	int64_t admitted_ago_ms)
+{
+	uint32_t member = n->members[place];
+	uint64_t bit = UINT64_C(1) << place;
+	bool has_predecessor = admitted_ago_ms >= 0, is_gone = !t->here || t->silent;
+	/* S8. This word comes unasked, so it also gets through where questions queue up behind entries. */
+	bool releases = !has_predecessor && is_gone && is_last_handshake_at(s, t->generation, member);
+	if (s->generation != t->generation && !releases)
+		return;
+	s->owing &= ~bit;
+	/* one whose end is proposed has to stay out of the queue, unlike one whose shard is being asked */
+	if (s->due.at == 0 && s->shard == FEED_NO_SHARD)
+		return;
+
+	/* A time before the process's admission is only its start (S3). A claim (S2, S8) names no real contact
+	 * either, and needs none, since the member is still waited for. */
+	if (t->ago_ms >= 0 && (!has_predecessor || (is_gone && t->ago_ms < admitted_ago_ms)))
+		clock_heard(&n->clock, s, n->now_ms - t->ago_ms, n->now_ms);
+	if (releases)
+		s->released |= bit;
+	if (s->generation != t->generation)
+		return;
+
+	/* A handshake that waits at a former server, whose disk may hang for good, is not the latest (S5). */
+	bool has_lapsed = member != s->server_id && is_located(n, s) && t->ago_ms > s->timeout_ms;
+	if (!is_gone && !has_lapsed) {
+		s->silent &= ~bit;
+	} else if (!(s->silent & bit)) {
+		s->silent |= bit;
+		if (has_predecessor)
+			await_predecessor(n, s, member, n->now_ms - admitted_ago_ms);
+	}
+}
+
 void sessions_receive_touched(struct node *n, const struct peer_header *h, struct rt_reader *r)
 {
 	struct peer_touched m;
@@ -385,38 +534,16 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 	if (peer_touched_decode(r, &m) != 0 || h->term != n->now.term || !n->leads ||
 		place == n->member_count)
 		return;
-	struct peer_touched_more more = { 0 };
-	bool has_predecessor = peer_touched_more_decode(r, &more) == 0 && more.admitted_ago_ms >= 0;
-	uint64_t bit = UINT64_C(1) << place;
+	struct peer_touched_more more;
+	int64_t admitted_ago_ms = peer_touched_more_decode(r, &more) == 0 ? more.admitted_ago_ms : -1;
 	struct rt_reader each = rt_reader_of_vec(m.sessions);
 	for (int32_t i = 0; i < m.sessions.count; i++) {
 		struct peer_touch t;
 		if (peer_touch_decode(&each, &t) != 0)
 			return;
 		struct clock_session *s = clock_find(&n->clock, t.session_id);
-		if (s == NULL)
-			continue;
-		/* S8. This word comes unasked, so it also gets through where questions queue up behind entries. */
-		bool releases = !has_predecessor && (!t.here || t.silent) &&
-				is_last_handshake_at(s, t.generation, h->from);
-		if (s->generation != t.generation && !releases)
-			continue;
-		/* one whose end is proposed has to stay out of the queue, unlike one whose shard is being asked */
-		if (s->due.at == 0 && s->shard == FEED_NO_SHARD)
-			continue;
-		if (t.ago_ms >= 0)
-			clock_heard(&n->clock, s, n->now_ms - t.ago_ms, n->now_ms);
-		if (releases)
-			s->released |= bit;
-		if (s->generation != t.generation)
-			continue;
-		if (has_predecessor) /* S7 */
-			clock_postpone(&n->clock, s,
-				answers_until_ms(n->now_ms - more.admitted_ago_ms, s->timeout_ms) + s->timeout_ms);
-		/* A handshake that waits at a former server, whose disk may hang for good, is not the latest (S5). */
-		bool has_lapsed = h->from != s->server_id && is_located(n, s) && t.ago_ms > s->timeout_ms;
-		if (!t.here || t.silent || has_lapsed)
-			s->silent |= bit;
+		if (s != NULL)
+			take_answer(n, s, place, &t, admitted_ago_ms);
 	}
 	sessions_tick(n);
 }

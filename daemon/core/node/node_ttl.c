@@ -55,8 +55,8 @@ static void expire_nodes(struct node *n)
 	uint32_t left = LIMIT_EXPIRE_STEP;
 	struct disk_entry_node_expire e = { .never_used_ms = n->config.never_used_ms };
 	while (left > 0 && n->expire_count < per_minute &&
-		(e.node_id = state_next_due(
-			 n->state, time_ms, n->config.never_used_ms, &path)) != 0) {
+		(e.node_id = state_next_due(n->state, time_ms, n->config.never_used_ms, &path)) !=
+			0) {
 		struct rt_writer w;
 		e.path = rt_slice_of(path.p, path.len);
 		struct own_entry *x =
@@ -71,10 +71,9 @@ static void expire_nodes(struct node *n)
 	rt_buf_done(&path);
 	n->expire_low = state_due_count(n->state);
 	n->expire_low -= n->expire_pending < n->expire_low ? n->expire_pending : n->expire_low;
-	n->expire_at_ms = left == 0 ? now_ms + 1
-			  : n->expire_count >= per_minute
-				  ? n->expire_minute_ms + MINUTE_MS
-				  : now_ms + n->config.expire_every_ms;
+	n->expire_at_ms = left == 0                       ? now_ms + 1
+			  : n->expire_count >= per_minute ? n->expire_minute_ms + MINUTE_MS
+							  : now_ms + n->config.expire_every_ms;
 }
 
 void ttl_lead(struct node *n)

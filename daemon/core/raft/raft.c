@@ -430,6 +430,9 @@ bool raft_peer_status(const struct raft *r, uint32_t id, struct raft_peer_status
 		.transfer = s != NULL ? s->transfer : 0,
 		.flight_bytes = s != NULL ? s->sent - s->arrived : p->flight_bytes,
 		.heard_ms = p->heard_ms,
+		.granted_ms = p->granted_ms,
+		.predecessor_ms = p->predecessor_ms,
+		.replaced_ms = p->replaced_ms,
 		.votes = (uint8_t)members_votes(members_now(r), id),
 		.mending = p->mending != 0 };
 	return true;

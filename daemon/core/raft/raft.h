@@ -324,6 +324,12 @@ struct rt_slice raft_members(const struct raft *r);
  * majority behind it, and that the leader heard it: no leader believes that it is away for longer. Some heartbeats
  * ago when all is well; INT64_MAX for one that is alone. */
 int64_t raft_contact_ms(const struct raft *r);
+/* At the leader: that member's contact is not renewed until it has replied to an append sent at that time or later. */
+void raft_require_reply(struct raft *r, uint32_t id, int64_t sent_ms);
+/* A leader's next effects include an append for every member. */
+void raft_send_heartbeat(struct raft *r);
+/* That member's messages come from this process from now on. Returns whether it is another than before. */
+bool raft_note_caller(struct raft *r, uint32_t id, uint64_t life);
 
 enum raft_role { RAFT_FOLLOWER = 1, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
@@ -365,6 +371,9 @@ struct raft_peer_status {
 	uint64_t match;    /* durable there, as far as is known */
 	uint64_t transfer; /* of the state; 0 for none */
 	int64_t heard_ms;  /* when the leader last heard from it */
+	int64_t granted_ms;     /* no process with its id has been given a later raft_contact_ms */
+	int64_t predecessor_ms; /* the same for all but the present process */
+	int64_t replaced_ms;    /* when that one took their place here, even if this server did not lead then */
 	uint64_t flight_bytes; /* of entries or chunks that it has not acknowledged */
 	uint8_t votes;
 	bool mending;

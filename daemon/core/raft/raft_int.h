@@ -6,6 +6,7 @@
  *     raft_elect.c     votes, terms, roles, handing over
  *     raft_lead.c      the leader's side of replication
  *     raft_follow.c    the follower's; mending
+ *     raft_contact.c   quorum contact
  *     raft_read.c      reads that see everything
  *     raft_fast.c      commits and reads at a follower in one round trip
  *     raft_snapshot.h  snapshot transfer
@@ -176,11 +177,14 @@ struct peer {
 
 	int64_t heard_ms;
 	uint64_t round; /* the highest that it answered */
-	/* Who had contact with whom, and when: see raft_lead.c. */
+	/* Who had contact with whom, and when: see raft_contact.c. */
 	int64_t proof_ms;      /* its newest answer was to what was sent then */
-	int64_t clock;         /* the peer's own, in that answer */
+	int64_t clock;         /* its newest stamp that was accepted */
 	int64_t held, held_ms; /* one that waits for a majority, and when it came */
 	int64_t confirmed;     /* one behind which there was a majority */
+	int64_t required_ms;   /* see raft_require_reply */
+	uint64_t life;         /* see raft_note_caller */
+	int64_t granted_ms, predecessor_ms, replaced_ms; /* see raft_peer_status */
 
 	uint64_t mending; /* its life, while its log mends; MENDS_UNTOLD; else 0 */
 	uint64_t mend_index;
@@ -371,6 +375,14 @@ void receive_voted(struct raft *r, const struct peer_header *h, const struct pee
 void receive_campaign(struct raft *r, const struct peer_header *h, const struct peer_campaign *m);
 /* Tells the one that leadership is handed to, when it has everything. */
 void transfer_go_on(struct raft *r);
+
+/* ---- raft_contact.c ---- */
+
+/* Updates the leader's own contact. Also needed without a reply: it may be the only voter, beside observers. */
+void contact_prove(struct raft *r);
+void contact_note_reply(struct raft *r, struct peer *p, const struct peer_appended *m);
+/* The stamp for the next append to bring back; 0 for none. */
+int64_t contact_confirm(struct raft *r, struct peer *p);
 
 /* ---- raft_lead.c ---- */
 

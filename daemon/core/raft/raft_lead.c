@@ -50,7 +50,11 @@ void peer_reset(struct raft *r, struct peer *p)
 		.next = r->log.last + 1,
 		.fetching = p->fetching, /* the driver answers, whoever leads by then */
 		.wanted = p->wanted,
-		.heard_ms = r->now_ms };
+		.heard_ms = r->now_ms,
+		.granted_ms = r->now_ms,
+		.predecessor_ms = r->now_ms,
+		.life = p->life,
+		.replaced_ms = p->replaced_ms };
 }
 
 /* 6.4: it begins with an entry that does nothing, so that what came before it can be committed. */
@@ -94,51 +98,6 @@ static uint64_t heard_at(const struct raft *r, uint32_t id)
 	return p == NULL ? (uint64_t)r->now_ms : p->mending == 0 ? (uint64_t)p->heard_ms : 0;
 }
 
-/* ---- contact ----
- *
- * A server that serves clients promises them that their sessions live, and the leader ends these some time after it
- * last heard of that server. So what counts is not when the leader was heard, but when it heard: which way a network
- * is broken is nobody's choice. Each message carries its sender's clock, and brings back the recipient's.
- *
- * L1  the leader's contact is the time of a message of its own that a majority has answered
- * L2  a follower's is the time of an answer of its own that the leader had before its own contact */
-
-int64_t raft_contact_ms(const struct raft *r) { return alone(r) ? INT64_MAX : r->contact_ms; }
-
-static uint64_t proven_at(const struct raft *r, uint32_t id)
-{
-	const struct peer *p = id == r->config.server_id ? NULL : peer_of(r, id);
-	return p == NULL ? (uint64_t)r->now_ms : p->mending == 0 ? (uint64_t)p->proof_ms : 0;
-}
-
-/* Now and then also without an answer: a leader may be the only voter, with others that only learn. */
-static void prove_contact(struct raft *r)
-{
-	int64_t ms = alone(r) ? r->now_ms : (int64_t)members_reached(r, members_now(r), proven_at);
-	r->contact_ms = ms > r->contact_ms ? ms : r->contact_ms; /* L1 */
-}
-
-static void note_contact(struct raft *r, struct peer *p, const struct peer_appended *m)
-{
-	if (m->heard > p->proof_ms && m->heard <= r->now_ms)
-		p->proof_ms = m->heard;
-	p->clock = m->clock;
-	prove_contact(r);
-}
-
-static int64_t confirm(struct raft *r, struct peer *p)
-{
-	if (p->held != 0 && p->held_ms <= r->contact_ms) { /* L2 */
-		p->confirmed = p->held;
-		p->held = 0;
-	}
-	if (p->held == 0) {
-		p->held = p->clock;
-		p->held_ms = p->heard_ms;
-	}
-	return p->confirmed;
-}
-
 /* ---- sending ---- */
 
 /* Hands over; false when that is not possible, or was not done in time. */
@@ -151,7 +110,7 @@ static bool leaves(struct raft *r)
 
 void lead_tick(struct raft *r)
 {
-	prove_contact(r);
+	contact_prove(r);
 	if (alone(r))
 		return;
 	bool was_ignored = r->transferring && r->transfer_told && r->now_ms >= r->transfer_ms;
@@ -239,7 +198,7 @@ static void send_append(
 		.committed = r->committed,
 		.round = r->round,
 		.clock = r->now_ms,
-		.heard = confirm(r, p) };
+		.heard = contact_confirm(r, p) };
 	ASSERT(m.prev_term != NO_TERM);
 	struct rt_writer w = message_begin(r, p->id, PEER_MESSAGE_APPEND, PEER_APPEND_BYTES);
 	peer_append_encode(&w, &m);
@@ -456,7 +415,7 @@ void receive_appended(struct raft *r, const struct peer_header *h, const struct 
 	if (m->round > p->round)
 		p->round = m->round;
 	p->unsynced = !m->refused && m->index < m->prev_index;
-	note_contact(r, p, m);
+	contact_note_reply(r, p, m);
 	note_mending(r, p, m);
 	if (m->refused)
 		step_back(r, p, m);

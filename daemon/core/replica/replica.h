@@ -112,6 +112,8 @@ bool shard_run(struct replica_shard *sh);
 bool shard_run_inline(struct replica_shard *sh);
 /* Whether a shard that reads no more has nothing left that is worth waiting for. */
 bool shard_may_stop(const struct replica_shard *sh);
+/* Its last step. The clients can move at once, and the leader need not wait for this member about their sessions. */
+void shard_stop(struct replica_shard *sh);
 
 /* Within this module: pass on the node's answers, and a shard's messages. */
 void route_from_node(struct replica *r);

@@ -137,3 +137,9 @@ bool shard_may_stop(const struct replica_shard *sh)
 	return srv_idle(sh->srv) ||
 	       c->now_us / 1000 - c->contact_ms > STOP_ALONE_ELECTIONS * c->election_ms;
 }
+
+void shard_stop(struct replica_shard *sh)
+{
+	srv_release_sessions(sh->srv);
+	(void)finish(sh, false);
+}

@@ -304,6 +304,8 @@ void srv_audit_certificate(const struct srv *s, const struct srv_conn *c);
 
 /* True when everything that was read has been answered and sent: nothing is lost by closing. */
 bool srv_idle(const struct srv *s);
+/* After the last read of a stop: finishes every connection that has a session, and reports its client as gone. */
+void srv_release_sessions(struct srv *s);
 
 /* Asserts what must hold between two calls: that what is counted is there, and within its bound. It looks at every
  * connection: for tests. */

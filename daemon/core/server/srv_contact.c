@@ -135,3 +135,14 @@ void contact_turn(struct srv *s, const struct srv_conditions *before)
 	}
 	s->contact_due_ms = due_ms;
 }
+
+void srv_release_sessions(struct srv *s)
+{
+	for (uint32_t i = 0; i < s->conn_cap; i++) {
+		struct srv_conn *c = s->conns[i];
+		if (c == NULL || conn_by_session(s, c->session_id) != c)
+			continue;
+		conn_forget_session(s, c);
+		conn_finish(s, c);
+	}
+}

@@ -11,6 +11,7 @@ static struct rt_buf bytes = { .max = SIZE_MAX };
 /* How many sessions each member has been asked about. */
 static int32_t asked[4];
 static bool third_answers;
+static int64_t third_lag_ms;
 
 static struct node_status status(void)
 {
@@ -42,7 +43,10 @@ static void say_bytes(uint32_t from, uint8_t kind, uint64_t term)
 
 static void acknowledge(uint32_t from, uint64_t index)
 {
-	MAKE(&bytes, peer_appended, { .prev_index = index, .index = index, .heard = now_ms });
+	MAKE(&bytes, peer_appended,
+		{ .prev_index = index,
+			.index = index,
+			.heard = now_ms - (from == 3 ? third_lag_ms : 0) });
 	say_bytes(from, PEER_MESSAGE_APPENDED, n->now.term);
 }
 
@@ -405,6 +409,69 @@ TEST(test_a_former_server_that_has_let_its_client_go_is_not_waited_for, .to = 8)
 	ck_assert_int_eq(time_until_expiry(), returns ? 2 * TIMEOUT : TIMEOUT + 1);
 }
 
+static int64_t granted_ago_ms(void)
+{
+	struct raft_peer_status p;
+	ck_assert(raft_peer_status(n->raft, 3, &p));
+	return now_ms - p.granted_ms;
+}
+
+/* With _i, heartbeats are stuck behind the question. Without, only the answer never comes. */
+TEST(test_a_member_that_sends_only_heartbeats_is_not_waited_for_without_end, .to = 2)
+{
+	const int64_t patience_ms = TIMEOUT / 3 > 4000 ? TIMEOUT / 3 : 4000;
+	open_at(3);
+	third_lag_ms = _i ? 10 * TIMEOUT : 0;
+	live(TIMEOUT + (_i ? 0 : patience_ms));
+	ck_assert_int_le(granted_ago_ms(), TICK);
+	int64_t ms = time_until_expiry();
+	ck_assert(ms >= PROMISE - TICK &&
+		  ms <= PROMISE + (_i ? patience_ms - TIMEOUT : 0) + TIMEOUT / 8);
+	third_lag_ms = 0;
+	live(1000 + TICK);
+	ck_assert_int_le(granted_ago_ms(), TICK);
+}
+
+static void connect_third(uint64_t life)
+{
+	static const uint8_t folder_id[16];
+	asked[3] = 0;
+	step((struct node_event){
+		.kind = NODE_MET, .peer = 3, .folder_id = folder_id, .caller_life = life });
+	step((struct node_event){ .kind = NODE_TICK });
+	count_questions();
+}
+
+TEST(test_a_new_connection_repeats_only_unanswered_questions)
+{
+	connect_third(1);
+	open_at(3);
+	connect_third(1);
+	ck_assert_int_eq(asked[3], 0);
+	time_until_question(3);
+	connect_third(1);
+	ck_assert_int_eq(asked[3], 1);
+	say_touch(3, (struct peer_touch){ .generation = 1, .here = true });
+	connect_third(1);
+	ck_assert_int_eq(asked[3], 0);
+}
+
+/* With _i, the first process answers. Without, that is lost. */
+TEST(test_a_copy_of_a_member_does_not_speak_for_the_process_that_returns, .to = 2)
+{
+	connect_third(1);
+	open_at(3);
+	connect_third(2);
+	put_touch((struct peer_touch){ .generation = 1, .ago_ms = 10 });
+	MAKE(&bytes, peer_touched_more, { 5 });
+	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	connect_third(1);
+	ck_assert_int_eq(asked[3], 1);
+	if (_i)
+		say_touch(3, (struct peer_touch){ .generation = 1, .here = true });
+	ck_assert_int_eq(time_until_expiry(), 2 * TIMEOUT);
+}
+
 TEST(test_a_former_server_is_waited_for_after_its_removal)
 {
 	open_at(9);
@@ -476,11 +543,8 @@ TEST(test_stalls_move_every_kind_of_deadline)
 			clock_stalled(&c, now, ms);
 			due += ms;
 			grace += grace < INT64_MAX - 1 ? ms : 0;
-		} else if (roll == 1) {
+		} else if (roll <= 2) {
 			clock_ask_later(&c, s, due = now + ms);
-		} else if (roll == 2) {
-			clock_postpone(&c, s, now + ms);
-			due = due > now + ms ? due : now + ms;
 		} else if (roll == 3) {
 			clock_grace_at(&c, s, grace = now + ms);
 		} else if (roll == 4) {

@@ -78,6 +78,10 @@ static void replace_follower(void)
 	follower->process->now_ms = now_ms();
 	follower->process->damaged = true;
 	inproc_start(follower->process);
+	inproc_step(leader->process, &(struct node_event){ .kind = NODE_MET,
+					     .peer = follower->id,
+					     .folder_id = follower->process->folder_id,
+					     .caller_life = 2 });
 	live(300);
 }
 

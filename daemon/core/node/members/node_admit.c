@@ -173,7 +173,7 @@ static bool has_other_folder(const struct admit *a, const struct hello *h)
 	return h->members_index <= st.members_index;
 }
 
-static int admit_fellow(struct admit *a, const struct hello *h, struct rt_err *ret_err)
+static int admit_fellow(struct admit *a, uint32_t dialled, const struct hello *h, struct rt_err *ret_err)
 {
 	if (has_other_folder(a, h))
 		return rt_err_set(ret_err, PANDO_EINVAL,
@@ -185,6 +185,7 @@ static int admit_fellow(struct admit *a, const struct hello *h, struct rt_err *r
 	admit_event(a, &(struct node_event){ .kind = NODE_MET,
 			       .peer = h->base.from,
 			       .folder_id = h->base.folder_id,
+			       .caller_life = dialled == MEMBER_ID_NONE ? h->base.life : 0,
 			       .number = h->base.level,
 			       .message = h->base.members });
 	return 0;
@@ -214,7 +215,7 @@ static int admit_if_confirmed(
 			       ? 0
 			       : rt_err_set(ret_err, PANDO_EAGAIN, "too few members have joined");
 	a->config.unconfirmed = false;
-	return admit_fellow(a, h, ret_err);
+	return admit_fellow(a, dialled, h, ret_err);
 }
 
 /* Nothing passes between two histories, so neither can overwrite the other. */
