@@ -28,7 +28,7 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_intent.c', 'sim_queries.c', 'sim_settings.c',
   'sim_keys.c', 'sim_keys_check.c', 'sim_keys_load.c', 'sim_keys_lock.c', 'sim_keys_model.c',
   'sim_accounts.c', 'sim_admin.c', 'sim_archive.c', 'sim_audit.c', 'sim_backup.c', 'sim_reconfig.c', 'sim_scenarios.c',
-  'sim_consul.c', 'sim_consul_model.c',
+  'sim_consul.c', 'sim_consul_model.c', 'sim_promises.c', 'sim_takeovers.c',
   '../lib/c/inproc.c', '../lib/c/inproc_disk.c', '../lib/c/make.c', '../lib/c/safety.c', '../lib/c/sim_disk.c',
   '../lib/c/sim_vfs.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
@@ -69,7 +69,8 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'renewal-in-stall', 'renewal-at-old-leader', 'renewal-at-new-leader', 'renewal-after-revocation',
     'backdated-snapshot', 'slow-leader', 'all-slow', 'power-failure', 'full-disk', 'clock-jump', 'recipes',
     'bad-disks', 'hung-followers', 'hung-state-files', 'saturated-disks', 'all-stall', 'small-member', 'reconfigs',
-    'shorter-timeout', 'late-handshake', 'missed-move', 'handshakes']
+    'shorter-timeout', 'late-handshake', 'missed-move', 'handshakes',
+    'resynced-holder', 'deaf-former-member', 'lost-answers', 'late-restart', 'rebooted-host', 'orderly-restart']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',

@@ -53,6 +53,8 @@ RAFT = Runs("tests/sim/sim_raft", [["--from", str(1 + 20 * i), "--count", "20"] 
 ARCHIVE = seeds(5, 40, ["--scenario", "archived-keys"])
 LOCKS, QUERIES = (seeds(first, 5, ["--scenario", "busy-keys"]) for first in (5, 3))
 CONTENDER = "daemon/core/etcd/etcd_contender.c"
+BROKEN_PROMISE = "still believes|could end session|forgotten its last reply"
+EXPIRY = "daemon/core/node/node_sessions.c"
 CALM = scenario("reconfigs")
 # Replaces the captures from before an entry with new ones, whose data and zxid agree.
 LATE_CAPTURE = """if (e->origin.reads_bytes > 0 && e->payload.p[0] == DISK_ENTRY_KIND_%s) {
@@ -68,15 +70,27 @@ LATE_CAPTURE = """if (e->origin.reads_bytes > 0 && e->payload.p[0] == DISK_ENTRY
 REGRESSIONS = [
     (unit("test_readiness"), "not ok.*saturated_disks", "disks: no patience while no other member is fit",
      "daemon/core/node/node_fitness.c", "if (has_report(n, i) &&", "if (fitness_is_fit(n, i, 0) &&"),
-    (scenario("rejected-member"), "still believes", "a refused connection passes for a dead member"),
-    (scenario("replaced-member"), "still believes", "a replacement takes its predecessor for dead"),
-    (scenario("shorter-timeout"), "still believes", "a handshake shortens its session's timeout",
+    (scenario("rejected-member"), BROKEN_PROMISE, "a refused connection passes for a dead member"),
+    (scenario("replaced-member"), BROKEN_PROMISE, "a replacement takes its predecessor for dead"),
+    (scenario("shorter-timeout"), BROKEN_PROMISE, "a handshake shortens its session's timeout",
      "daemon/core/node/node.c", "\ttimeouts_propose(n, payload, bytes);\n", ""),
-    (scenario("late-handshake"), "still believes", "a member forgets its answers on an earlier connection",
+    (scenario("late-handshake"), BROKEN_PROMISE, "a member forgets its answers on an earlier connection",
      "daemon/core/node/node_sessions.c", "if (before != NULL) /* S8 */", "if (false)"),
-    (scenario("missed-move"), "still believes", "a leader does not ask the member that a session has left",
+    (scenario("missed-move"), BROKEN_PROMISE, "a leader does not ask the member that a session has left",
      "daemon/core/node/node_sessions.c", "before->former |= bit_of(before->server_id);", ""),
     (scenario("stalled-holder"), "is not told", "a holder is told of its loss only once its connection fails"),
+    (scenario("deaf-former-member"), "a takeover takes", "expiry: a new connection repeats no question",
+     EXPIRY, "s->owing & reconnected", "0"),
+    (scenario("late-restart"), "a takeover takes", "expiry: a predecessor counts from the restart",
+     EXPIRY, "p.predecessor_ms", "n->now_ms"),
+    (scenario("rebooted-host"), "a takeover takes", "expiry: a start counts as contact",
+     EXPIRY, " && t->ago_ms < admitted_ago_ms", ""),
+    (scenario("orderly-restart"), "a takeover takes", "expiry: a stop reports no client",
+     "daemon/core/replica/replica_shard.c", "\tsrv_release_sessions(sh->srv);\n", ""),
+    (unit("test_node_sessions"), "not ok.*without_end", "expiry: a member that never answers keeps its contact",
+     EXPIRY, "mute = open & s->owing;", ""),
+    (unit("test_node_sessions"), "not ok.*process_that_returns", "expiry: a copy's answer stands",
+     EXPIRY, "(s->silent & ~s->owing)", "s->silent"),
     (scenario("paused-waiter"), "gets the lock after", "who slept through its session is told of a lock that it had",
      "recipes/grant.c", "\tif (pando_session_left(g->client) == 0) {", "\tif (false) {"),
     (scenario("stalled-links"), "net_has_stall", "a connection is trusted while its peer is heard"),
@@ -204,6 +218,18 @@ INVARIANTS = {
          "daemon/core/state/state_apply.c", "\top_remove_node(c, handle, rt_slice_of(path, len));",
          "uint32_t told = c->fb->change_count; op_remove_node(c, handle, rt_slice_of(path, len)); "
          "c->fb->change_count = told;"),
+    ],
+    "Each reply promises": [
+        (scenario("resynced-holder"), "forgotten its last reply", "expiry: a snapshot loses the last contact",
+         "daemon/core/server/srv_feed.c", "\t\t\tconn_forget_session(s, c);",
+         "{ c->heard_ms = 0; conn_forget_session(s, c); }"),
+        (ANY, "would deny session", "expiry: a member forgets an open connection",
+         EXPIRY, "if (!t->here || t->silent)", "if (true)"),
+        (ANY, "could end session", "a session's own member is not asked about it"),
+    ],
+    "The leader proposes a session's expiry": [
+        (scenario("lost-answers"), "outlasts its client", "expiry: heartbeats alone renew a member's contact",
+         "daemon/core/raft/raft_contact.c", "p->proof_ms >= p->required_ms", "true"),
     ],
     "The same holds for a session": [
         (TERMINATE, "before the promise", "a terminated session expires after half its timeout"),

@@ -3,7 +3,7 @@
  *     sim.c          the queue of what happens when; a run: faults, then healing
  *     sim_progress.c what the ensemble must do after that, and how soon
  *     sim_faults.c   what goes wrong, and how much of it in this run
- *     sim_scenarios.c scripts to run instead
+ *     sim_scenarios.c scripts to run instead; sim_takeovers.c has those about dead clients
  *     sim_operator.c what people do to servers, and that there is one tree all the same
  *     sim_edits.c    an operator who edits server lines
  *     sim_reconfig.c one who sends reconfigs
@@ -19,6 +19,7 @@
  *     sim_user.c     clients that use libpando's machine
  *     sim_holder.c   programs that share a lock, by libpando and its recipes; sim_loop.c is under them
  *     sim_recipes.c  the other recipes, which those programs use as well; see sim_recipes.h
+ *     sim_promises.c that no session could end too early, and none ends too late
  *     sim_grace.c    sessions with a grace period
  *     sim_terminate.c sessions that the super user ends
  *     sim_keys.c     clients of a keyspace, and a model of etcd; see sim_keys.h
@@ -157,6 +158,8 @@ struct sim_server {
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* of its data, as of its last start; zeros: none */
 	bool has_history;                   /* and they have held an entry */
 	bool has_term;                      /* or at least a term, in this process */
+	uint64_t starts;                    /* of processes with this id */
+	int64_t unable_ms; /* by its clock: when it last could not have proposed an expiry */
 	int64_t calm_us; /* since when it has run without a pause */
 	struct admit admit;
 	struct rt_buf hello; /* that it says */
@@ -212,10 +215,14 @@ void server_name_all(struct sim_server *s);
 void server_pause(struct sim_server *s, int64_t for_us);
 /* It is about to stop. */
 void server_hand_over(struct sim_server *s);
+/* Its shards do what they do last before an orderly stop. */
+void server_stop_shards(struct sim_server *s);
 /* To be called after anything was done with s->p: plans its next turns. */
 void server_look(struct sim_server *s);
 /* True when the server stands still: the event comes again when it goes on, in the order of all others. */
 bool server_sleeps(struct sim_server *s, struct sim_event *event);
+/* What its monotonic clock shows at that time of the world. */
+int64_t server_clock_ms(const struct sim_server *s, int64_t at_us);
 /* Sets its clock for what is done with it now. */
 struct inproc *server_now(struct sim_server *s);
 /* The one of the newest term; NULL for none. */
@@ -311,6 +318,8 @@ struct sim_link {
 	int64_t listed_us; /* since when `from` counts `to` as a member; it neither probes nor answers others */
 	bool rejects;    /* a firewall says so, with resets */
 	int64_t stalled_until_us; /* see net_stall */
+	uint32_t max_bytes;       /* of a message that gets through; 0 for any */
+	bool is_clogged;          /* by a larger one, until the connection ends */
 	bool wanted;     /* by the server that sends */
 	bool open;
 	int64_t opened_us;
@@ -357,6 +366,9 @@ void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1], bool reje
  * INT64_MAX only its sender can end that, also after the repair. A new one works. */
 void net_stall(struct sim *sim, uint32_t from, uint32_t to, int64_t until_us);
 void net_break(struct sim *sim, uint32_t from, uint32_t to);
+/* Larger messages no longer get to that server, or from it; 0 lifts the limit. */
+void net_limit_messages(struct sim_server *s, bool is_incoming, uint32_t max_bytes);
+#define SIM_HEARTBEAT_BYTES 90u /* enough for one, and for its reply */
 /* How long the link is busy with so many bytes. */
 int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t bytes);
 /* Whether a server that is up still uses a stalled connection. */
@@ -538,6 +550,10 @@ struct check_session {
 	int64_t grace_over_us; /* the earliest end of a grace period since its last attach; or 0 */
 	int64_t promised_us;   /* the latest time until which a holder could rely on it */
 	int64_t closed;        /* zxid */
+	struct check_promise { /* the newest request that each server has answered, handshakes excepted */
+		int64_t sent_us;
+		uint64_t starts; /* says which process did */
+	} promises[SIM_SERVERS + 1];
 };
 
 /* A change of a node, as a watch of the whole tree is told it. */
@@ -560,6 +576,7 @@ struct sim_check {
 	struct check_entry *entries; /* by index */
 	uint64_t entry_cap;
 	uint64_t applied; /* by anybody */
+	uint64_t newest_term; /* that has had a leader */
 	int64_t told;     /* zxid: the newest that any client was told of */
 	struct model model;
 	size_t compared;   /* changes of the model's tree that the servers have made too */

@@ -39,6 +39,7 @@ enum fault {
 	FAULT_REPLACE, /* the same, and an empty one takes its id */
 	FAULT_STALL,   /* connections between servers stay open and carry nothing */
 	FAULT_CLIENT_STALL,
+	FAULT_MTU, /* only small messages reach a server, or leave it */
 	FAULTS
 };
 
@@ -66,7 +67,7 @@ static void keep_to_disks(struct sim *sim)
 static void draw_faults(struct sim *sim)
 {
 	static const uint32_t most[FAULTS] = { 8, 6, 3, 6, 4, 6, 6, 8, 4, 4, 3, 10, 10, 4, 4, 4, 2,
-		3, 3, 3, 8, 6, 6, 3, 6 };
+		3, 3, 3, 8, 6, 6, 3, 6, 4 };
 	struct rt_rand *r = &sim->faults;
 	struct sim_plan *p = &sim->plan;
 	p->faults_us = 10 * SECOND + sim_draw(r, 50 * SECOND);
@@ -217,6 +218,8 @@ static void mend(struct sim *sim)
 {
 	static const uint32_t nothing[SIM_SERVERS + 1];
 	net_cut(sim, nothing, false);
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		net_limit_messages(&sim->servers[id], true, 0);
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		sim->clients[i].unreachable = 0;
 	sim_say(sim, "the network is whole");
@@ -410,6 +413,9 @@ static void net_fault(
 		replace(sim, s);
 	} else if (fault == FAULT_STALL) {
 		stall(sim);
+	} else if (fault == FAULT_MTU) {
+		bool is_incoming = sim_draw(r, 2);
+		net_limit_messages(s, is_incoming, SIM_HEARTBEAT_BYTES + (uint32_t)sim_draw(r, 100));
 	} else if (fault == FAULT_MEND) {
 		mend(sim);
 	} else if (fault == FAULT_BREAK) {
@@ -474,6 +480,7 @@ static void show(struct sim *sim, const struct sim_server *s, enum fault fault)
 		[FAULT_HAND_OVER] = "hand over",
 		[FAULT_ROLL] = "restart",
 		[FAULT_BREAK] = "link breaks",
+		[FAULT_MTU] = "small MTU",
 		[FAULT_CLOCK] = "clock",
 		[FAULT_STUCK] = "disk stuck",
 		[FAULT_BROKEN] = "disk fails" };
@@ -494,6 +501,14 @@ static struct sim_server *draw_victim(struct sim *sim)
 	if (sim_draw(&sim->faults, 3) == 0 && server_leader(sim) != NULL)
 		return server_leader(sim);
 	return s->p != NULL ? s : &sim->servers[1];
+}
+
+static void restart_in_order(struct sim *sim, struct sim_server *s, int64_t some_us)
+{
+	server_hand_over(s);
+	server_stop_shards(s);
+	sim_after(sim, &s->stop, 1 + some_us / 50);
+	sim_after(sim, &s->start, some_us / 5);
 }
 
 static void act(struct sim *sim, enum fault fault)
@@ -518,9 +533,7 @@ static void act(struct sim *sim, enum fault fault)
 		server_hand_over(s);
 		break;
 	case FAULT_ROLL:
-		server_hand_over(s);
-		sim_after(sim, &s->stop, 1 + some_us / 50);
-		sim_after(sim, &s->start, some_us / 5);
+		restart_in_order(sim, s, some_us);
 		break;
 	case FAULT_CHANGE:
 		if (!sim->edits.enabled)
@@ -543,6 +556,7 @@ static void act(struct sim *sim, enum fault fault)
 	case FAULT_ISOLATE:
 	case FAULT_REPLACE:
 	case FAULT_STALL:
+	case FAULT_MTU:
 		net_fault(sim, s, server_leader(sim), fault);
 		break;
 	case FAULT_CLIENT_DIES:

@@ -8,6 +8,9 @@
  * refused, as if the other process had exited. A connection that is stalled never ends by itself: a proxy's kernel
  * keeps it alive.
  *
+ * A link with a wrong MTU carries only small messages. The first large one holds up all later ones, until the sender
+ * gives up the connection. The next connection works again, up to its own first large message.
+ *
  * Raft needs less than a stream gives, and in some runs gets less: single messages of its are lost, overtaken, or come
  * twice. The node's own, such as writes on their way to the leader, are lost and doubled by connections that break. */
 #include "tests/sim/sim.h"
@@ -93,7 +96,7 @@ static bool is_stalled(const struct sim *sim, const struct sim_link *l)
 /* Nothing tells the receiver: it hears no more. */
 static void link_end(struct sim *sim, struct sim_link *l)
 {
-	l->open = false;
+	l->open = l->is_clogged = false;
 	l->epoch++;
 	if (is_stalled(sim, l))
 		l->calm_us = sim->now_us;
@@ -126,7 +129,7 @@ static void run_dial(struct sim *sim, struct sim_event *event)
 	if (!a->runs || !l->wanted || server_sleeps(a, event))
 		return;
 	if (l->open) {
-		if (!blocked)
+		if (!blocked && !l->is_clogged)
 			return;
 		sim_say(sim, "%u gives up its connection to %u", l->from, l->to);
 		link_end(sim, l);
@@ -289,8 +292,16 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	if (is_new_message(message.p) &&
 		(runs_old_release(from) || runs_old_release(&sim->servers[to])))
 		return;
-	if (is_stalled(sim, l) && sim->trouble_us < sim->now_us)
+	if (l->max_bytes != 0 && message.len > l->max_bytes && !l->is_clogged) {
+		sim_say(sim, "%u bytes do not get from %u to %u", message.len, l->from, l->to);
+		l->is_clogged = true;
+		sim->check.cuts++;
+		plan_dial(sim, l, SILENCE_US);
+	}
+	if ((is_stalled(sim, l) || l->is_clogged) && sim->trouble_us < sim->now_us)
 		sim->trouble_us = sim->now_us;
+	if (l->is_clogged)
+		return;
 	if (message.p[0] == PEER_MESSAGE_PROBE && runs_old_release(from) &&
 		message.len == PEER_HEADER_BYTES + PEER_PROBE_BYTES + PEER_PROBE_MORE_BYTES)
 		message.len -= PEER_PROBE_MORE_BYTES;
@@ -325,6 +336,15 @@ void net_stall(struct sim *sim, uint32_t from, uint32_t to, int64_t until_us)
 		until_us == INT64_MAX ? " for good" : "");
 	l->stalled_until_us = until_us;
 	sim_after(sim, &l->flow, 0);
+}
+
+void net_limit_messages(struct sim_server *s, bool is_incoming, uint32_t max_bytes)
+{
+	_Static_assert(PEER_HEADER_BYTES + PEER_APPENDED_BYTES <= SIM_HEARTBEAT_BYTES, "heartbeats pass");
+	for (uint32_t id = 1; id <= s->sim->plan.servers; id++) {
+		struct sim_link *l = &s->sim->links[id][s->id];
+		(is_incoming ? l : back(s->sim, l))->max_bytes = max_bytes;
+	}
 }
 
 /* Its receiver closes a connection. */
@@ -381,7 +401,7 @@ static bool is_sound(struct sim *sim, const struct sim_link *l)
 {
 	const struct sim_server *from = &sim->servers[l->from];
 	int64_t since_us = sim->now_us - SOUND_US;
-	return l->open && !l->blocked && l->stalled_until_us < since_us && l->calm_us < since_us &&
+	return l->open && !l->blocked && !l->is_clogged && l->stalled_until_us < since_us && l->calm_us < since_us &&
 	       l->opened_us < since_us && from->up && from->calm_us < since_us &&
 	       (from->memory.peers >> l->to & 1) && l->listed_us < since_us;
 }

@@ -5,32 +5,27 @@
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_readiness.h"
+#include "tests/sim/sim_script.h"
 
-#define PATIENCE_US (60 * SECOND)
 #define VALUE_BYTES (32U << 10)
 #define LOG_VALUES 24U /* more than any server's log retains */
 
-static void pass(struct sim *sim, int64_t us) { sim_run_until(sim, sim->now_us + us); }
+void pass(struct sim *sim, int64_t us) { sim_run_until(sim, sim->now_us + us); }
 
-static void pass_before(struct sim *sim, int64_t end_us, const char *awaited)
+void pass_before(struct sim *sim, int64_t end_us, const char *awaited)
 {
 	if (sim->now_us >= end_us)
 		sim_fail(sim, "the scenario waits in vain for %s", awaited);
 	pass(sim, MS);
 }
 
-#define AWAIT(sim, condition)                                                                      \
-	for (int64_t end_us = (sim)->now_us + PATIENCE_US; !(condition);)                          \
-	pass_before(sim, end_us, #condition)
-
-static struct sim_server *await_leader(struct sim *sim)
+struct sim_server *await_leader(struct sim *sim)
 {
 	AWAIT(sim, server_leader(sim) != NULL);
 	return server_leader(sim);
 }
 
-/* Returns the leader. */
-static struct sim_server *start_founders(struct sim *sim)
+struct sim_server *start_founders(struct sim *sim)
 {
 	for (uint32_t id = 1; id <= sim->plan.founders; id++)
 		server_start(&sim->servers[id]);
@@ -149,11 +144,7 @@ static struct inproc_client *send_values(struct sim *sim, uint32_t nodes)
 	return client;
 }
 
-/* Makes the leader compact its log. */
-static void fill_log(struct sim *sim, uint32_t nodes)
-{
-	finish_session(sim, send_values(sim, nodes));
-}
+void fill_log(struct sim *sim, uint32_t nodes) { finish_session(sim, send_values(sim, nodes)); }
 
 /* Returns a follower that is down, and will need a snapshot. */
 static struct sim_server *leave_follower_behind(struct sim *sim, uint32_t nodes)
@@ -443,8 +434,7 @@ static void reconfigs(struct sim *sim)
 
 /* ---- firewalls and proxies ---- */
 
-/* Returns a client that has just got the lock at a follower, without a grace period, and can reach no other server. */
-static struct sim_client *hold_at_follower(struct sim *sim)
+struct sim_client *hold_at_follower(struct sim *sim)
 {
 	struct sim_client *c = &sim->clients[0];
 	c->only = start_founders(sim)->id % sim->plan.servers + 1;
@@ -461,7 +451,7 @@ static struct sim_client *hold_at_follower(struct sim *sim)
 	return c;
 }
 
-static void await_expiry(struct sim_client *c)
+void await_expiry(struct sim_client *c)
 {
 	const struct check_session *session = check_session(c->sim, client_session(c));
 	AWAIT(c->sim, session->closed != 0);
@@ -817,6 +807,12 @@ static const struct sim_scenario scenarios[] = {
 	{ "shorter-timeout", shorter_timeout, 3, 3, 1, SCENARIO_PLAIN },
 	{ "late-handshake", late_handshake, 3, 3, 1, SCENARIO_PLAIN },
 	{ "missed-move", missed_move, 5, 5, 1, SCENARIO_PLAIN },
+	{ "resynced-holder", resynced_holder, 3, 3, 1, SCENARIO_PLAIN },
+	{ "deaf-former-member", deaf_former_member, 3, 3, 0, SCENARIO_PLAIN },
+	{ "lost-answers", lost_answers, 3, 3, 0, SCENARIO_PLAIN },
+	{ "late-restart", late_restart, 3, 3, 0, SCENARIO_PLAIN },
+	{ "rebooted-host", rebooted_host, 3, 3, 0, SCENARIO_PLAIN },
+	{ "orderly-restart", orderly_restart, 3, 3, 0, SCENARIO_PLAIN },
 	{ "handshakes", handshakes, 3, 3, 6, SCENARIO_PLAIN },
 	{ "paused-waiter", paused_waiter, 3, 3, 1, SCENARIO_PLAIN },
 	{ "renewal-in-stall", renewal_in_stall, 3, 3, 2, SCENARIO_KEYS },

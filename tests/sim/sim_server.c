@@ -10,6 +10,7 @@
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_backup.h"
 #include "tests/sim/sim_keys.h"
+#include "tests/sim/sim_promises.h"
 #include "tests/sim/sim_readiness.h"
 #include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_recorder.h"
@@ -28,12 +29,16 @@ static struct sim_server *server_of(struct sim *sim, const struct sim_event *eve
 
 static bool is_replaced(const struct sim_server *s) { return s == &s->sim->servers[SIM_REPLACED]; }
 
+int64_t server_clock_ms(const struct sim_server *s, int64_t at_us)
+{
+	int64_t ms = at_us / MS;
+	return s->clock_ms + ms + ms * s->ppm / 1000000;
+}
+
 struct inproc *server_now(struct sim_server *s)
 {
-	int64_t ms = s->sim->now_us / MS;
-	ms += ms * s->ppm / 1000000;
-	s->p->now_ms = s->clock_ms + ms;
-	s->p->wall_ms = s->wall_ms + ms;
+	s->p->now_ms = server_clock_ms(s, s->sim->now_us);
+	s->p->wall_ms = s->wall_ms + s->p->now_ms - s->clock_ms;
 	return s->p;
 }
 
@@ -153,6 +158,7 @@ void server_look(struct sim_server *s)
 	sim_archive_poll(s);
 	struct node_status st = note_role(s);
 	readiness_check(s, &st);
+	promises_check(s);
 	struct data_due due = data_due(s);
 	int64_t wake_ms = replica_wake_at_ms(&p->replica);
 	wake_ms = wake_ms < due.core_ms ? wake_ms : due.core_ms;
@@ -205,10 +211,10 @@ static void run_io(struct sim *sim, struct sim_event *event)
 	const struct inproc_loop *loop = &s->p->io[shard];
 	const struct srv *srv = loop->shard.srv;
 	bool overslept = !loop->woken && loop->shard.fed < s->p->replica.tail && srv_has_watches(srv);
-	uint64_t events = overslept ? events_sent(srv) : 0;
+	uint64_t events = overslept ? events_sent(srv) : 0, preemptions = s->p->preemptions;
 	if (inproc_io(server_now(s), shard))
 		soon(s, event);
-	if (overslept && events_sent(srv) > events)
+	if (overslept && s->p->preemptions == preemptions && events_sent(srv) > events)
 		sim_fail(sim, "server %u has not woken shard %u for a watch event", s->id, shard);
 	end_turn(s);
 }
@@ -220,9 +226,9 @@ static void run_core(struct sim *sim, struct sim_event *event)
 		return;
 	sim_trace(sim, 10, s->id);
 	data_read_letters(s);
-	uint64_t batches = s->p->replica.tail;
+	uint64_t batches = s->p->replica.tail, preemptions = s->p->preemptions;
 	inproc_core(s->p);
-	if (s->p->replica.tail != batches)
+	if (s->p->replica.tail != batches || s->p->preemptions != preemptions)
 		end_turn(s);
 	else
 		server_look(s);
@@ -474,6 +480,7 @@ static void machine_new(struct sim_server *s)
 		.end_iteration = data_end_turn,
 		.message = hook_message,
 		.stands_in = true,
+		.preempts = true,
 		.arg = s });
 	s->p->damaged =
 		true; /* it does not count until it has an ensemble, and all of its log */
@@ -500,6 +507,7 @@ void server_start(struct sim_server *s)
 		s->p->config.level_max = DISK_LEVEL;
 	struct admit_hooks hooks = net_hooks(s);
 	s->runs = true;
+	s->starts++;
 	s->broken = false;
 	s->reads = (struct sim_reads){ 0 };
 	s->handovers = 0;
@@ -579,7 +587,7 @@ void server_replace(struct sim_server *s)
 		.overflow_revision = s->overflow_revision };
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		old->io[i].run = run_io;
-	old->p->config.stands_in = false;
+	old->p->config.stands_in = old->p->config.preempts = false;
 	old->p->config.message = NULL;
 	data_adopt(old);
 	rt_list_init(&old->conns);
@@ -613,6 +621,20 @@ void server_hand_over(struct sim_server *s)
 	sim_say(s->sim, "server %u hands over", s->id);
 	inproc_peer(server_now(s), NODE_HAND_OVER, 0, (struct rt_slice){ 0 });
 	server_look(s);
+}
+
+void server_stop_shards(struct sim_server *s)
+{
+	if (!s->up || s->paused_until_us > s->sim->now_us)
+		return;
+	for (uint32_t i = 0; i < SIM_SHARDS; i++) {
+		struct inproc_loop *loop = &s->p->io[i];
+		inproc_begin(server_now(s), i);
+		loop->runs = true;
+		shard_stop(&loop->shard);
+		loop->runs = false;
+	}
+	end_turn(s);
 }
 
 void server_done(struct sim_server *s)

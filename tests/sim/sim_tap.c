@@ -7,6 +7,7 @@
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_pages.h"
+#include "tests/sim/sim_promises.h"
 #include "tests/sim/sim_queries.h"
 
 #define TAP_BYTES (64u << 20)
@@ -287,6 +288,7 @@ static void handshake_answered(struct sim_conn *conn, struct rt_reader *r)
 	if (wire_connect_response_decode(r, &a) != 0 || !next_frame(&tap->sent, &at, &request))
 		sim_fail(c->sim, "client %u: its handshake gets a malformed reply", c->id);
 	rt_buf_drop(&tap->sent, at);
+	tap->timed_bytes -= at;
 	tap->open = true;
 	tap->is_read_only = a.read_only;
 	tap->extended = a.protocol_version == WIRE_PANDO_PROTOCOL;
@@ -303,6 +305,7 @@ static void reply_received(struct sim_client *c, struct rt_reader *r)
 		sim_fail(c->sim, "client %u: a reply has no header", c->id);
 	if (x.told.xid != WIRE_XID_NOTIFICATION)
 		terminate_check_reply(c, x.told.zxid);
+	promises_note_reply(c->conn, x.told.xid);
 	if (x.told.xid < 0)
 		return;
 	x.reply = rest_of(r);
@@ -320,6 +323,7 @@ static void reply_received(struct sim_client *c, struct rt_reader *r)
 	if (x.told.zxid > tap->zxid)
 		tap->zxid = x.told.zxid;
 	rt_buf_drop(&tap->sent, at);
+	tap->timed_bytes -= at;
 }
 
 void tap_received(struct sim_conn *conn, struct rt_slice bytes)
@@ -344,7 +348,13 @@ void tap_received(struct sim_conn *conn, struct rt_slice bytes)
 
 void tap_send(struct sim_conn *conn, struct rt_slice bytes)
 {
-	rt_buf_slice(&conn->tap.sent, bytes);
+	struct sim_tap *tap = &conn->tap;
+	rt_buf_slice(&tap->sent, bytes);
+	bool is_handshake = !tap->open && tap->timed_bytes == 0;
+	for (struct rt_reader frame; next_frame(&tap->sent, &tap->timed_bytes, &frame);
+		is_handshake = false)
+		if (!is_handshake)
+			promises_note_request(conn, rt_get_i32(&frame));
 	net_client_send(conn, bytes);
 }
 
@@ -352,6 +362,7 @@ void tap_done(struct sim_tap *tap)
 {
 	rt_buf_done(&tap->sent);
 	rt_buf_done(&tap->received);
+	rt_buf_done(&tap->pending);
 }
 
 struct sim_conn *tap_connect(struct sim_client *c, uint32_t server)
@@ -360,6 +371,8 @@ struct sim_conn *tap_connect(struct sim_client *c, uint32_t server)
 	if (conn == NULL)
 		return NULL;
 	conn->tap.opened_us = c->sim->now_us;
+	conn->tap.starts = conn->server->starts;
+	rt_buf_init(&conn->tap.pending, TAP_BYTES);
 	rt_buf_init(&conn->tap.sent, TAP_BYTES);
 	rt_buf_init(&conn->tap.received, TAP_BYTES);
 	return conn;

@@ -11,6 +11,9 @@ struct sim_conn;
 struct sim_tap {
 	struct rt_buf sent;     /* frames that await their replies; the last may be incomplete */
 	struct rt_buf received; /* an incomplete frame */
+	struct rt_buf pending;  /* the xid of each unanswered request, and when it was sent */
+	size_t timed_bytes;     /* of `sent`, that are noted there */
+	uint64_t starts;        /* its server's, when the client connected */
 	bool open;              /* the handshake has been answered */
 	bool extended;          /* the connection speaks pando's extension */
 	bool is_read_only;      /* and so its session is not in the model */

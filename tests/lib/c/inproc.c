@@ -39,6 +39,25 @@ static void hook_random(void *arg, void *ret, size_t bytes)
 		((uint8_t *)ret)[i] = (uint8_t)rt_rand_u64(arg);
 }
 
+/* Threads run in parallel, so at any hook another loop may get through a whole iteration. Only the tree's lock keeps
+ * them apart: the core's hooks do not call this while they hold it, and readers keep the core out. */
+static void preempt(struct inproc *p)
+{
+	if (!p->config.preempts || rt_rand_below(&p->rand, 4) != 0)
+		return;
+	uint32_t who = (uint32_t)rt_rand_below(&p->rand, p->config.shards + 1);
+	bool is_core = who == p->config.shards, did = p->did;
+	const struct inproc_loop *loop = is_core ? &p->core : &p->io[who];
+	if (!loop->woken || loop->runs || (is_core && p->readers > 0))
+		return;
+	p->preemptions++;
+	if (is_core)
+		inproc_core(p);
+	else if (inproc_io(p, who))
+		p->io[who].woken = true;
+	p->did = did;
+}
+
 /* --- life */
 
 static uint32_t or_else(uint32_t v, uint32_t otherwise) { return v != 0 ? v : otherwise; }
@@ -125,6 +144,8 @@ static void hook_effects(void *arg, const struct node_effects *fx)
 		p->config.send(p->config.arg, m->to, whole);
 		rt_buf_done(&joined);
 	}
+	if (p->core.runs)
+		preempt(p);
 }
 
 static void hook_step(void *arg, const struct node_event *ev)
@@ -431,6 +452,7 @@ static bool hook_flush(struct replica_shard *sh, bool is_inline)
 {
 	struct inproc *p = sh->replica->arg;
 	bool is_all = true;
+	preempt(p);
 	if (srv_client_bytes(sh->srv) > p->client_bytes_peak)
 		p->client_bytes_peak = srv_client_bytes(sh->srv);
 	/* Each part of a batch is followed by two flushes, of which the first has its output. */
@@ -453,7 +475,14 @@ static struct srv_socket hook_probe_socket(const struct srv_conn *conn)
 }
 
 static int64_t hook_now_us(void *arg) { return ((struct inproc *)arg)->now_ms * 1000; }
-static void hook_read_lock(struct replica_shard *sh, bool locked) {} /* there is one thread */
+
+static void hook_read_lock(struct replica_shard *sh, bool locked)
+{
+	struct inproc *p = sh->replica->arg;
+	p->readers -= !locked;
+	preempt(p);
+	p->readers += locked;
+}
 
 static void hook_conditions(struct replica_shard *sh, struct srv_conditions *inout)
 {
@@ -536,8 +565,17 @@ static bool stands_in(struct inproc *p, const struct inproc_loop *loop)
 static void hook_wake_shard(struct replica_shard *sh, bool may_inline)
 {
 	struct inproc_loop *loop = (struct inproc_loop *)sh;
-	if (!may_inline || !stands_in(sh->replica->arg, loop) || shard_run_inline(sh))
+	struct inproc *p = sh->replica->arg;
+	if (may_inline && stands_in(p, loop)) {
+		loop->runs = true;
+		if (shard_run_inline(sh))
+			loop->woken = true;
+		loop->runs = false;
+	} else {
 		loop->woken = true;
+	}
+	if (p->core.runs)
+		preempt(p);
 }
 
 void inproc_begin(struct inproc *p, uint32_t shard)
@@ -554,6 +592,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	p->did = loop->inbox != NULL || loop->shard.fed < p->replica.tail;
 	loop->woken = false;
 	loop->runs = true;
+	preempt(p); /* its conditions are old by the time it reads */
 	for (struct inproc_client *c = p->clients; c != NULL; c = c->next) {
 		if (c->shard != shard || c->conn == NULL)
 			continue;
@@ -593,6 +632,7 @@ static void hook_begin_batch(void *arg, struct feed_batch *b, bool is_snapshot)
 static void hook_end_batch(void *arg, const struct feed_batch *b)
 {
 	((struct inproc *)arg)->did = true;
+	preempt(arg);
 }
 
 static void hook_store_batch(void *arg, const struct feed_batch *b)
@@ -617,6 +657,7 @@ static bool hook_begin_iteration(void *arg)
 static bool hook_end_iteration(void *arg, const struct node_status *st)
 {
 	const struct inproc_config *c = &((struct inproc *)arg)->config;
+	preempt(arg);
 	return c->end_iteration != NULL && c->end_iteration(c->arg, st);
 }
 
@@ -631,7 +672,7 @@ static void hook_to_core(void *arg, struct srv_message *m, bool may_inline)
 {
 	struct inproc *p = arg;
 	p->did = true;
-	if (may_inline && stands_in(p, &p->core)) {
+	if (may_inline && p->readers == 0 && stands_in(p, &p->core)) {
 		replica_receive(&p->replica, m);
 		run_core(p, true);
 		return;
@@ -641,6 +682,7 @@ static void hook_to_core(void *arg, struct srv_message *m, bool may_inline)
 		p->barriers[m->shard] = (uint64_t)m->number;
 	if (m != NULL)
 		append(&p->core.inbox, m);
+	preempt(p);
 }
 
 static const struct replica_hooks hooks = { .now_us = hook_now_us,

@@ -25,6 +25,7 @@ struct inproc_config {
 	uint64_t seed;
 	bool random;          /* fragments and order at random */
 	bool stands_in;       /* a loop that sleeps is run inline, half of the time */
+	bool preempts;        /* a loop that is awake may run in the middle of another's iteration */
 	bool keep_asks;       /* auth, words and expiry questions are left to the test */
 	uint32_t frame_bytes; /* 0: the ordinary limits */
 	uint32_t reply_bytes;
@@ -122,6 +123,8 @@ struct inproc {
 	struct srv_conditions given; /* the driver's part, for all shards */
 	struct budget budget;
 	bool did; /* a hook has done something in this turn */
+	uint32_t readers;     /* shards that hold the tree's lock */
+	uint64_t preemptions; /* so far */
 	struct replica replica;
 	struct inproc_loop core, io[INPROC_SHARDS];
 	struct run_letter *kept; /* see inproc_take */
