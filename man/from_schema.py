@@ -19,7 +19,7 @@ REGION = re.compile(r"^> Described in \[(\w+\.def)\](.*(?:\n> .*)*)", re.M)
 
 
 def entry(term: str, doc: str, indent: str = "") -> str:
-    return item(term, re.sub(r"[<>*[]", r"\\\g<0>", doc), indent)
+    return item(term, re.sub(r"[<>*[]|^=", r"\\\g<0>", doc), indent)
 
 
 @functools.cache
