@@ -8,13 +8,14 @@ PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev l
 	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev
 	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
-PACKAGING_PACKAGES=(build-essential cmark-gfm debhelper)
+MANUAL_PACKAGES=(python3-sphinx python3-myst-parser furo)
+PACKAGING_PACKAGES=(build-essential debhelper "${MANUAL_PACKAGES[@]}")
 CLANG_PACKAGES=(clang libclang-rt-dev llvm lld)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser cmake musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
-	e2fsprogs xfsprogs git locales xz-utils cmark-gfm
+	e2fsprogs xfsprogs git locales xz-utils
 	python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
 # For the suite interop: other projects' servers and clients.
 INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2-databind-java
@@ -22,7 +23,7 @@ INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2
 	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
 	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev
 	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni haproxy
-	python3-etcd3gw)
+	python3-etcd3gw "${MANUAL_PACKAGES[@]}")
 HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 	containerd runc containernetworking-plugins conntrack)
 APPS_PACKAGES=(postgresql strace)
@@ -55,6 +56,8 @@ show_help() {
 	sed -n '2,/^[^#]/ { /^#/ s/^# \{0,1\}//p }' "$0"
 	exit 0
 }
+
+source_version() { sed -n "s/^  version: '\(.*\)',\$/\1/p" meson.build; }
 
 has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
 

@@ -10,7 +10,7 @@ test('docs-references', docs_python, args: [files('test_references.py')], env: d
 test('docs-procedures', docs_python, args: [files('test_procedures.py')], env: docs_env, depends: pandod_exe,
   suite: ['quick', 'fast', 'docs'], timeout: 300)
 test('docs-releases', docs_python, args: files('test_releases.py'), suite: ['fast', 'docs', 'big'])
-test('docs-html', docs_python, args: files('test_html.py'), suite: ['fast', 'docs', 'big'], timeout: 300)
+test('docs-html', docs_python, args: files('test_html.py'), suite: ['fast', 'docs', 'big', 'interop'], timeout: 600)
 test('docs-messages', docs_python, args: [files('test_messages.py')], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs', 'big'], timeout: 300)
 test('docs-advice', docs_python, args: [files('test_advice.py')], env: docs_env, depends: pandod_exe,
