@@ -6,7 +6,7 @@
 . "$(dirname "$0")/lib.sh"
 
 if [[ $1 != --inside ]]; then
-	need cmake ip meson pkg-config unshare
+	need cmake git ip meson pkg-config unshare
 	isolated "$0" --inside "$(realpath "$1")" "$(realpath "$2")"
 	exit
 fi
@@ -30,9 +30,9 @@ check_program() {
 	expect "$1, $3" "locked $3" "$("$2") $kind"
 }
 
-# with_cmake PREFIX SUFFIX shared|static
+# with_cmake PREFIX SUFFIX shared|static [FIRST_LINES]
 with_cmake() {
-	printf 'cmake_minimum_required(VERSION 3.10)\nproject(service C)\n' >CMakeLists.txt
+	printf 'cmake_minimum_required(VERSION 3.10)\nproject(service C)\n%s\n' "${4:-}" >CMakeLists.txt
 	block cmake | sed "s/pando::recipes/&$2/" >>CMakeLists.txt
 	rm -rf by-cmake
 	quietly cmake -G Ninja -B by-cmake "-DCMAKE_PREFIX_PATH=$1"
@@ -71,7 +71,18 @@ quietly meson install -C client
 with_pkg_config "$work/static" 1 static
 with_cmake "$work/static" "" static
 
-ln -s "$source_dir" subprojects/pando
+# The source may have uncommitted changes, or be no checkout, so it is committed to a repository of the test's own.
+quietly git init --bare pando.git
+in_repository() { quietly git -C "$source_dir" --git-dir="$work/pando.git" --work-tree=. "$@"; }
+in_repository add .
+in_repository -c user.name=test -c user.email=test@example.org commit -m source
+in_repository tag tested
+from_git() { block "$@" | sed "s|PANDO_URL|file://$work/pando.git|; s|REVISION|tested|"; }
+
+with_cmake "" "" static "$(from_git cmake 2)"
+quietly cmake by-cmake # configuring again must work too
+
+from_git cfg >subprojects/pando.wrap
 echo "project('service', 'c', default_options: 'c_std=c99')" >meson.build
 block meson >>meson.build
 quietly meson setup by-meson --buildtype=plain --wrap-mode=forcefallback -Ddefault_library=static
