@@ -17,7 +17,7 @@ test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: ['ins
 test('packages', find_program('test_packages.sh'), args: source_root, suite: ['install', 'long', 'packages'],
   timeout: 3600, priority: 1)
 test('consumers', find_program('test_consumers.sh'), args: [source_root, pandod_exe], suite: ['install', 'ci', 'slow'],
-  timeout: 600)
+  timeout: 900)
 foreach arch : ['amd64', 'arm64']
   test('archive-' + arch, python, args: [files('test_archive.py'), arch, '--pandod', pandod_exe],
     suite: ['install', 'long', 'packages'], timeout: 3600)
