@@ -502,6 +502,13 @@ static struct inproc_client *send_stray_handshake(
 	return stray;
 }
 
+static uint64_t last_index(const struct sim_server *s)
+{
+	struct node_status st;
+	node_status(s->p->node, &st);
+	return st.last_index;
+}
+
 /* Two handshakes negotiate a longer and then a shorter timeout, and are in the log before either is applied. */
 static void shorter_timeout(struct sim *sim)
 {
@@ -511,7 +518,8 @@ static void shorter_timeout(struct sim *sim)
 	const struct check_session *x = check_session(sim, client_session(c));
 	uint32_t generation = x->generation;
 	struct inproc_client *longer = send_stray_handshake(c, leader, 30000);
-	pass(sim, MS / 10);
+	for (uint64_t before = last_index(leader); last_index(leader) == before;)
+		pass(sim, MS / 100);
 	struct inproc_client *shorter = send_stray_handshake(c, leader, 8000);
 	AWAIT(sim, x->generation == generation + 2);
 	inproc_forget(longer);
@@ -703,13 +711,6 @@ static void await_lease_end(struct sim *sim)
 	pass(sim, SECOND);
 	for (uint32_t i = AT_LEADER; i <= AT_FOLLOWER; i++)
 		sim_after(sim, &sim->clients[i].act, 1);
-}
-
-static uint64_t last_index(const struct sim_server *s)
-{
-	struct node_status st;
-	node_status(s->p->node, &st);
-	return st.last_index;
 }
 
 /* Renewals are answered while a write waits for all disks. One that comes after the expiry's proposal is not. */

@@ -239,7 +239,7 @@ def drawn(t, seed):
 
         with contextlib.ExitStack() as fault:
             steps = [lambda: fault.enter_context(last(w)), lambda: w.end_session(roaming[0]),
-                     lambda: w.kill([h for h in w.holders if dice.random() < 0.7])]
+                     lambda: w.kill([h for h in w.holders if dice.random() < 0.7 and h is not roaming[0]])]
             steps += [w.elect] * dice.randrange(2)
             dice.shuffle(steps)
             for step in steps + [fault.close] * dice.randrange(2):
