@@ -332,8 +332,6 @@ static void read_sync(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	if (refused_by_roles(q, q->right, r.path))
-		return;
 	struct wire_sync_response a = { .path = r.path };
 	struct rt_writer w = answer(q, wire_sync_response_size(&a));
 	wire_sync_response_encode(&w, &a);

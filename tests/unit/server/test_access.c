@@ -691,7 +691,8 @@ static const struct request {
 static bool try_request(
 	struct zk_client **users, size_t user, const struct request *q, const char *path)
 {
-	bool granted = model_grants(user, q->rights, path), enforced = model.mode == POLICY_ENFORCE;
+	bool granted = q->op == WIRE_OP_SYNC || model_grants(user, q->rights, path);
+	bool enforced = model.mode == POLICY_ENFORCE;
 	bool there = op_creates(q->op) && exists(path) && model_grants(user, LOOKUP, path);
 	struct srv_stats before = stats();
 	if (q->within != 0)
