@@ -2,6 +2,7 @@
 
 #include "daemon/base/disk_slice.h"
 #include "daemon/base/minmax.h"
+#include "daemon/core/node/node_flow.h"
 
 #define PAGE_BYTES 4096u
 /* Each page goes to the WAL, and then to the file. */
@@ -141,6 +142,64 @@ uint32_t pace_shared_slices(const struct flush_pacer *p, const struct flush_slic
 bool pace_stop_is_overdue(int64_t waited_ms, uint64_t file_bytes)
 {
 	return waited_ms > DEFERRED_WORK_MAX_MS && file_bytes >= ABANDONED_FILE_MIN_BYTES;
+}
+
+/* The log has all that a stop does not flush. Staged rows are always merged, since older releases cannot open them,
+ * and a backup would have to wait for them. */
+static bool abandons_flush(const struct slice_facts *f)
+{
+	return f->is_abandoned ||
+	       (f->is_stopping && !f->is_staged &&
+		       pace_stop_is_overdue(f->stopping_ms, f->backlog.file_bytes));
+}
+
+/* Whoever waits for the next transaction needs it only in the WAL, which takes no seeks. One checkpoint then covers
+ * both. */
+static bool postpones_checkpoint(const struct flush_pacer *p, const struct slice_facts *f)
+{
+	return f->may_postpone && p->speed != 0 && f->is_next_awaited && !f->is_urgent &&
+	       f->ask(f->arg, SLICE_WAL_MAY_GROW);
+}
+
+static bool keeps_to_share(const struct flush_pacer *p, const struct slice_facts *f)
+{
+	return pace_shares_volume(p, &f->backlog) && !f->is_urgent && !f->is_next_awaited &&
+	       !f->ask(f->arg, SLICE_SPACE_IS_LOW) && f->ask(f->arg, SLICE_WAL_MAY_DOUBLE);
+}
+
+/* The log and the state file often share a disk, and clients wait only for the log. So the store thread pauses after
+ * each slice, for the longest of three times: one in proportion to its work, which shrinks as the file falls behind;
+ * what is left of the period that spreads the flush out; and on a slow volume, what keeps the flush to its share. */
+struct slice_plan pace_plan_slice(struct flush_pacer *p, const struct slice_facts *f)
+{
+	/* On a full disk, refused writes are waiting for this work. */
+	bool is_awaited = f->is_disk_full || f->is_stopping, has_written = f->slice.bytes > 0;
+	if (p != NULL && abandons_flush(f))
+		return (struct slice_plan){ .action = SLICE_ABANDON };
+	if (p != NULL && !is_awaited && postpones_checkpoint(p, f))
+		return (struct slice_plan){ .action = SLICE_POSTPONE };
+
+	struct flow_rest rest = flow_rest(f->slice.worked_us, is_awaited ? BEHIND_FULL : f->behind);
+	struct slice_plan plan = { rest.due ? SLICE_PAUSE : SLICE_CONTINUE, rest.rest_us,
+		rest.slices };
+	int64_t period_us = f->period_us;
+	if (p != NULL && !is_awaited && keeps_to_share(p, f)) {
+		period_us = max_i64(period_us, pace_shared_period_us(p, &f->slice));
+		plan.slices = (uint32_t)min_u64(plan.slices, pace_shared_slices(p, &f->slice));
+	} else if (p != NULL && has_written) {
+		pace_note_slice(p, &f->slice);
+	}
+
+	/* The store thread would not look at the free space again until the flush has ended. */
+	if (has_written && period_us - f->elapsed_us > plan.pause_us &&
+		!f->ask(f->arg, SLICE_SPACE_IS_LOW)) {
+		plan.action = SLICE_PAUSE;
+		plan.pause_us = period_us - f->elapsed_us;
+	}
+	if (p != NULL && !is_awaited && (has_written || rest.due) &&
+		f->ask(f->arg, SLICE_HAS_READERS))
+		plan.action = SLICE_SERVE_READERS;
+	return plan;
 }
 
 static void end_window(struct sync_pacer *p, int64_t now_us)

@@ -57,6 +57,50 @@ uint32_t pace_shared_slices(const struct flush_pacer *p, const struct flush_slic
 /* Whether a stop that has waited so long for a file of that size leaves the rest to the next start. */
 bool pace_stop_is_overdue(int64_t waited_ms, uint64_t file_bytes);
 
+/* ---- What the store thread does between two slices ---- */
+
+/* Questions that cost a system call or take messages from a queue, so they are asked only if the answer matters. */
+enum slice_question {
+	SLICE_SPACE_IS_LOW,
+	SLICE_WAL_MAY_GROW,   /* by another transaction */
+	SLICE_WAL_MAY_DOUBLE, /* the disk has space for that, beside the most backups */
+	SLICE_HAS_READERS,    /* a snapshot or a backup wants to read the file */
+};
+
+struct slice_facts {
+	struct flush_slice slice; /* that has just ended */
+	int64_t elapsed_us;       /* since the last slice that wrote began */
+	int64_t period_us;        /* see pace_slice_period_us */
+	uint32_t behind;          /* see flow_verdict */
+	bool is_disk_full, is_stopping;
+	bool (*ask)(void *arg, enum slice_question question);
+	void *arg;
+
+	/* The rest counts only for a slice of a flush or its checkpoint, and not for one of a snapshot. */
+	struct flush_backlog backlog;
+	int64_t stopping_ms;  /* for how long */
+	bool is_abandoned;    /* by an earlier plan */
+	bool is_staged;       /* see store_db_is_staged */
+	bool is_urgent;       /* writes stall until it ends */
+	bool is_next_awaited; /* somebody waits for a later transaction */
+	bool may_postpone;    /* it is a checkpoint, which a copy of the file can do without */
+};
+
+struct slice_plan {
+	enum slice_action {
+		SLICE_CONTINUE,
+		SLICE_PAUSE,
+		SLICE_SERVE_READERS, /* during the pause */
+		SLICE_POSTPONE,      /* the checkpoint */
+		SLICE_ABANDON,       /* the flush: the next start reads the rest from the log */
+	} action;
+	int64_t pause_us;
+	uint32_t slices; /* that may go together up to the next sync; 0 ends the work */
+};
+
+/* p is NULL unless the slice belongs to a flush. It learns from the slice. */
+struct slice_plan pace_plan_slice(struct flush_pacer *p, const struct slice_facts *f);
+
 /* ---- Syncs of the log ---- */
 
 /* A group commit that syncs as often as it can uses up the disk's requests, and then stalls. When that keeps happening,

@@ -364,44 +364,6 @@ static void rest_with_readers(struct store_worker *t, int64_t rest_us, int64_t w
 	r->store_rested_us = run_now_us();
 }
 
-/* The log has all that a stop does not flush. Staged rows are always merged, since older releases cannot open them,
- * and a backup would have to wait for them. */
-static bool abandons_flush(struct store_worker *t, const struct store_db_status *st)
-{
-	struct data *r = t->data;
-	if (!atomic_load(&r->gauges.stopping) || t->is_abandoned)
-		return t->is_abandoned;
-	t->stop_began_ms = t->stop_began_ms != 0 ? t->stop_began_ms : run_now_ms();
-	if (store_db_is_staged(r->db) ||
-		!pace_stop_is_overdue(run_now_ms() - t->stop_began_ms, st->file_bytes))
-		return false;
-	say(RUN_CONF_INFO,
-		"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, since the next "
-		"start reads the rest from the log",
-		(unsigned long long)st->written_index);
-	t->behind = t->is_abandoned = true;
-	return true;
-}
-
-/* Whoever waits for the next transaction needs it only in the WAL, which takes no seeks. One checkpoint then covers
- * both. */
-static bool postpones_checkpoint(struct store_worker *t, const struct store_db_status *st)
-{
-	struct data *r = t->data;
-	return t->may_postpone && t->pacer.speed != 0 && st->written_index < atomic_load(&r->gauges.awaited_index) &&
-	       !atomic_load(&r->gauges.flush_is_urgent) && store_copy_is_instant(r->db) && wal_may_grow(t, st);
-}
-
-static bool shares_volume(struct store_worker *t, const struct store_db_status *st)
-{
-	struct data *r = t->data;
-	t->backlog.dirty_rows = atomic_load(&r->gauges.fold_rows);
-	t->backlog.file_bytes = st->file_bytes;
-	return pace_shares_volume(&t->pacer, &t->backlog) && !atomic_load(&r->gauges.flush_is_urgent) &&
-	       st->written_index >= atomic_load(&r->gauges.awaited_index) && !data_space_shares(r).is_low &&
-	       has_room_to_double(r, t->backlog.wal_bytes, BACKUP_CLIENTS_MAX);
-}
-
 /* Including those who ask for their first part. */
 static bool has_readers(struct store_worker *t)
 {
@@ -423,46 +385,80 @@ static void note_progress(struct data_gauges *g)
 		window_add(&g->slow_slices_ms, since_ms + waited_ms, (uint64_t)waited_ms);
 }
 
+static bool answer_pacer(void *arg, enum slice_question question)
+{
+	struct data *r = arg;
+	struct store_db_status st;
+	switch (question) {
+	case SLICE_SPACE_IS_LOW:
+		return data_space_shares(r).is_low;
+	case SLICE_WAL_MAY_GROW:
+		store_db_status(r->db, &st);
+		return wal_may_grow(r->flusher, &st);
+	case SLICE_WAL_MAY_DOUBLE:
+		return has_room_to_double(r, r->flusher->backlog.wal_bytes, BACKUP_CLIENTS_MAX);
+	case SLICE_HAS_READERS:
+		return has_readers(r->flusher);
+	}
+	UNREACHABLE("an unknown question");
+}
+
+/* Completes the facts, and records what the plan means for the flush. */
+static struct slice_plan plan_flush(struct store_worker *t, struct slice_facts *f)
+{
+	struct data *r = t->data;
+	struct store_db_status st;
+	store_db_status(r->db, &st);
+	if (f->is_stopping && t->stop_began_ms == 0)
+		t->stop_began_ms = run_now_ms();
+	f->slice.seeks = st.file_seeks - t->file_seeks;
+	f->backlog = t->backlog;
+	f->backlog.dirty_rows = atomic_load(&r->gauges.fold_rows);
+	f->backlog.file_bytes = st.file_bytes;
+	f->stopping_ms = run_now_ms() - t->stop_began_ms;
+	f->is_abandoned = t->is_abandoned;
+	f->is_staged = store_db_is_staged(r->db);
+	f->is_urgent = atomic_load(&r->gauges.flush_is_urgent);
+	f->is_next_awaited = st.written_index < atomic_load(&r->gauges.awaited_index);
+	f->may_postpone = t->may_postpone && store_copy_is_instant(r->db);
+
+	struct slice_plan plan = pace_plan_slice(&t->pacer, f);
+	if (plan.slices > 0)
+		t->file_seeks = st.file_seeks;
+	if (plan.action == SLICE_ABANDON && !t->is_abandoned) {
+		say(RUN_CONF_INFO,
+			"stopping without waiting for the state file, which is at zxid 0x%llx; nothing is lost, "
+			"since the next start reads the rest from the log",
+			(unsigned long long)st.written_index);
+		t->behind = t->is_abandoned = true;
+	}
+	return plan;
+}
+
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
 	struct data *r = arg;
 	if (r->store_rested_us == 0)
 		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
 	note_progress(&r->gauges);
-	/* on a full disk, refused writes are waiting for this work */
-	bool is_awaited = atomic_load(&r->gauges.disk_full) || atomic_load(&r->gauges.stopping);
-	uint32_t behind = is_awaited ? BEHIND_FULL : atomic_load(&r->gauges.behind);
-	int64_t now_us = run_now_us(), period_us = atomic_load(&r->gauges.slice_period_us);
-	struct flush_slice slice = { .bytes = bytes, .worked_us = now_us - r->store_rested_us };
-	struct flow_rest rest = flow_rest(slice.worked_us, behind);
+	int64_t now_us = run_now_us();
+	struct slice_facts f = { .slice = { .bytes = bytes, .worked_us = now_us - r->store_rested_us },
+		.elapsed_us = now_us - r->slice_began_us,
+		.period_us = atomic_load(&r->gauges.slice_period_us),
+		.behind = atomic_load(&r->gauges.behind),
+		.is_disk_full = atomic_load(&r->gauges.disk_full),
+		.is_stopping = atomic_load(&r->gauges.stopping),
+		.ask = answer_pacer,
+		.arg = r };
 
-	struct store_worker *t = r->flusher;
-	if (t != NULL) {
-		struct store_db_status st;
-		store_db_status(r->db, &st);
-		if (abandons_flush(t, &st) || (!is_awaited && postpones_checkpoint(t, &st)))
-			return 0;
-		slice.seeks = st.file_seeks - t->file_seeks;
-		t->file_seeks = st.file_seeks;
-		if (!is_awaited && shares_volume(t, &st)) {
-			period_us = max_i64(period_us, pace_shared_period_us(&t->pacer, &slice));
-			rest.slices = (uint32_t)min_u64(rest.slices, pace_shared_slices(&t->pacer, &slice));
-		} else if (bytes > 0) {
-			pace_note_slice(&t->pacer, &slice);
-		}
-	}
-
-	int64_t early_us = r->slice_began_us + period_us - now_us;
-	/* This thread would not look at the free space again until the flush has ended. */
-	bool is_early = bytes > 0 && early_us > rest.rest_us && !data_space_shares(r).is_low;
-	int64_t rest_us = is_early ? early_us : rest.rest_us;
-	if (t != NULL && !is_awaited && (bytes > 0 || rest.due) && has_readers(t))
-		rest_with_readers(t, rest_us, slice.worked_us);
-	else if (is_early || rest.due)
-		rest_for(r, rest_us);
-	if (bytes > 0)
+	struct slice_plan plan = r->flusher != NULL ? plan_flush(r->flusher, &f) : pace_plan_slice(NULL, &f);
+	if (plan.action == SLICE_SERVE_READERS)
+		rest_with_readers(r->flusher, plan.pause_us, f.slice.worked_us);
+	else if (plan.action == SLICE_PAUSE)
+		rest_for(r, plan.pause_us);
+	if (bytes > 0 && plan.slices > 0)
 		r->slice_began_us = run_now_us();
-	return rest.slices;
+	return plan.slices;
 }
 
 static void mark_differs(struct data *r, const struct store_differs *mark)

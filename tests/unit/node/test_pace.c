@@ -144,3 +144,73 @@ TEST(test_a_flush_hurries_before_the_next_outlasts_the_patience_of_a_backup)
 	ck_assert(pace_shares_volume(
 		&p, &(struct flush_backlog){ 1000, 4 * MIB, 300000, 500 * MIB }));
 }
+
+enum {
+	LOW = 1 << SLICE_SPACE_IS_LOW,
+	GROW = 1 << SLICE_WAL_MAY_GROW,
+	DOUBLE = 1 << SLICE_WAL_MAY_DOUBLE,
+	READERS = 1 << SLICE_HAS_READERS,
+	NO_FLUSH = 99, /* as a speed */
+};
+#define WORKED .slice = { .bytes = 1 << 16, .seeks = 25, .worked_us = 1000 }
+#define LARGE                                                                                      \
+	.backlog = { .rows = 1000, .wal_bytes = 1 << 20, .dirty_rows = 1000, .file_bytes = 1 << 30 }
+
+static const struct slice_case {
+	const char *name;
+	uint32_t speed;
+	struct slice_facts facts;
+	unsigned yes, asked; /* questions */
+	struct slice_plan plan;
+} slice_cases[] = {
+	{ "hardly any work", 0, { .slice.worked_us = 100 }, READERS, 0,
+		{ SLICE_CONTINUE, 150, 1 } },
+	{ "a pause in proportion", 0, { WORKED }, 0, READERS, { SLICE_PAUSE, 1500, 1 } },
+	{ "far behind", 0, { WORKED, .behind = 900 }, 0, READERS, { SLICE_PAUSE, 150, 32 } },
+	{ "a full disk", 1, { WORKED, LARGE, .is_disk_full = true }, READERS, 0,
+		{ SLICE_PAUSE, 0, 32 } },
+	{ "spread out", 0, { WORKED, .period_us = 9000, .elapsed_us = 1000 }, 0, LOW | READERS,
+		{ SLICE_PAUSE, 8000, 1 } },
+	{ "but not with little space", 0, { WORKED, .period_us = 9000 }, LOW, LOW | READERS,
+		{ SLICE_PAUSE, 1500, 1 } },
+	{ "a share of a slow volume", 1, { WORKED, LARGE, .behind = 900 }, DOUBLE,
+		LOW | DOUBLE | READERS, { SLICE_PAUSE, 20000, 1 } },
+	{ "but not without space", 1, { WORKED, LARGE }, 0, LOW | DOUBLE | READERS,
+		{ SLICE_PAUSE, 1500, 1 } },
+	{ "nor if writes stall", 1, { WORKED, LARGE, .is_urgent = true }, DOUBLE, READERS,
+		{ SLICE_PAUSE, 1500, 1 } },
+	{ "a backup reads", 0, { WORKED }, READERS, READERS, { SLICE_SERVE_READERS, 1500, 1 } },
+	{ "but only within a flush", NO_FLUSH, { WORKED }, READERS, 0, { SLICE_PAUSE, 1500, 1 } },
+	{ "a backup waits", 1, { WORKED, .may_postpone = true, .is_next_awaited = true }, GROW,
+		GROW, { SLICE_POSTPONE, 0, 0 } },
+	{ "but the WAL is full", 1, { WORKED, .may_postpone = true, .is_next_awaited = true }, 0,
+		GROW | READERS, { SLICE_PAUSE, 1500, 1 } },
+	{ "a stop begins", 1, { WORKED, LARGE, .is_stopping = true }, 0, 0,
+		{ SLICE_PAUSE, 0, 32 } },
+	{ "and is overdue", 1, { WORKED, LARGE, .is_stopping = true, .stopping_ms = 60000 }, 0, 0,
+		{ SLICE_ABANDON, 0, 0 } },
+	{ "but has staged rows", 1,
+		{ WORKED, LARGE, .is_stopping = true, .stopping_ms = 60000, .is_staged = true }, 0,
+		0, { SLICE_PAUSE, 0, 32 } },
+};
+
+static bool answer(void *arg, enum slice_question question)
+{
+	struct slice_case *c = arg;
+	c->asked |= 1u << question;
+	return c->yes >> question & 1;
+}
+
+TEST(test_what_follows_a_slice, .to = sizeof slice_cases / sizeof *slice_cases)
+{
+	struct slice_case c = slice_cases[_i];
+	struct flush_pacer learnt = { .speed = c.speed };
+	c.asked = 0;
+	c.facts.ask = answer;
+	c.facts.arg = &c;
+	struct slice_plan plan = pace_plan_slice(c.speed != NO_FLUSH ? &learnt : NULL, &c.facts);
+	ck_assert_msg(plan.action == c.plan.action && plan.pause_us == c.plan.pause_us &&
+			      plan.slices == c.plan.slices && c.asked == slice_cases[_i].asked,
+		"%s: action %d, %lld us, %u slices, questions %#x", c.name, plan.action,
+		(long long)plan.pause_us, plan.slices, c.asked);
+}
