@@ -1,8 +1,11 @@
-/* The main function of every unit test: runs what the file has registered, and prints TAP. */
+/* The main function of every unit test: runs what the file has registered, and prints TAP. With an argument, it runs
+ * only the tests whose names contain that. */
 #include "tests/unit/unit.h"
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
+#include <string.h>
 
 #define MAX_ENTRIES 256
 
@@ -64,20 +67,24 @@ static void read_part(void)
 	assert(unit_part < unit_parts);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+	const char *wanted = argc > 1 ? argv[1] : "";
 	read_part();
 	Suite *suite = suite_create(program_invocation_short_name);
 	TCase *test_case = add_case(suite, &(struct unit_entry){ .test.name = "all" });
 	for (const struct unit_entry *entry = entries; entry < entries + n_entries; entry++) {
 		if (entry->test.fn == NULL)
 			test_case = add_case(suite, entry);
-		else if (test_case != NULL)
+		else if (test_case != NULL && strstr(entry->test.name, wanted) != NULL)
 			add_test(test_case, entry);
 	}
 	SRunner *runner = srunner_create(suite);
 	srunner_set_tap(runner, "-");
 	srunner_run_all(runner, CK_SILENT);
+	if (srunner_ntests_run(runner) == 0)
+		(void)fprintf(stderr, "%s: no test that would run has \"%s\" in its name\n",
+			argv[0], wanted);
 	const bool has_passed = srunner_ntests_run(runner) > 0 &&
 				srunner_ntests_failed(runner) == 0;
 	srunner_free(runner);
