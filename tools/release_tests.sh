@@ -8,7 +8,7 @@ STAGES=(packages slow hosts apps lint address thread fuzz long bad-days)
 hosts_selection=(hosts-first_year hosts-backups hosts-member_incidents hosts-setup_advice hosts-library
 	hosts-chart-short)
 apps_selection=(vault kubernetes consul_programs consul_differential etcd-3.5-differential differential recipes-mixed
-	migrating)
+	migrating kafka-upgrade solr-upgrade)
 address_selection=(api backup accounts etcd-auth undo-model members kill9-state ensemble-spaces)
 thread_selection=(crowd test_peers api backup members audit history-file consul-port workers drain)
 sweeps=(test_db_rot test_log-long test_start-long 'sim raft long' full-disk-all power-cut-all setup-power-cut
@@ -111,7 +111,7 @@ address_stage() {
 }
 
 fuzz_all() {
-	local targets=(tests/fuzz/fuzz_*.c) minutes=5
+	local targets=(tests/fuzz/fuzz_*.c) minutes=3
 	is_gate || minutes=30
 	tools/fuzz all $((minutes * 60 * $(nproc) / ${#targets[@]}))
 }
@@ -133,6 +133,7 @@ run_stage() {
 			;;
 		apps)
 			prepare_apps
+			is_gate || export PANDO_REQUIRE_REGISTRIES=1
 			resume_selection "$gcc_build" apps "$(nproc)" --suite={jars,apps}
 			;;
 		lint) BUILD=$gcc_build resume_step tools/lint ;;

@@ -5,9 +5,23 @@ foreach name : ['consul_programs', 'patroni', 'spark', 'vault']
   test(name, debian_python, args: [files('test_@0@.py'.format(name)), bad_disk], env: proc_env,
     depends: [pandod_exe, faulty_disk], suite: 'apps', timeout: 1200)
 endforeach
-foreach name : ['control_plane', 'etcd_snapshot', 'guard', 'helm', 'kubeadm', 'kubernetes']
+foreach name : ['config_clients', 'control_plane', 'etcd_snapshot', 'guard', 'helm', 'kubeadm', 'kubernetes']
   test(name, debian_python, args: files('test_@0@.py'.format(name)), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: 'apps', timeout: 1800, is_parallel: name != 'control_plane')
+endforeach
+
+# Deployments under load; see tests/lib/python/application.py.
+foreach name : ['chdb', 'clickhouse', 'hbase', 'hdfs', 'kafka', 'pulsar', 'solr']
+  foreach site : ['upgrade', 'move', 'team']
+    test(f'@name@-@site@', debian_python, args: [files(f'test_@name@.py'), '--site', site], env: tool_env,
+      depends: [pandod_exe, pando_exe], suite: 'apps', timeout: 1800)
+  endforeach
+endforeach
+
+# etcd 3.7's clients on pando, and its server as the judge of random requests.
+foreach name : ['clients', 'differential']
+  test('etcd-3.7-' + name, debian_python, env: proc_env, depends: pandod_exe, suite: 'apps', timeout: 1800,
+    args: ['-B', files('../lib/python/registries.py'), 'etcd-3.7', files(f'../interop/test_etcd_@name@.py')])
 endforeach
 
 # The comparisons with etcd once more, with release 3.5 as the judge.

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""etcd's API on three pandods and on three of the etcd 3.5 that tools/test --apps installs, with fsync on, under the
-same generator (etcd_load.c)."""
+"""etcd's API on three pandods and on three of etcd 3.7, with fsync on, under the same generator (etcd_load.c)."""
 
 import json
 import pathlib
@@ -12,9 +11,9 @@ import time
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 
-import apps  # noqa: E402
 import etcd_cluster  # noqa: E402
 import figures  # noqa: E402
+import registries  # noqa: E402
 
 FEW = 1000
 PIPELINED = (12, 64)
@@ -92,7 +91,7 @@ def main():
     parser.add_argument("--only", choices=parts, action="append", help="default: all parts")
     options = parser.parse_args()
     run, body = figures.Run(options), []
-    apps.prefer("etcd")
+    registries.prefer("etcd-3.7")
     for name in options.only or parts:
         with run.surviving(name), etcd_cluster.PandoCluster(figures.USUAL) as pando, etcd_cluster.EtcdCluster() as etcd:
             body.extend(parts[name](Bench(run, pando, etcd)))

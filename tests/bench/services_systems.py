@@ -4,6 +4,7 @@ import contextlib
 import pathlib
 import tempfile
 
+import clickhouse_config
 import etcd_cluster
 import figures
 import pandotest
@@ -15,18 +16,8 @@ from programs import Service
 
 CLICKHOUSE_TABLES = 8  # as in shapes.go
 # The limits on parts are lifted, since ClickHouse would otherwise slow down single-row inserts on purpose.
-CLICKHOUSE_CONFIG = """<yandex>
-<logger><level>error</level><console>1</console></logger>
-<listen_host>127.0.0.1</listen_host><http_port>{http}</http_port>
-<interserver_http_host>127.0.0.1</interserver_http_host><interserver_http_port>{peers}</interserver_http_port>
-<path>{directory}/</path><mark_cache_size>5368709120</mark_cache_size>
-<profiles><default/></profiles><quotas><default/></quotas>
-<users><default><password/><networks><ip>127.0.0.1</ip></networks><profile>default</profile><quota>default</quota>
-</default></users>
-<merge_tree><parts_to_delay_insert>9000</parts_to_delay_insert><parts_to_throw_insert>9999</parts_to_throw_insert>
-</merge_tree>
-<zookeeper><node><host>{host}</host><port>{port}</port></node></zookeeper>
-</yandex>"""
+LIFTED_LIMITS = """<merge_tree><parts_to_delay_insert>9000</parts_to_delay_insert>
+<parts_to_throw_insert>9999</parts_to_throw_insert></merge_tree>"""
 
 
 def serve_etcd_at(member, number):
@@ -75,8 +66,9 @@ def clickhouse(member):
     port = web.Port()
     with tempfile.TemporaryDirectory() as directory:
         config = pathlib.Path(directory, "config.xml")
-        config.write_text(CLICKHOUSE_CONFIG.format(http=port.number, peers=pandotest.free_port(), directory=directory,
-                                                   host=member.host, port=member.port))
+        config.write_text(clickhouse_config.SERVER.format(
+            http=port.number, peers=pandotest.free_port(), directory=directory,
+            more=LIFTED_LIMITS + clickhouse_config.zookeeper(member.hosts)))
         with Service(["clickhouse-server", f"--config-file={config}"], cwd=directory) as server:
             server.wait_until(lambda: port.status("/"), "ClickHouse's port")
             for table in range(CLICKHOUSE_TABLES):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The time from a write until the watchers of its key have heard of it, on pando's three ports, etcd 3.5
+"""The time from a write until the watchers of its key have heard of it, on pando's three ports, etcd 3.7
 and Consul. Each system has three durable members, and each watcher its own connection to the leader. The rounds
 alternate. It needs the etcd and Consul that tools/test --apps installs, and python3-h2.
 
@@ -19,12 +19,12 @@ import time
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 
-import apps  # noqa: E402
 import consul_cluster  # noqa: E402
 import etcd_cluster  # noqa: E402
 import figures  # noqa: E402
 import grpc_wire  # noqa: E402
 import pandotest  # noqa: E402
+import registries  # noqa: E402
 import web  # noqa: E402
 import zkwire  # noqa: E402
 from cpu_clock import cpu_seconds  # noqa: E402
@@ -97,7 +97,7 @@ class BlockingQueries:
 SYSTEMS = (("pando, ZooKeeper's port", lambda: etcd_cluster.PandoCluster(SETTINGS), ZooKeeperWatchers),
            ("pando, etcd's port", lambda: etcd_cluster.PandoCluster(SETTINGS), EtcdWatchers),
            ("pando, blocking queries", lambda: consul_cluster.PandoCluster(SETTINGS), BlockingQueries),
-           ("etcd 3.5", etcd_cluster.EtcdCluster, EtcdWatchers),
+           ("etcd 3.7", etcd_cluster.EtcdCluster, EtcdWatchers),
            ("Consul, blocking queries", consul_cluster.ConsulCluster, BlockingQueries))
 
 
@@ -154,7 +154,7 @@ def main():
     parser.add_argument("--watchers", type=int, default=1000)
     options = parser.parse_args()
     run, systems = figures.Run(options), {}
-    apps.prefer("etcd")
+    registries.prefer("etcd-3.7")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:
         leaders = [stack.enter_context(start()).wait_leader() for _, start, _ in SYSTEMS]

@@ -8,6 +8,7 @@ import json
 import logging
 import pathlib
 import queue
+import shutil
 import signal
 import subprocess
 import sys
@@ -125,9 +126,10 @@ def etcdctl_lock_and_elect(t, cluster):
 
 
 def go_recipes(t, cluster):
+    """registries.py may have built the program, with a newer clientv3."""
     with tempfile.TemporaryDirectory() as directory, Service(
-            [golang.build(HERE / "etcd_client.go", directory), cluster.endpoints], stdin=subprocess.PIPE,
-            env=etcd_cluster.environment()) as program:
+            [shutil.which("etcd_client") or golang.build(HERE / "etcd_client.go", directory), cluster.endpoints],
+            stdin=subprocess.PIPE, env=etcd_cluster.environment()) as program:
         program.wait_until(lambda: "running" in program.output.lines, "its workers")
         cluster.kill_leader()
         program.process.stdin.close()

@@ -34,6 +34,8 @@ ACCEPTED = {
                      "and the pair before the transaction in etcd.",
     "keeps what it deleted": "etcd panics if a put keeps the value or lease of a key that its transaction has deleted. "
                              "pandod refuses the transaction.",
+    "two faults": "If a put's key and its lease are both missing, etcd 3.7 names the lease, and 3.5 the key.",
+    "leases of keys": "With keys_only, etcd 3.7 reads only its index, which lacks the leases that 3.5 reports.",
     "newer gateway": "Debian builds 3.5 with a later gateway, whose errors lack `error` and have 400 in place of 412.",
     "events at the compaction": "etcd forgets the deletions and previous values of the revision that it compacts at.",
 }
@@ -237,6 +239,9 @@ class Comparison:
         return fields
 
     def settle_range(self, fields, reply):
+        for pair in reply.get("kvs", ()) if fields.get("keys_only") and etcd_cluster.release() >= (3, 7) else ():
+            if pair.pop("lease", None):
+                self.accept("leases of keys")
         if fields.get("sort_target", "KEY") != "KEY" and reply.get("count", 0) > 12 and "kvs" in reply:
             self.accept("ties")
             reply["order"] = [pair.get(TARGETS[fields["sort_target"]]) for pair in reply["kvs"]]
@@ -285,6 +290,11 @@ class Comparison:
             for reply in etcd, pando:
                 code, message, status, *_ = reply["error"]
                 reply["error"] = code, message, 400 if status == 412 else status
+        faults = {reply.get("error", (0, ""))[1] for reply in (etcd, pando)}
+        if faults == {"etcdserver: key not found", "etcdserver: requested lease not found"} \
+                and etcd_cluster.release() >= (3, 7):
+            self.accept("two faults")
+            return
         self.same("the reply", self.settle(name, fields, etcd), self.settle(name, fields, pando))
         self.seen[etcd["error"][1] if "error" in etcd else name] += 1
         if name == "Compact" and "error" not in etcd:

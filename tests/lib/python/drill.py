@@ -8,7 +8,8 @@
 
 The faults are a rolling restart, a wiped member, a follower whose disk hangs, and 20 seconds without a quorum.
 tests/interop/test_drill.py drills the attached applications and the other libraries and shells, and tests/apps the
-larger applications. With --zookeeper, --etcd or --consul, the real server is the control.
+larger applications. With --zookeeper, --etcd or --consul, the real server is the control. application.py adds a load,
+and takes deployments through a killed leader, a rolling upgrade and a move from ZooKeeper.
 
 A check takes a word that is new each time, and raises unless its client does its job: sees a change, passes a lock on,
 fails over. It leaves the client idle for the next fault. All checks run at once, and also before the first fault.
@@ -19,6 +20,7 @@ import contextlib
 import http.client
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -30,8 +32,8 @@ import disks
 import etcd_cluster
 import zkwire
 from consul_cluster import b64
-from ensemble import Ensemble
-from pandotest import wait_until
+from ensemble import Ensemble, PandodMember
+from pandotest import Pandod, wait_until
 
 PATIENCE = 120
 HANG_S = 6  # pando sends the member's clients away after 4
@@ -210,6 +212,44 @@ def a_rolling_restart(t, site):
         with _others_write(site, other):
             member.terminate()
             site.mend()
+
+
+def a_killed_leader(t, site):
+    site.leader().kill9()
+    site.leader()
+    site.mend()
+
+
+def a_rolling_upgrade(t, site):
+    """For members that run another release."""
+    for member in site.cluster:
+        assert member.path != Pandod.path
+        member.path = Pandod.path
+    a_rolling_restart(t, site)
+
+
+def a_move_from_zookeeper(t, site):
+    """As in docs/start/migrating.md. It needs ensemble.enter(), so that pando gets the same addresses."""
+    cluster = site.cluster
+    with contextlib.ExitStack() as stack:
+        old = [stack.enter_context(member) for member in cluster]
+        cluster.real, cluster.kind = False, PandodMember
+        cluster.settings["db.autocreate"] = "false"
+        cluster.servers = {member.number: PandodMember(cluster, member.number) for member in old}
+        for member in old:
+            member.signal()
+        for member in old:
+            member.wait()
+
+        def position(member):
+            text = subprocess.check_output([Pandod.path, "--check-zookeeper", member.data], text=True)
+            return [int(number, 0) for number in re.search(r"position: epoch (\d+), zxid (\w+)", text).groups()]
+
+        newest = max(old, key=position)
+        importer = cluster[newest.number]
+        importer.spawn(["--import-zookeeper", newest.data])
+        t.eq(importer.wait(), 0, "the import: " + importer.stderr())
+        site.mend()
 
 
 def a_wiped_member(t, site):

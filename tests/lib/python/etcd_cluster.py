@@ -7,6 +7,7 @@
 A member has `endpoint`, which is ADDR:PORT, and `gateway`, a web.Port. A cluster has `endpoints`.
 """
 
+import functools
 import json
 import os
 import shutil
@@ -29,6 +30,12 @@ def need(**packages):
     for program, package in packages.items():
         if shutil.which(program) is None:
             pandotest.skip("%s is missing; install the package %s" % (program, package))
+
+
+@functools.cache
+def release():
+    """(major, minor) of the etcd in the PATH."""
+    return tuple(map(int, subprocess.check_output(["etcd", "--version"], text=True).split()[2].split(".")[:2]))
 
 
 def environment():

@@ -375,9 +375,9 @@ def find_pandod(given=None):
     return None
 
 
-def skip(reason):
+def skip(reason, forbidden_by="PANDO_REQUIRE_INTEROP"):
     """Ends the program: skipped, or failed where a skip is not acceptable."""
-    if os.environ.get("PANDO_REQUIRE_INTEROP") == "1":
+    if os.environ.get(forbidden_by) == "1":
         print("FAILED, not to be skipped here: %s" % reason, flush=True)
         sys.exit(1)
     print("SKIPPED: %s" % reason, flush=True)

@@ -1,0 +1,94 @@
+"""Fetches the programs of tests/apps/registries.txt, from Maven Central, PyPI and Go's modules.
+
+    registries.py NAME                          prints the directory of one
+    registries.py NAME SCRIPT [ARGUMENT]...     runs a test with its programs first in the PATH
+
+Where that fails, the test is skipped with the reason. With PANDO_REQUIRE_REGISTRIES=1 it fails instead.
+"""
+
+import fcntl
+import hashlib
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+import apps
+import pandotest
+
+TABLE = apps.TABLE.with_name("registries.txt")
+# name: [registry, package...]
+PROGRAMS = {words[0]: words[1:] for line in TABLE.read_text().replace("\n ", " ").splitlines()
+            if (words := line.split("#")[0].split())}
+POM = """<project><modelVersion>4.0.0</modelVersion>
+<groupId>test</groupId><artifactId>test</artifactId><version>1</version>
+<dependencyManagement><dependencies>%s</dependencies></dependencyManagement>
+<dependencies>%s</dependencies></project>"""
+
+
+def _run(work, *command, **variables):
+    subprocess.run(command, cwd=work, env={**os.environ, **variables}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                   text=True, check=True)
+
+
+def _maven(work, packages):
+    def dependency(package, more=""):
+        fields = zip(("groupId", "artifactId", "version"), package.split(":"))
+        return "<dependency>%s%s</dependency>" % ("".join(f"<{key}>{value}</{key}>" for key, value in fields), more)
+
+    (work / "pom.xml").write_text(POM % (
+        "".join(dependency(p, "<type>pom</type><scope>import</scope>") for p in packages if "-dependencies:" in p),
+        "".join(dependency(p) for p in packages if "-dependencies:" not in p)))
+    _run(work, "mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DincludeScope=runtime",
+         "-DoutputDirectory=out", MAVEN_OPTS=os.environ.get("MAVEN_OPTS", "") + " -XX:TieredStopAtLevel=1")
+
+
+def _pypi(work, packages):
+    _run(work, sys.executable, "-m", "pip", "install", "--quiet", "--only-binary=:all:", "--target=out", *packages)
+
+
+def _go_sources(packages):
+    """By the programs' names. The import paths of Debian's etcd 3.4 become those of later releases."""
+    return {path.stem: path.read_text().replace("etcd/clientv3", "etcd/client/v3")
+            .replace("etcd/etcdserver", "etcd/server/v3/etcdserver")
+            for path in (TABLE.parent / word for word in packages if word.endswith(".go"))}
+
+
+def _go(work, packages):
+    for name, text in _go_sources(packages).items():
+        (work / name).mkdir()
+        (work / name / "main.go").write_text(text)
+    modules = [word for word in packages if "@" in word]
+    for words in ["mod", "init", "test"], ["get", *modules], ["build", "-mod=mod", "-o", "out/", "./..."]:
+        _run(work, "go", *words, CGO_ENABLED="0")
+
+
+def fetch(name):
+    """The directory with its jars, modules or programs. Call it before entering a network of the test's own."""
+    registry, *packages = PROGRAMS[name]
+    recipe = repr([packages, _go_sources(packages)])
+    home = apps.HOME / ("%s-%s" % (name, hashlib.sha256(recipe.encode()).hexdigest()[:8]))
+    apps.HOME.mkdir(parents=True, exist_ok=True)
+    with open(apps.HOME / (registry + ".lock"), "wb") as lock, tempfile.TemporaryDirectory(dir=apps.HOME) as work:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if home.exists():
+            return home
+        try:
+            {"maven": _maven, "pypi": _pypi, "go": _go}[registry](pathlib.Path(work), packages)
+        except (FileNotFoundError, subprocess.CalledProcessError) as error:
+            said = " ".join(getattr(error, "output", str(error)).split())[:600]
+            pandotest.skip("%s could not be fetched with %s: %s" % (name, registry, said), "PANDO_REQUIRE_REGISTRIES")
+        return pathlib.Path(work, "out").rename(home)
+
+
+def prefer(name):
+    """From now on its programs come first in the PATH."""
+    os.environ["PATH"] = "%s:%s" % (fetch(name), os.environ["PATH"])
+
+
+if __name__ == "__main__":
+    if len(sys.argv) > 2:
+        prefer(sys.argv[1])
+        os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
+    print(fetch(sys.argv[1]))
