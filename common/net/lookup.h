@@ -13,8 +13,7 @@ static inline bool lookup_is_localhost(const char *host)
 	static const char name[] = "localhost";
 	const char *dot = strrchr(host, '.');
 	return (strcspn(host, ".") == strlen(name) && strncasecmp(host, name, strlen(name)) == 0) ||
-	       (dot != NULL && strcasecmp(dot + 1, name) == 0) ||
-	       strcasecmp(host, "ip6-localhost") == 0 || strcasecmp(host, "ip6-loopback") == 0;
+	       (dot != NULL && strcasecmp(dot + 1, name) == 0);
 }
 
 /* Whether this host has link-local IPv6 addresses, and no others but ::1. Nearly every host of an IPv4 network does,
@@ -35,13 +34,30 @@ static inline bool lookup_has_only_link_local_ipv6(void)
 	return has_link_local && !has_other;
 }
 
+/* Such a name needs no name server. And glibc would turn its address ::1 into 127.0.0.1, if asked for IPv4 alone. */
+static inline bool lookup_is_in_hosts_file(const char *host)
+{
+	FILE *file = fopen("/etc/hosts", "re");
+	if (file == NULL)
+		return false;
+	bool is_found = false;
+	for (char line[1024], *rest; !is_found && fgets(line, sizeof line, file) != NULL;) {
+		line[strcspn(line, "#")] = '\0';
+		for (char *word = line;
+			!is_found && (word = strtok_r(word, " \t\r\n", &rest)) != NULL; word = NULL)
+			is_found = strcasecmp(word, host) == 0;
+	}
+	(void)fclose(file);
+	return is_found;
+}
+
 /* getaddrinfo for TCP, with its result and its rule of ownership. It asks only for the address families that this host
  * has, because some name servers never answer the other queries. Loopback addresses do not count towards those families
- * but can be reached, so localhost, and a host that has no address in them, get all families. */
+ * but can be reached, so localhost, names in /etc/hosts and hosts without an address in them get all families. */
 static inline int lookup_host(const char *host, const char *port, struct addrinfo **ret)
 {
 	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG };
-	if (!lookup_is_localhost(host)) {
+	if (!lookup_is_localhost(host) && !lookup_is_in_hosts_file(host)) {
 		hints.ai_family = lookup_has_only_link_local_ipv6() ? AF_INET : AF_UNSPEC;
 		int err = getaddrinfo(host, port, &hints, ret);
 		if (err != EAI_NONAME && err != EAI_NODATA && err != EAI_ADDRFAMILY)

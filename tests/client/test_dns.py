@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Which queries the real resolver sends for pando and pandod, in a network of the test's own."""
 
+import contextlib
 import os
 import socket
 import struct
@@ -63,12 +64,24 @@ def link_local(t):
                 t.eq(set(queries), kinds, "the queries of %s, beside %s" % (command[0], address))
 
 
+def hosts_file(t):
+    if not os.path.exists("/proc/net/if_inet6"):
+        t.skip("this kernel has no IPv6")
+    with contextlib.closing(wires.Wires()), tempfile.NamedTemporaryFile("w") as hosts, t.server(start=False) as server:
+        add_address([], "fe80::9/64", wires.BRIDGE)
+        print("::1 other\tonly6 # loopback", file=hosts, flush=True)
+        subprocess.run(["mount", "--bind", hosts.name, "/etc/hosts"], check=True)
+        server.host = "[::1]"
+        expect(t, pando("-s", "only6:%d" % server.start().port, "ls", "/"), 0)
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     ensemble.enter()
     if ensemble.uncuttable:
         pandotest.lacks_privilege(ensemble.uncuttable)
     runner.run("a link-local address causes no AAAA query", link_local)
+    runner.run("a name for ::1 in /etc/hosts keeps that address", hosts_file)
     runner.finish()
 
 
