@@ -118,7 +118,7 @@ SERVER_DEFECTS = [
     ("what a broken connection lost is not sent again", "daemon/core/node/node_forward.c",
      "	f->next = f->all.next; /* F3 */\n", ""),
     ("sessions end without a question to the other servers", "daemon/core/node/node_sessions.c",
-     "= open_questions(n, s, &until_ms),", "= 0 * open_questions(n, s, &until_ms),"),
+     "= open_questions(n, s, &until_ms);", "= 0 * open_questions(n, s, &until_ms);"),
     ("a server that was started again says that it heard nobody", "daemon/core/node/node_sessions.c",
      " ? last_contact_ms(s) : n->knows_ms);", " ? last_contact_ms(s) : n->now_ms + 1);"),
     ("the leader forgets that who is cut off still answers", "daemon/core/node/node_sessions.c",

@@ -88,7 +88,7 @@ REGRESSIONS = [
     (scenario("orderly-restart"), "a takeover takes", "expiry: a stop reports no client",
      "daemon/core/replica/replica_shard.c", "\tsrv_release_sessions(sh->srv);\n", ""),
     (unit("test_node_sessions"), "not ok.*without_end", "expiry: a member that never answers keeps its contact",
-     EXPIRY, "mute = open & s->owing;", ""),
+     EXPIRY, "(open & s->owing) >> i & 1", "false"),
     (unit("test_node_sessions"), "not ok.*process_that_returns", "expiry: a copy's answer stands",
      EXPIRY, "(s->silent & ~s->owing)", "s->silent"),
     (scenario("paused-waiter"), "gets the lock after", "who slept through its session is told of a lock that it had",
@@ -229,7 +229,7 @@ INVARIANTS = {
     ],
     "The leader proposes a session's expiry": [
         (scenario("lost-answers"), "outlasts its client", "expiry: heartbeats alone renew a member's contact",
-         "daemon/core/raft/raft_contact.c", "p->proof_ms >= p->required_ms", "true"),
+         "daemon/core/raft/raft_contact.c", "!is_late && r->now_ms >= p->denied_until_ms", "true"),
     ],
     "The same holds for a session": [
         (TERMINATE, "before the promise", "a terminated session expires after half its timeout"),

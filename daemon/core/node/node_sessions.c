@@ -41,12 +41,12 @@
  *
  * S9 to S12 keep it from coming late. Refusing contact is always safe, since it only prevents promises:
  *
- * S9  a connection is ordered, so a member that replies to a heartbeat has received all earlier questions. While it is
- *     being asked, it gets contact only for heartbeats of the last P. Disks play no part in that
+ * S9  a connection is ordered, so a member that replies to a heartbeat has received all earlier questions. If no
+ *     such reply has come P after a question, it gets no contact until one does. Disks play no part in that
  * S10 a new connection, either way, loses that order. So the unanswered questions are repeated on it, and only later
  *     heartbeats count. Asking about all sessions would swamp a thin link that is often reset
  * S11 a member that receives questions may still not answer, for example if an I/O thread hangs. Once a session is P
- *     overdue, each question that it leaves unanswered denies it contact until after the next one
+ *     overdue, a member that owes an answer about it gets no contact
  * S12 a restart adds no time. The new process cannot say what the old one promised, but the leader knows what contact
  *     it granted. And if the old one had said "gone", it promised nothing more. The new process is asked all the same,
  *     since it may be an older one that has got its address back, and still has the client
@@ -58,7 +58,10 @@
 #include "daemon/base/minmax.h"
 #include "schema/runtime/rt_mem.h"
 
-#define ASK_AGAIN 16 /* a member that does not answer is asked so often in a session's timeout */
+#define ASK_AGAIN 16 /* a session that is due is looked at so often in its timeout */
+/* Of those times, only one in so many repeats an unanswered question. It is rarely lost on a connection that lasts, and
+ * thousands of repeats would clog a link that is merely slow. */
+#define REPEAT_EVERY 4
 #define PATIENCE_MIN_MS 4000
 #define OVERDUE_AGAIN_MS 500 /* at most, so that a member has its contact back soon after it answers (S11) */
 #define SESSIONS_MAX 8192 /* in one message: after a change of leader all may be due together */
@@ -234,9 +237,9 @@ struct questions {
 	int32_t count[NODE_MEMBERS_MAX];
 };
 
-/* Those members get no more contact until they have replied to an append of required_ms or later. */
+/* Those members have within_ms to show that the question has reached them (S9). */
 static void ask_members(
-	struct node *n, struct questions **q, struct clock_session *s, uint64_t open, int64_t required_ms)
+	struct node *n, struct questions **q, struct clock_session *s, uint64_t open, int64_t within_ms)
 {
 	if (open == 0)
 		return;
@@ -247,7 +250,7 @@ static void ask_members(
 		struct rt_buf *b = &(*q)->of[i];
 		if (!(open >> i & 1))
 			continue;
-		raft_require_reply(n->raft, n->members[i], required_ms);
+		raft_require_reply(n->raft, n->members[i], within_ms);
 		if (b->max == 0)
 			rt_buf_init(b, UINT32_MAX / 4);
 		uint8_t *p = rt_buf_grow(b, PEER_ASKED_BYTES);
@@ -303,7 +306,7 @@ void sessions_repeat_questions(struct node *n)
 	struct questions *q = NULL;
 	uint32_t at = 0;
 	for (struct clock_session *s; (s = rt_set_each(&n->clock.sessions, &at)) != NULL;)
-		ask_members(n, &q, s, s->owing & reconnected, n->now_ms + 1);
+		ask_members(n, &q, s, s->owing & reconnected, 0);
 	/* A member answers only its leader. Raft's messages leave first, so one that has just started learns of it. */
 	if (q != NULL)
 		raft_send_heartbeat(n->raft);
@@ -336,14 +339,15 @@ void sessions_lead(struct node *n)
 static void handle_due(struct node *n, struct questions **q, struct clock_session *s)
 {
 	int64_t until_ms, again_ms = s->timeout_ms / ASK_AGAIN;
-	uint64_t open = open_questions(n, s, &until_ms), mute = 0;
-	if (((int64_t)s->asked - 1) * again_ms >= patience_ms(s)) {
+	uint64_t open = open_questions(n, s, &until_ms);
+	if (((int64_t)s->asked - 1) * again_ms >= patience_ms(s)) { /* S11 */
 		again_ms = min_i64(again_ms, OVERDUE_AGAIN_MS);
-		mute = open & s->owing;
+		for (uint32_t i = 0; i < n->member_count; i++)
+			if ((open & s->owing) >> i & 1)
+				raft_deny_contact(n->raft, n->members[i], 2 * again_ms);
 	}
 	/* Also while the client is here: a former server that fails later then costs no wait. */
-	ask_members(n, q, s, open & ~mute, n->now_ms - patience_ms(s)); /* S9 */
-	ask_members(n, q, s, mute, n->now_ms + 2 * again_ms);           /* S11 */
+	ask_members(n, q, s, s->asked % REPEAT_EVERY == 0 ? open : open & ~s->owing, patience_ms(s));
 
 	if (s->shard != FEED_NO_SHARD) {
 		ask_shard(n, s, s->generation);
@@ -376,12 +380,35 @@ void sessions_tick(struct node *n)
 
 /* ---- answers ---- */
 
+/* Shards report one session at a time, and a message's framing is twice as long as a report. So this adds the report to
+ * the last message, if that has the same kind of reports and has not left yet. */
+static bool add_to_last_report(struct node *n, const struct peer_touch *t)
+{
+	if (n->collected || n->letter_count == 0)
+		return false;
+	size_t at = n->letters[n->letter_count - 1].at;
+	struct rt_reader r = rt_reader_of(n->out.p + at, n->out.len - at);
+	struct peer_header h;
+	if (peer_header_decode(&r, &h) != 0 || h.kind != PEER_MESSAGE_TOUCHED || h.term != n->now.term)
+		return false;
+	uint32_t count = rt_get_u32(&r);
+	if (count >= SESSIONS_MAX || rt_left(&r) != (size_t)count * PEER_TOUCH_BYTES)
+		return false;
+
+	rt_store32(n->out.p + at + PEER_HEADER_BYTES, count + 1);
+	struct rt_writer w = letter_more(n, PEER_TOUCH_BYTES);
+	peer_touch_encode(&w, t);
+	return true;
+}
+
 /* of_own_clients: this process has taken their handshakes, so its predecessor does not matter. */
 static void tell_leader(
 	struct node *n, const struct peer_touch *touches, int32_t count, bool of_own_clients)
 {
 	/* A server closes its connections when it stops hearing the leader, which may still hear it (S8). */
 	bool tells = n->followed_term == n->now.term && n->followed_term != 0 && (n->now.has_leader || of_own_clients);
+	if (tells && of_own_clients && count == 1 && add_to_last_report(n, touches))
+		return;
 	while (tells && count > 0) {
 		int32_t some = count < SESSIONS_MAX ? count : SESSIONS_MAX;
 		size_t bytes = (size_t)some * PEER_TOUCH_BYTES;

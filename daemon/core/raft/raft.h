@@ -324,8 +324,11 @@ struct rt_slice raft_members(const struct raft *r);
  * majority behind it, and that the leader heard it: no leader believes that it is away for longer. Some heartbeats
  * ago when all is well; INT64_MAX for one that is alone. */
 int64_t raft_contact_ms(const struct raft *r);
-/* At the leader: that member's contact is not renewed until it has replied to an append sent at that time or later. */
-void raft_require_reply(struct raft *r, uint32_t id, int64_t sent_ms);
+/* At the leader: after within_ms, that member's contact is not renewed until it has replied to an append that is sent
+ * later than now. */
+void raft_require_reply(struct raft *r, uint32_t id, int64_t within_ms);
+/* Nor is it for so long, whatever it replies. */
+void raft_deny_contact(struct raft *r, uint32_t id, int64_t for_ms);
 /* A leader's next effects include an append for every member. */
 void raft_send_heartbeat(struct raft *r);
 /* That member's messages come from this process from now on. Returns whether it is another than before. */

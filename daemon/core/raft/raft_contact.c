@@ -29,7 +29,8 @@ void contact_note_reply(struct raft *r, struct peer *p, const struct peer_append
 {
 	if (m->heard > p->proof_ms && m->heard <= r->now_ms)
 		p->proof_ms = m->heard;
-	if (p->proof_ms >= p->required_ms) { /* L3 */
+	bool is_late = p->proof_ms < p->required_ms && r->now_ms >= p->required_by_ms;
+	if (!is_late && r->now_ms >= p->denied_until_ms) { /* L3 */
 		p->clock = m->clock;
 		p->granted_ms = r->now_ms;
 	}
@@ -49,11 +50,25 @@ int64_t contact_confirm(struct raft *r, struct peer *p)
 	return p->confirmed;
 }
 
-void raft_require_reply(struct raft *r, uint32_t id, int64_t sent_ms)
+/* Only the oldest open demand is kept. If each new one replaced it, a member that is steadily a little late would never
+ * get contact, although it meets every demand in the end. */
+void raft_require_reply(struct raft *r, uint32_t id, int64_t within_ms)
+{
+	struct peer *p = peer_of(r, id);
+	if (p == NULL)
+		return;
+	if (p->proof_ms >= p->required_ms || within_ms == 0) {
+		p->required_ms = r->now_ms + 1;
+		p->required_by_ms = INT64_MAX;
+	}
+	p->required_by_ms = min_i64(p->required_by_ms, r->now_ms + within_ms);
+}
+
+void raft_deny_contact(struct raft *r, uint32_t id, int64_t for_ms)
 {
 	struct peer *p = peer_of(r, id);
 	if (p != NULL)
-		p->required_ms = max_i64(p->required_ms, sent_ms);
+		p->denied_until_ms = max_i64(p->denied_until_ms, r->now_ms + for_ms);
 }
 
 void raft_send_heartbeat(struct raft *r) { r->beat = r->role == RAFT_LEADER; }

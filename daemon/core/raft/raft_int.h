@@ -182,7 +182,8 @@ struct peer {
 	int64_t clock;         /* its newest stamp that was accepted */
 	int64_t held, held_ms; /* one that waits for a majority, and when it came */
 	int64_t confirmed;     /* one behind which there was a majority */
-	int64_t required_ms;   /* see raft_require_reply */
+	int64_t required_ms, required_by_ms; /* see raft_require_reply */
+	int64_t denied_until_ms;             /* see raft_deny_contact */
 	uint64_t life;         /* see raft_note_caller */
 	int64_t granted_ms, predecessor_ms, replaced_ms; /* see raft_peer_status */
 

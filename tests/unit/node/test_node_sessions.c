@@ -159,13 +159,13 @@ static void check_recorded_silence(int32_t member, int64_t ms, bool disconnected
 
 TEST_CASE("sessions", .setup = begin_leading, .teardown = end);
 
-TEST(test_the_sessions_member_is_asked_soon_again_and_then_less_often)
+TEST(test_the_sessions_member_is_asked_again_four_times_in_a_timeout)
 {
 	open_at(3);
 	for (int round = 0; round < 3; round++) {
 		ck_assert_int_eq(time_until_question(3), TIMEOUT + 1);
-		ck_assert_int_eq(time_until_question(3), TICK + 1);
-		ck_assert_int_eq(time_until_question(3), TIMEOUT / 16 + 1);
+		ck_assert_int_eq(time_until_question(3), TICK + 1 + 3 * (TIMEOUT / 16 + 1));
+		ck_assert_int_eq(time_until_question(3), 4 * (TIMEOUT / 16 + 1));
 		if (round == 0)
 			move_to(3);
 		else
@@ -422,13 +422,25 @@ TEST(test_a_member_that_sends_only_heartbeats_is_not_waited_for_without_end, .to
 	const int64_t patience_ms = TIMEOUT / 3 > 4000 ? TIMEOUT / 3 : 4000;
 	open_at(3);
 	third_lag_ms = _i ? 10 * TIMEOUT : 0;
-	live(TIMEOUT + (_i ? 0 : patience_ms));
+	live(TIMEOUT + patience_ms);
 	ck_assert_int_le(granted_ago_ms(), TICK);
 	int64_t ms = time_until_expiry();
-	ck_assert(ms >= PROMISE - TICK &&
-		  ms <= PROMISE + (_i ? patience_ms - TIMEOUT : 0) + TIMEOUT / 8);
+	ck_assert(ms >= PROMISE - TICK && ms <= PROMISE + (_i ? TICK : TIMEOUT / 8));
 	third_lag_ms = 0;
 	live(1000 + TICK);
+	ck_assert_int_le(granted_ago_ms(), TICK);
+}
+
+/* Its clients with longer timeouts depend on that. */
+TEST(test_a_member_that_is_a_little_late_loses_only_a_little_contact)
+{
+	open_at(3);
+	third_lag_ms = 5000;
+	time_until_question(3);
+	live(third_lag_ms);
+	say_touch(3, (struct peer_touch){ .generation = 1, .here = true });
+	ck_assert_int_le(granted_ago_ms(), 1000 + TICK);
+	live(1000);
 	ck_assert_int_le(granted_ago_ms(), TICK);
 }
 
@@ -521,6 +533,22 @@ TEST(test_many_sessions_take_several_messages)
 		MAKE(&bytes, peer_asked, { id, 1 });
 	say_bytes(1, PEER_MESSAGE_ASK, n->now.term);
 	ck_assert(names_all(PEER_MESSAGE_TOUCHED, PEER_TOUCH_BYTES, MANY));
+}
+
+TEST(test_the_reports_of_one_iteration_share_messages)
+{
+	enum { MANY = 8193 };
+	follow_first();
+	for (int64_t id = 1; id <= MANY; id++) {
+		clock_set(&n->clock, id, 1, TIMEOUT, 0, now_ms);
+		struct node_touch t = { .session_id = id, .generation = 1 };
+		node_step(n, &(struct node_event){ .kind = NODE_TOUCHES,
+				     .now_ms = now_ms,
+				     .touches = &t,
+				     .touch_count = 1 });
+	}
+	node_effects(n, &fx);
+	ck_assert(fx.message_count == 2 && names_all(PEER_MESSAGE_TOUCHED, PEER_TOUCH_BYTES, MANY));
 }
 
 TEST_CASE("clock");
