@@ -1,4 +1,22 @@
-/* The search for a server. Attempts overlap, so the client never has to decide whether a server is slow or dead:
+/* The search for a server, at the start and after a lost connection.
+ *
+ * A client keeps its locks only if it reconnects within its lease, the time for which its session is sure to live
+ * (cl_lease.c). But it cannot tell a dead server from a slow one. If it tried one server at a time, a long timeout
+ * would spend the lease on dead servers, and a short one would never get through to a slow server. So attempts
+ * overlap: when one takes too long, it is called late and the next begins, but the late one may still succeed.
+ *
+ * Say that 24 s of a 30 s lease are left, host A is down, B is frozen, and C is a healthy pandod. The client dials A at
+ * 0 s, hears nothing, and dials B too at 0.2 s (D1). B's kernel accepts the connection, so the client sends the
+ * session's handshake and waits for a sixteenth of what is left, 1.5 s (D2). At 1.7 s it dials C, whose answer renews
+ * the lease. With a timeout of 10 s for each server in turn, it would have reached C after 20 s.
+ *
+ * The price is that two handshakes can be under way, and the session goes to the one that commits last. When C answers,
+ * the unanswered handshake at B is a "rival": it may have committed just after C's, and writes sent to C would then
+ * be refused. So the client dials C once more, for a handshake that comes after the rival (D3). pandod helps to tell
+ * the order, by sending a "receipt" as soon as it proposes a handshake (D5).
+ *
+ * Each attempt goes through these stages. SECURING is the handshake of TLS, SHAKING is that of the session, and a SPARE
+ * connection is open and waits for its turn:
  *
  *     FREE -> DIALING -> (SECURING) -> SPARE -> SHAKING -> SESSION
  *
