@@ -118,7 +118,7 @@ def switched_off_host(stack: contextlib.ExitStack) -> str:
 
 
 def bad_list(t: Runner, names: Names, holder: str) -> None:
-    """Two fifths of the session are left at least, which is several times what guarantees.md asks for."""
+    """Two fifths of the session are left at least, which is several times what design.md asks for."""
     names.answer("gone")
     with contextlib.ExitStack() as stack, t.server({"maxSessionTimeout": 40000}, port=free_port()) as server:
         servers = ",".join([server.hosts, "gone.test", "127.0.0.1:%d" % free_port(), switched_off_host(stack)])

@@ -1,6 +1,7 @@
-/* The rule of liveness in docs/use/guarantees.md, for the client's state machine among modelled servers: a holder keeps
- * its lock if a member is ready for long enough before it must stop. tests/client/test_reconnect.py compares the kinds
- * of server with real ones. With PANDO_VERDICTS set, each seed's outcome is printed, to compare two versions. */
+/* The rule under "How long a reconnect takes" in docs/internals/design.md, for the client's state machine among
+ * modelled servers: a holder keeps its lock if a member is ready for long enough before it must stop.
+ * tests/client/test_reconnect.py compares the kinds of server with real ones. With PANDO_VERDICTS set, each seed's
+ * outcome is printed, to compare two versions. */
 #include "tests/unit/unit.h"
 
 #include <stdio.h>
