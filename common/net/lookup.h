@@ -41,11 +41,13 @@ static inline bool lookup_is_in_hosts_file(const char *host)
 	if (file == NULL)
 		return false;
 	bool is_found = false;
-	for (char line[1024], *rest; !is_found && fgets(line, sizeof line, file) != NULL;) {
-		line[strcspn(line, "#")] = '\0';
-		for (char *word = line;
-			!is_found && (word = strtok_r(word, " \t\r\n", &rest)) != NULL; word = NULL)
-			is_found = strcasecmp(word, host) == 0;
+	for (char line[1024]; !is_found && fgets(line, sizeof line, file) != NULL;) {
+		line[strcspn(line, "#\r\n")] = '\0';
+		for (const char *word = line; !is_found && *word != '\0';) {
+			size_t len = strcspn(word, " \t");
+			is_found = len == strlen(host) && strncasecmp(word, host, len) == 0;
+			word += len + strspn(word + len, " \t");
+		}
 	}
 	(void)fclose(file);
 	return is_found;
