@@ -115,11 +115,6 @@ bool past_extent_is_move(const struct past_extent *e)
 	return e->changeset.verb != NULL && strcmp(e->changeset.verb, "mv") == 0;
 }
 
-bool past_extent_lacks_sources(const struct past_extent *e)
-{
-	return past_extent_is_move(e) && past_move_lacks_sources(&e->move);
-}
-
 bool past_extent_is_mirrored(const struct past_extent *e)
 {
 	return e->creations.created > 0 && e->creations.created == e->deletions.deleted &&
@@ -129,24 +124,15 @@ bool past_extent_is_mirrored(const struct past_extent *e)
 		       strcmp(strrchr(e->creations.top, '/'), strrchr(e->deletions.top, '/')) == 0);
 }
 
-static char *mirror(const struct past_extent *e, const char *path, const char *from, const char *to)
+char *past_extent_source_of(const struct past_extent *e, const char *path)
 {
+	const char *from = e->creations.top, *to = e->deletions.top;
 	if (!past_extent_is_mirrored(e) || !path_is_within(rt_slice_str(path), rt_slice_str(from)))
 		return NULL;
 	struct rt_buf other;
 	rt_buf_init(&other, SIZE_MAX);
 	rt_buf_fmt(&other, "%s%s%c", to, path + strlen(from), 0);
 	return (char *)other.p;
-}
-
-char *past_extent_source_of(const struct past_extent *e, const char *path)
-{
-	return mirror(e, path, e->creations.top, e->deletions.top);
-}
-
-char *past_extent_destination_of(const struct past_extent *e, const char *path)
-{
-	return mirror(e, path, e->deletions.top, e->creations.top);
 }
 
 /* ---- The search ---- */
@@ -175,7 +161,6 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 		if (past_is_lasting(change))
 			past_changeset_count(&e->changeset, change);
 		enum pando_key_role role = (change->after ?: change->before)->key_role;
-		past_move_count(&e->move, change);
 		if (role != PANDO_ROLE_DIRECTORY && change->before == NULL) {
 			past_changeset_count(&e->creations, change);
 			e->gained_bytes += change->after->stat->data_length;
@@ -194,7 +179,6 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 		if (e->elsewhere_count < PAST_ELSEWHERE_NAMED)
 			e->elsewhere[e->elsewhere_count] = rt_strdup(change->path);
 		e->elsewhere_count++;
-		e->deletes_elsewhere |= change->after == NULL;
 	}
 }
 

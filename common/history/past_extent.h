@@ -9,7 +9,6 @@
 #ifndef PANDO_PAST_EXTENT_H
 #define PANDO_PAST_EXTENT_H
 
-#include "common/history/past_moves.h"
 #include "common/history/past_parts.h"
 
 #define PAST_ELSEWHERE_NAMED 10
@@ -49,7 +48,6 @@ struct past_extent {
 	size_t system_count;    /* changes in /zookeeper, which no undo writes */
 	size_t elsewhere_count; /* lasting changes that are not selected */
 	char *elsewhere[PAST_ELSEWHERE_NAMED];
-	bool deletes_elsewhere;
 	/* Regions that regain nodes come first, so that an interrupted undo of a move loses no value. */
 	struct past_region {
 		char *path;
@@ -65,7 +63,6 @@ struct past_extent {
 	size_t next_subtree;
 	const char *searched;
 	size_t seen_count, seen_in_subtree, total_count;
-	struct past_move move;
 	int64_t gained_bytes; /* by its creations, less its deletions */
 };
 
@@ -75,15 +72,11 @@ bool past_extent_next(struct past_extent *e);
 bool past_extent_take(struct past_extent *e, const struct pando_change *change);
 /* Whether the id is that of a recorded mv. */
 bool past_extent_is_move(const struct past_extent *e);
-/* Whether the id is that of a mv whose selected changes create more nodes than they delete. */
-bool past_extent_lacks_sources(const struct past_extent *e);
 /* Whether it has created as many nodes in one subtree as it has deleted in another, as a move by any client does.
  * Unless it is a recorded mv, the two must also have the same name or the same amount of data. */
 bool past_extent_is_mirrored(const struct past_extent *e);
 /* The path from which a mirrored extent has moved a node, for rt_free; otherwise NULL. */
 char *past_extent_source_of(const struct past_extent *e, const char *path);
-/* Likewise, the path to which it has moved one. */
-char *past_extent_destination_of(const struct past_extent *e, const char *path);
 /* Whether the region's parent is selected, and within the subtree that was searched. */
 bool past_extent_may_widen(const struct past_extent *e, size_t region);
 /* Replaces the region with its parent's subtree. That changes the paths, but never adds to their number. */

@@ -13,6 +13,8 @@
 #include "schema/runtime/rt_mem.h"
 
 enum { ATTEMPTS_MAX = 8 };
+/* A restore looks for moves only to warn of them, which is not worth a long wait. */
+enum { RESTORE_LOOKUPS_MAX = 200 };
 
 struct past_subtree {
 	struct past_state then, now;
@@ -21,7 +23,7 @@ struct past_subtree {
 };
 
 typedef void step_fn(struct past_restore *x);
-static step_fn read_subtree, survey, try_next, write_next;
+static step_fn read_subtree, survey, look_up_moves, try_next, write_next;
 
 static void need(struct past_restore *x, enum past_need what, step_fn *next)
 {
@@ -76,7 +78,8 @@ static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool
 {
 	const struct past_extent *extent = x->options.extent;
 	return (struct past_read){ x->options.paths[x->at], x->options.at, zxid,
-		.is_one_node = extent != NULL && !extent->regions[x->at].is_subtree,
+		.scope = extent != NULL && !extent->regions[x->at].is_subtree ? PAST_OF_NODE
+									      : PAST_OF_SUBTREE,
 		.with_values = with_values };
 }
 
@@ -100,7 +103,7 @@ static void drop_plan(struct past_restore *x)
 	past_config_done(&x->config);
 	past_moves_done(&x->moves);
 	past_trial_done(&x->trial);
-	x->half_move = NULL;
+	x->verdict = (struct past_verdict){ 0 };
 	past_authors_done(&x->authors);
 	past_plan_done(&x->plan);
 	x->plan = (struct past_plan){ 0 };
@@ -350,7 +353,7 @@ bool past_restore_is_complete(const struct past_restore *x)
 	for (size_t i = x->plan.write_count; i < x->plan.step_count; i++)
 		if (!past_is_exception(&x->plan.steps[i]))
 			return false;
-	return x->lost_counters == 0 &&
+	return x->lost_counters == 0 && !(x->options.is_undo && past_restore_has_risk(x)) &&
 	       (e == NULL || e->elsewhere_count + e->unseen_count + e->system_count == 0);
 }
 
@@ -363,35 +366,24 @@ static void object_to_conflict(struct past_restore *x)
 	object(x, x->attempt > 0 ? PAST_WRITTEN_MEANWHILE : PAST_HAS_CONFLICTS, step->path);
 }
 
-/* Whether the undo of a move would delete the only copy of a node, because its source is left out or skipped. */
-static bool loses_moved_nodes(const struct past_restore *x)
+/* An id is the way to take back an interrupted mv. A conflict that is not skipped stops the plan anyway. */
+bool past_restore_has_risk(const struct past_restore *x)
 {
-	const struct past_extent *e = x->options.extent;
-	if (e == NULL || !(past_extent_is_move(e) || past_extent_is_mirrored(e)) ||
-		e->creations.created == 0 || past_plan_deletes(&x->plan) == 0)
-		return false;
-	for (size_t i = x->plan.write_count; x->options.skips_conflicts && i < x->plan.step_count;
-		i++) {
-		const struct past_step *step = &x->plan.steps[i];
-		if (past_is_consumed(step) && !past_extent_is_mirrored(e))
-			return true;
-		if (is_conflict(x, step) && step->then != NULL &&
-			step->then->key_role != PANDO_ROLE_DIRECTORY)
-			return true;
-	}
-	return (e->deletes_elsewhere || e->unseen_count > 0) && past_extent_lacks_sources(e);
+	if (x->verdict.risk == PAST_UNFINISHED)
+		return x->options.extent == NULL;
+	if (x->verdict.risk == PAST_CONFLICTING)
+		return x->options.skips_conflicts || x->plan.conflict_count == 0;
+	return x->verdict.risk != PAST_NO_RISK;
 }
 
-/* Without an id, nothing says which nodes belong to a move, so any path that the history cannot restore may be the
- * source of a node that the plan deletes. Returns the first such path, or NULL. */
-static const char *unknown_source(const struct past_restore *x)
+/* A restore asks for a subtree's old state, wherever its nodes have been since. So it only gets a warning, unless
+ * that state is unknown. */
+static bool is_too_risky(const struct past_restore *x)
 {
-	if (!x->may_span_move || x->options.extent != NULL || past_plan_deletes(&x->plan) == 0)
-		return NULL;
-	for (size_t i = x->plan.write_count; i < x->plan.step_count; i++)
-		if (x->plan.steps[i].action == PAST_SKIP_UNKNOWN)
-			return x->plan.steps[i].path;
-	return NULL;
+	const struct past_restore_options *o = &x->options;
+	if (!o->is_undo)
+		return x->verdict.risk == PAST_UNRESTORABLE && !o->skips_conflicts;
+	return past_restore_has_risk(x) && (x->verdict.is_final || !o->skips_conflicts);
 }
 
 static void review(struct past_restore *x)
@@ -399,17 +391,13 @@ static void review(struct past_restore *x)
 	const struct past_restore_options *o = &x->options;
 	x->lost_versions += count_lost_versions(x);
 	x->start_zxid = x->transactions > 0 ? x->start_zxid : x->base;
-	x->half_move = past_moves_find_half(&x->moves, &x->plan, &x->half_move_step);
+	x->verdict = past_moves_verdict(&x->moves, &x->plan);
 	if (!o->dry_run && !o->force && past_needs_force(&x->plan, o->paths[0]))
 		object(x, PAST_NEEDS_FORCE, o->paths[0]);
-	else if (!o->skips_conflicts && unknown_source(x) != NULL)
-		object(x, PAST_LOSES_MOVED_NODES, unknown_source(x));
+	else if (is_too_risky(x))
+		object(x, PAST_LOSES_MOVED_NODES, x->verdict.path);
 	else if (!o->dry_run && !o->skips_conflicts && x->plan.conflict_count > 0)
 		object_to_conflict(x);
-	else if (loses_moved_nodes(x))
-		object(x, PAST_LOSES_MOVED_NODES, o->extent->creations.top);
-	else if (o->is_undo && x->half_move != NULL)
-		object(x, PAST_LOSES_MOVED_NODES, x->half_move_step->path);
 	else if (o->atomic && past_restore_transactions(x) > 1)
 		object(x, PAST_NOT_ATOMIC, o->paths[0]);
 	bool needs_trial = past_restore_begins_split(x);
@@ -434,18 +422,54 @@ static void read_records(struct past_restore *x)
 	need(x, PAST_NEED_CHANGES, read_records);
 }
 
-static void take_surveyed(struct past_restore *x, const struct pando_change *change)
+/* Whether the user has selected the change, given that it is in one of the subtrees. */
+static bool is_undone(const struct past_restore *x, const struct pando_change *change)
 {
 	const struct past_who *by = x->options.by;
-	x->may_span_move |= past_has_verb(change, "mv") ||
-			    (change->kind == PANDO_CHANGE_DELETED && change->before->unknown != 0);
+	return change->zxid > x->options.at && is_selected(x, change->path) &&
+	       (by == NULL || past_match_who(by, change) != PAST_BY_OTHER);
+}
+
+static void take_looked_up(struct past_restore *x, const struct pando_change *change)
+{
+	bool is_inside = false;
+	for (size_t i = 0; !is_inside && i < x->options.path_count; i++)
+		is_inside = path_is_within(
+			rt_slice_str(change->path), rt_slice_str(x->options.paths[i]));
+	past_moves_take(&x->moves, change, is_inside && is_undone(x, change));
+}
+
+static void on_looked_up(struct past_restore *x)
+{
+	struct past_move_query *q = &x->moves.query;
+	q->is_denied = x->read.is_denied;
+	q->is_incomplete = x->read.is_incomplete;
+	q->hidden_count = x->read.hidden_count;
+	q->fold_zxid = x->read.fold_zxid;
+	look_up_moves(x);
+}
+
+static void look_up_moves(struct past_restore *x)
+{
+	const struct past_move_query *q = &x->moves.query;
+	if (!past_moves_next(&x->moves, &x->plan)) {
+		read_records(x);
+		return;
+	}
+	x->read = (struct past_read){ q->path, q->after_zxid, q->last_zxid,
+		q->is_command ? PAST_OF_COMMAND : PAST_OF_WRITER, q->key, .with_values = true,
+		.is_survey = true };
+	x->take = take_looked_up;
+	need(x, PAST_NEED_CHANGES, on_looked_up);
+}
+
+static void take_surveyed(struct past_restore *x, const struct pando_change *change)
+{
+	bool is_reversed = is_undone(x, change);
 	past_authors_add(&x->authors, change);
-	bool is_undone = is_selected(x, change->path) &&
-			 (by == NULL || past_match_who(by, change) != PAST_BY_OTHER);
-	past_survey_add(&x->survey, change, is_undone);
-	if (is_undone && x->options.extent == NULL)
-		past_moves_add(&x->moves, change,
-			past_undo_is_moved_back(&x->subtrees[x->at].undo, change->path));
+	past_survey_add(&x->survey, change, is_reversed);
+	past_moves_survey(&x->moves, change, is_reversed && !is_own(x, change),
+		past_undo_is_moved_back(&x->subtrees[x->at].undo, change->path));
 }
 
 /* The plan stands without the survey, so changes that cannot be read are no error. */
@@ -453,7 +477,7 @@ static void on_surveyed(struct past_restore *x)
 {
 	bool is_partial = x->read.is_incomplete || x->read.hidden_count > 0;
 	x->authors.incomplete |= is_partial;
-	x->may_span_move |= is_partial;
+	x->moves.is_survey_partial |= is_partial;
 	x->at++;
 	survey(x);
 }
@@ -465,7 +489,7 @@ static void survey(struct past_restore *x)
 			 (x->plan.write_count > 0 &&
 				 (o->dry_run || o->is_undo || past_plan_deletes(&x->plan) > 0));
 	if (x->at == o->path_count || !is_needed) {
-		read_records(x);
+		look_up_moves(x);
 		return;
 	}
 	x->read = read_of(x, x->base, false);
@@ -505,6 +529,9 @@ static void on_planned(struct past_restore *x)
 		return;
 	}
 	x->at = 0;
+	x->moves = (struct past_moves){ x->options.roots, x->options.root_count, x->options.extent,
+		x->base, .bytes_max = x->options.undo_bytes_max,
+		.lookups_left = x->options.is_undo ? SIZE_MAX : RESTORE_LOOKUPS_MAX };
 	/* The conditions cover the time since the base, and the history the time before. */
 	if (!allows_writers(x) && x->checked_zxid < x->base)
 		check_unchanged(x, survey);
@@ -611,6 +638,14 @@ static void read_subtree(struct past_restore *x)
 
 /* ---- The interface ---- */
 
+void past_read_end(struct past_read *read, const struct pando_history *page)
+{
+	read->is_incomplete = page == NULL || page->stop != PANDO_STOP_END;
+	if (page != NULL && page->stop == PANDO_STOP_GAP &&
+		page->gaps[0]->reason == PANDO_GAP_FOLDED)
+		read->fold_zxid = page->gaps[0]->after_zxid + 1;
+}
+
 void past_restore_aim(struct past_restore_options *options, struct past_extent *extent)
 {
 	ASSERT(extent->region_count > 0);
@@ -660,7 +695,7 @@ bool past_restore_take(struct past_restore *x, const struct pando_change *change
 
 size_t past_restore_bytes(const struct past_restore *x)
 {
-	size_t bytes = x->survey.replaced.bytes + x->moves.paths.bytes + x->moves.undone.bytes +
+	size_t bytes = x->survey.replaced.bytes + x->moves.halves.bytes + x->moves.taken.bytes +
 		       x->skipped.bytes + x->config.places.bytes;
 	for (size_t i = 0; i < x->options.path_count; i++)
 		bytes += x->subtrees[i].undo.bytes;

@@ -9,7 +9,7 @@
 #ifndef PANDO_PAST_RESTORE_H
 #define PANDO_PAST_RESTORE_H
 
-#include "common/history/past_extent.h"
+#include "common/history/past_moves.h"
 #include "common/history/past_survey.h"
 #include "common/history/past_txn.h"
 #include "common/history/past_undo.h"
@@ -18,6 +18,8 @@
 struct past_restore_options {
 	char *const *paths; /* of separate subtrees; several only with `is_undo` */
 	size_t path_count;
+	char *const *roots; /* where to look for the other half of a move; see past_moves */
+	size_t root_count;
 	int64_t at, base;          /* the zxid to return to, and the newest */
 	int64_t unchanged_since;   /* -1 for no such condition */
 	const struct past_who *by; /* whose changes are taken back; NULL for the whole state */
@@ -38,7 +40,7 @@ enum past_need {
 	PAST_NEED_NOTHING, /* see `outcome` */
 	PAST_NEED_PRESENT, /* set `base` to the newest zxid; the nodes read so far may be freed */
 	PAST_NEED_STATE,   /* fill *read.state, whose array the restore frees */
-	PAST_NEED_CHANGES, /* give them to past_restore_take, and set read.is_incomplete and read.hidden_count */
+	PAST_NEED_CHANGES, /* give them to past_restore_take, and set the answers in `read` */
 	PAST_NEED_PARENT, /* set `result` to that of an exists of the parent of read.path, and `parent_owner` */
 	PAST_NEED_REVIEW, /* there is a new plan, which runs next unless `outcome` objects or this is a dry run */
 	PAST_NEED_WRITE, /* run `txn`, and set `result`, `failed_step` and `zxid` */
@@ -54,7 +56,7 @@ enum past_outcome {
 	PAST_NO_PARENT,
 	PAST_NEEDS_FORCE,
 	PAST_HAS_CONFLICTS,     /* `failed_step` is the first */
-	PAST_LOSES_MOVED_NODES, /* or would double them; without an extent, see `half_move` */
+	PAST_LOSES_MOVED_NODES, /* or would double them; see `verdict` */
 	PAST_NOT_ATOMIC,
 	PAST_WRITTEN_MEANWHILE,
 	PAST_REFUSED, /* with `result`, and perhaps `failed_step` */
@@ -65,15 +67,22 @@ struct past_read {
 	const char *path;
 	int64_t after_zxid; /* of changes */
 	int64_t zxid;       /* of the state, or of the last change; -1 for an open end */
-	bool is_one_node;   /* without its descendants */
-	bool with_values;   /* data and ACLs */
+	enum past_scope { PAST_OF_SUBTREE, PAST_OF_NODE, PAST_OF_COMMAND, PAST_OF_WRITER } scope;
+	int64_t key;      /* the session_id of the last two scopes */
+	bool with_values; /* data and ACLs */
 	/* A survey wants as many changes as are available, newest first, folds included. Any other read wants them
 	 * oldest first, and the caller gives up unless it can get them all. */
 	bool is_survey;
 	struct past_state *state;
+	/* The answers. */
 	bool is_incomplete;
+	bool is_denied; /* the caller may not read the path of a survey */
 	size_t hidden_count;
+	int64_t fold_zxid; /* the first of a fold that has ended a survey; or 0 */
 };
+
+/* Sets is_incomplete and fold_zxid from the last page of changes, which is NULL if there was none. */
+void past_read_end(struct past_read *read, const struct pando_history *page);
 
 struct past_restore {
 	struct past_restore_options options;
@@ -96,9 +105,7 @@ struct past_restore {
 	struct past_authors authors; /* of a dry run or an undo */
 	size_t change_count;         /* by options.by */
 	struct past_survey survey;
-	/* Without an extent: a move of which the plan takes back one half, and one of its writes; or NULL. */
-	const struct past_move *half_move;
-	const struct past_step *half_move_step;
+	struct past_verdict verdict; /* on moved nodes */
 	struct past_config config;
 	size_t lost_counters; /* that could not be raised */
 	int64_t first_zxid;   /* of the first transaction that had steps */
@@ -121,8 +128,6 @@ struct past_restore {
 	size_t at; /* the index of the current subtree */
 	size_t budget, raised;
 	int64_t checked_zxid, previous_zxid;
-	/* The survey has found a recorded move or the deletion of a purged value, or could not see every change. */
-	bool may_span_move;
 	bool has_no_login;         /* the server has refused the scheme auth in a record's ACL */
 	bool is_subtree_too_large; /* for a transaction to compare all of it */
 };
@@ -140,6 +145,8 @@ size_t past_restore_transactions(const struct past_restore *x);
 bool past_restore_begins_split(const struct past_restore *x);
 /* Whether an undo leaves nothing but the exceptions of past_rule.h. */
 bool past_restore_is_complete(const struct past_restore *x);
+/* Whether the plan may lose or double a moved node. If it runs all the same, the user needs a warning. */
+bool past_restore_has_risk(const struct past_restore *x);
 /* Roughly how much memory the stored changes take. */
 size_t past_restore_bytes(const struct past_restore *x);
 /* May be called at any point, and on a zeroed struct. */

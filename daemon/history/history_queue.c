@@ -533,7 +533,24 @@ static int32_t op_of(const struct feed_batch *fb, const struct feed_entry *e)
 	return creates && deletes ? WIRE_OP_MULTI : e->op;
 }
 
-/* Keeps only that a command has made the change, so that the rest of it does not pass for the whole. */
+/* Whether a transaction may have moved a node into or out of an excluded subtree. An application's other excluded
+ * writes need no marker, and one for each heartbeat would defeat the exclusion. */
+static bool may_move_across_exclusion(
+	const struct history_queue *q, const struct feed_batch *fb, const struct feed_entry *e)
+{
+	bool creates[2] = { false }, deletes[2] = { false }; /* by whether the node is excluded */
+	for (uint32_t i = 0; q->excluded.count > 0 && i < e->change_count; i++) {
+		const struct change *ch = &fb->changes[e->first_change + i];
+		if ((ch->kind != CHANGE_CREATED && ch->kind != CHANGE_DELETED) ||
+			(ch->node.key == NULL && ch->node.stat.owner != 0))
+			continue;
+		bool is_excluded = subtree_gaps_find(&q->excluded, ch->node.path, 0) != NULL;
+		(ch->kind == CHANGE_CREATED ? creates : deletes)[is_excluded] = true;
+	}
+	return (creates[0] && deletes[1]) || (creates[1] && deletes[0]);
+}
+
+/* Keeps only that the change was made, so that the rest of its command or move does not pass for the whole. */
 static void make_unrecorded(struct record *record)
 {
 	record->change.kind = WIRE_HISTORY_KIND_UNRECORDED;
@@ -548,6 +565,8 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 	struct rt_vec identities = public_identities(q, e->identities);
 	int32_t index = 0, op = op_of(fb, e);
 	bool has_unrecorded = false;
+	bool needs_marker = q->is_of_command ||
+			    (op == WIRE_OP_MULTI && may_move_across_exclusion(q, fb, e));
 	q->is_backlogged = q->bytes > q->options.max_bytes / 4;
 	for (uint32_t i = e->first_change; i < e->first_change + e->change_count; i++) {
 		const struct change *ch = &fb->changes[i];
@@ -558,15 +577,15 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 		record.change.index = index++;
 		record.change.op = op;
 		if (ch->kind == CHANGE_DELETED && ch->node.past == NULL) {
-			if (q->is_of_command || subtree_gaps_find(&q->excluded,
-							path_parent(ch->node.path), 0) == NULL)
+			if (needs_marker || subtree_gaps_find(&q->excluded,
+						    path_parent(ch->node.path), 0) == NULL)
 				drop_change(
 					q, ch->node.path, before, may_end_protection(&ch->node));
 			continue;
 		}
 		describe(e, identities, ch, &record);
 		if (is_left_out(q, &record.change)) {
-			if (!q->is_of_command || has_unrecorded)
+			if (!needs_marker || has_unrecorded)
 				continue;
 			has_unrecorded = true;
 			make_unrecorded(&record);

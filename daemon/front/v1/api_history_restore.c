@@ -186,7 +186,13 @@ static void on_changes(struct call *call, struct reply *reply);
 
 static uint8_t scope_of(const struct past_read *read)
 {
-	return read->is_one_node ? WIRE_HISTORY_SCOPE_NODE : WIRE_HISTORY_SCOPE_SUBTREE;
+	static const uint8_t scopes[] = {
+		[PAST_OF_SUBTREE] = WIRE_HISTORY_SCOPE_SUBTREE,
+		[PAST_OF_NODE] = WIRE_HISTORY_SCOPE_NODE,
+		[PAST_OF_COMMAND] = WIRE_HISTORY_SCOPE_COMMAND,
+		[PAST_OF_WRITER] = WIRE_HISTORY_SCOPE_WRITER,
+	};
+	return scopes[read->scope];
 }
 
 /* `next` is where the last page ended, or NULL. */
@@ -202,7 +208,7 @@ static void ask_changes(struct call *call, const struct pando_position *next)
 		    (read->is_survey ? WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL : 0);
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, history_changes_request, .scope = scope_of(read), .flags = (uint8_t)flags,
-		.path = rt_slice_str(read->path), .from = from, .to = to);
+		.path = rt_slice_str(read->path), .session_id = read->key, .from = from, .to = to);
 	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_changes);
 }
 
@@ -211,6 +217,7 @@ static void on_changes(struct call *call, struct reply *reply)
 	struct restore_call *s = restore_of(call);
 	struct past_read *read = &s->x.read;
 	read->is_incomplete = true;
+	read->is_denied = reply->err == ZK_NO_AUTH;
 	if (read->is_survey && reply->err != ZK_OK) {
 		proceed(call);
 		return;
@@ -224,7 +231,7 @@ static void on_changes(struct call *call, struct reply *reply)
 		wants_more = past_restore_take(&s->x, page->changes[i]);
 	call->collected += past_restore_bytes(&s->x);
 	read->hidden_count += page->hidden_count;
-	read->is_incomplete = page->stop != PANDO_STOP_END;
+	past_read_end(read, page);
 	bool may_ask = read->zxid >= 0 || ++s->open_pages < OPEN_PAGES_MAX;
 	if (wants_more && page->stop == PANDO_STOP_MORE && may_ask)
 		ask_changes(call, &page->next);
@@ -368,6 +375,11 @@ static void answer_plan(struct call *call)
 		os_json_set(object, "id", json_string(past_id_format(x->options.extent->id).text));
 	else if (x->options.by != NULL)
 		os_json_set(object, "by", os_json_text(rt_slice_str(x->options.by->text)));
+	if (past_restore_has_risk(x)) {
+		char *risk = past_verdict_text(&x->verdict);
+		os_json_set(object, "warning", os_json_text(rt_slice_str(risk)));
+		rt_free(risk);
+	}
 	if (x->options.dry_run)
 		history_json_set_authors(object, &x->authors);
 	answer_with_steps(call, object);
@@ -393,6 +405,16 @@ static void fail_refused(struct call *call, const struct past_restore *x)
 		history_fail_too_large(call);
 	else
 		fail(call, x->result, lease, lease != NULL ? "try again" : NULL);
+}
+
+static void fail_moved(struct call *call, const struct past_verdict *verdict)
+{
+	char *risk = past_verdict_text(verdict);
+	fail(call, ZK_BAD_VERSION, risk,
+		verdict->is_final && restore_of(call)->options.is_undo
+			? "nothing was undone; use pando mv, or pando undo with the id and the old path"
+			: "nothing was restored; move it back, or go on anyway with ?skip-conflicts");
+	rt_free(risk);
 }
 
 static void answer(struct call *call, const struct past_restore *x)
@@ -439,11 +461,7 @@ static void answer(struct call *call, const struct past_restore *x)
 			"nothing was restored; ?dry-run lists the conflicts, and ?skip-conflicts writes the rest");
 		break;
 	case PAST_LOSES_MOVED_NODES:
-		fail(call, ZK_BAD_VERSION,
-			"a moved node could be deleted without returning to its old path, so nothing was undone",
-			x->options.extent != NULL
-				? "use pando mv, or pando undo with the id and the old path"
-				: "restore smaller subtrees, or delete it anyway with ?skip-conflicts");
+		fail_moved(call, &x->verdict);
 		break;
 	case PAST_WRITTEN_MEANWHILE:
 		fail(call, ZK_BAD_VERSION, "somebody has written in the subtree meanwhile",
@@ -512,14 +530,22 @@ static void proceed(struct call *call)
 	meet_needs(call);
 }
 
+static void begin(struct call *call)
+{
+	struct restore_call *s = restore_of(call);
+	s->options.roots = s->search.subtrees;
+	s->options.root_count = s->search.subtree_count;
+	past_restore_init(&s->x, &s->options);
+	meet_needs(call);
+}
+
 static void on_resolved(struct call *call)
 {
 	struct restore_call *s = restore_of(call);
 	s->options.at = s->search.history.from.zxid;
 	s->options.base = s->search.history.status->newest_zxid;
 	s->options.unchanged_since = s->search.history.to.given ? s->search.history.to.zxid : -1;
-	past_restore_init(&s->x, &s->options);
-	meet_needs(call);
+	begin(call);
 }
 
 static void clean(struct call *call)
@@ -579,7 +605,7 @@ void api_post_history_restore(struct http_request *req, void *arg)
 			"?by must be a session id such as 0x1f, or an identity such as digest:ann");
 		return;
 	}
-	history_resolve(call, on_resolved);
+	extent_prepare(call, on_resolved);
 }
 
 /* ---- An undo by id ---- */
@@ -606,8 +632,7 @@ static void on_extent(struct call *call, int32_t result)
 			"/v1/history/commands lists the ids");
 	} else {
 		past_restore_aim(&s->options, e);
-		past_restore_init(&s->x, &s->options);
-		meet_needs(call);
+		begin(call);
 	}
 }
 

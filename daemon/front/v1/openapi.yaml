@@ -1361,6 +1361,7 @@ components:
               identities: {$ref: "#/components/schemas/Change/properties/identities"}
               redacted: {type: boolean}
               changes: {type: integer}
+        warning: {type: string, description: "Present if the plan may lose or double a node that was moved."}
         authorsComplete: {type: boolean, description: "Of a dry run: false if there may be further authors."}
         steps:
           type: array

@@ -158,9 +158,9 @@ def a_move_whose_source_is_taken(t, tool, client):
     tool.must("mv", "/taken", "/away")
     move = changesets(tool, "/away")[0]["id"]
     tool.must("create", "-p", "/taken/0", "default")
-    tool.fails(CONFLICT, "/away is not deleted", "undo", "-y", "--skip-conflicts", move)
+    tool.fails(CONFLICT, "/away/0 is not deleted", "undo", "-y", "--skip-conflicts", move)
     t.eq(tool.server.api.post("/history/undo/?skip-conflicts&id=" + move).status // 100, 4, "over HTTP")
-    tool.must("undo", "-y", "--skip-conflicts", move, "/taken")
+    tool.fails(0, "exist twice", "undo", "-y", "--skip-conflicts", move, "/taken")
     t.eq([tool.must("count", path) for path in ("/taken", "/away")], ["2\n", "2\n"], "after the remedy")
 
 

@@ -290,15 +290,22 @@ static struct past_extent extent_of(
 		.selects_arg = area };
 }
 
+void changesets_add_roots(struct app *a, struct patterns *roots)
+{
+	struct path_list own = subtrees_of_history(a);
+	patterns_add(roots, "/", 1);
+	for (size_t i = 0; i < own.count; i++)
+		patterns_add(roots, own.paths[i], strlen(own.paths[i]));
+	qsort(roots->all, roots->count, sizeof *roots->all, by_path);
+	path_list_done(&own);
+}
+
 static int resolve_whole(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret)
 {
 	const struct past_extent wanted = extent_of(a, id, base, area);
-	struct path_list own = subtrees_of_history(a);
 	struct patterns subtrees = { 0 };
-	patterns_add(&subtrees, "/", 1);
-	for (size_t i = 0; i < own.count; i++)
-		patterns_add(&subtrees, own.paths[i], strlen(own.paths[i]));
+	changesets_add_roots(a, &subtrees);
 	*ret = wanted;
 	int r = resolve_in(a, &subtrees, ret);
 	/* A path may be readable although its ancestors are not. */
@@ -309,11 +316,11 @@ static int resolve_whole(struct app *a, struct past_id id, int64_t base, const s
 		r = resolve_in(a, &area->subtrees, ret);
 	}
 	patterns_done(&subtrees);
-	path_list_done(&own);
 	return r;
 }
 
-int changesets_try_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
+/* It fails only if the command has to stop, and any gap leaves the id unresolved. */
+static int try_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret, bool *ret_is_resolved)
 {
 	out_flush(&a->err);
@@ -331,7 +338,7 @@ int changesets_resolve(struct app *a, struct past_id id, int64_t base, const str
 	if (id.is_command || area == NULL || area->subtrees.count == 0)
 		return resolve_whole(a, id, base, area, ret);
 	bool is_resolved;
-	int r = changesets_try_resolve(a, id, base, area, ret, &is_resolved);
+	int r = try_resolve(a, id, base, area, ret, &is_resolved);
 	if (r != OK || is_resolved)
 		return r;
 
@@ -356,8 +363,7 @@ int changesets_complete(struct app *a, struct changeset_search *s)
 	for (size_t i = s->listing.count; r == OK && i-- > 0;) {
 		struct past_extent e;
 		bool is_resolved;
-		r = changesets_try_resolve(
-			a, s->listing.lines[i].who.id, s->base, s->area, &e, &is_resolved);
+		r = try_resolve(a, s->listing.lines[i].who.id, s->base, s->area, &e, &is_resolved);
 		if (is_resolved)
 			past_listing_correct(&s->listing, i, &e.parts);
 		past_extent_done(&e);

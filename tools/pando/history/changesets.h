@@ -43,13 +43,11 @@ int changesets_complete(struct app *a, struct changeset_search *search);
  * outside it is no error. past_extent_done either way. */
 int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
 	struct past_extent *ret);
-/* The same for a caller that can do without the answer. It fails only if the command has to stop, and any gap leaves
- * the id unresolved. */
-int changesets_try_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
-	struct past_extent *ret, bool *ret_is_resolved);
 
 /* Prints the changeset's time, description and author, as the rest of a line. */
 void changeset_show(struct out *o, const struct past_changeset *changeset);
 void changeset_json(struct out *o, const struct past_changeset *changeset);
+/* Adds "/" and the subtrees whose history the caller's roles may read, and sorts all by path_order. */
+void changesets_add_roots(struct app *a, struct patterns *roots);
 
 #endif

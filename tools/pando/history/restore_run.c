@@ -2,6 +2,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/origin.h"
+#include "tools/pando/history/changesets.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/history/record.h"
@@ -26,17 +27,30 @@ static int read_present(struct restore_run *run)
 	return r;
 }
 
-static struct pando_history_query query_of(const struct past_read *read)
+/* An older server can only list everybody's changes. */
+static enum pando_history_scope scope_of(const struct restore_run *run)
 {
+	enum past_scope scope = run->x.read.scope;
+	if (scope == PAST_OF_NODE)
+		return PANDO_SCOPE_NODE;
+	if (scope == PAST_OF_SUBTREE || !(pando_features(run->app->main.client) & PANDO_COMMANDS))
+		return PANDO_SCOPE_SUBTREE;
+	return scope == PAST_OF_COMMAND ? PANDO_SCOPE_COMMAND : PANDO_SCOPE_WRITER;
+}
+
+static struct pando_history_query query_of(const struct restore_run *run)
+{
+	const struct past_read *read = &run->x.read;
 	return (struct pando_history_query){ .path = read->path,
-		.scope = read->is_one_node ? PANDO_SCOPE_NODE : PANDO_SCOPE_SUBTREE,
+		.scope = scope_of(run),
+		.session_id = read->key,
 		.flags = (read->with_values ? PANDO_WITH_DATA | PANDO_WITH_ACL : 0U) |
 			 (read->is_survey ? PANDO_NEWEST_FIRST | PANDO_PARTIAL : 0U) };
 }
 
 static int read_state(struct restore_run *run)
 {
-	struct pando_history_query query = query_of(&run->x.read);
+	struct pando_history_query query = query_of(run);
 	struct history_state state;
 	query.zxid = run->x.read.zxid;
 	int r = history_state(run->app, query, &state);
@@ -49,7 +63,7 @@ static int read_state(struct restore_run *run)
 static int read_changes(struct restore_run *run)
 {
 	struct past_read *read = &run->x.read;
-	struct history_scan scan = { query_of(read), .strict = !read->is_survey,
+	struct history_scan scan = { query_of(run), .strict = !read->is_survey,
 		.optional = read->is_survey };
 	scan.query.from = position_after(read->after_zxid);
 	scan.query.to = position_after(read->zxid);
@@ -63,7 +77,8 @@ static int read_changes(struct restore_run *run)
 			"nothing was restored, since an undo needs every change after its start; "
 			"choose a later point or a smaller subtree");
 	read->hidden_count = scan.hidden;
-	read->is_incomplete = scan.page == NULL || scan.page->stop != PANDO_STOP_END;
+	read->is_denied = scan.is_denied;
+	past_read_end(read, scan.page);
 	history_scan_done(&scan);
 	return r;
 }
@@ -217,32 +232,44 @@ static int fail_refused(struct app *a, const struct past_restore *x)
 		       : app_refused(a, x->result, x->culprit);
 }
 
-static int fail_half_move(struct app *a, const struct past_restore *x, enum status status)
+static void put_move_remedy(struct rt_buf *out, const struct past_verdict *v)
 {
-	return app_fail(a, status, "%s was moved %s%s; `pando undo %s` reverses the whole move",
-		x->half_move_step->path,
-		past_move_lacks_sources(x->half_move)
-			? "here from outside this selection, and would lose its only copy"
-			: "out of this selection, and would exist twice",
-		status != OK ? ", so nothing was changed" : "",
-		past_id_format(x->half_move->id).text);
+	if (v->risk == PAST_UNSELECTED)
+		rt_buf_fmt(out, "undo %s with both paths", past_id_format(v->id).text);
+	else if (v->risk == PAST_CONFLICTING && v->is_loss)
+		rt_buf_fmt(out,
+			"use `mv`, or undo only the source's deletion with "
+			"`pando undo --skip-conflicts %s SOURCE`",
+			past_id_format(v->id).text);
+	else if (v->risk == PAST_MOVED_ON)
+		rt_buf_fmt(out, "first undo the later change, which `why` shows");
+	else if (v->risk == PAST_UNRESTORABLE)
+		rt_buf_fmt(out, "see `log -r`, then restore smaller subtrees");
+	else
+		rt_buf_fmt(out, "move it back with `mv`");
+	if (!v->is_final)
+		rt_buf_fmt(out, ", or go on anyway with --skip-conflicts");
+	else if (v->risk != PAST_UNRESTORABLE)
+		rt_buf_fmt(out, "; %s is not deleted even with --skip-conflicts", v->path);
 }
 
-static int fail_moved(struct app *a, const struct past_restore *x)
+static int fail_moved(struct app *a, const struct past_restore *x, enum status status)
 {
-	if (x->options.is_undo && x->half_move != NULL)
-		return fail_half_move(a, x, BAD_VERSION);
-	if (x->options.extent == NULL)
-		return app_fail(a, BAD_VERSION,
-			"%s cannot be restored from the history, and nodes that would be deleted may "
-			"have been moved from there; see `log -r`, then restore smaller subtrees, "
-			"or delete those nodes anyway with --skip-conflicts",
-			x->culprit);
-	return app_fail(a, BAD_VERSION,
-		"%s is not deleted, because not all of it would return to where it was moved from; "
-		"use `mv`, or undo only the source's deletion with `pando undo%s %s SOURCE`",
-		x->culprit, x->options.skips_conflicts ? " --skip-conflicts" : "",
-		past_id_format(x->options.extent->id).text);
+	char *risk = past_verdict_text(&x->verdict);
+	struct rt_buf rest;
+	rt_buf_init(&rest, SIZE_MAX);
+	if (status != OK) {
+		rt_buf_fmt(&rest, "; nothing %swas changed; ", x->transactions > 0 ? "more " : "");
+		put_move_remedy(&rest, &x->verdict);
+	} else if (x->verdict.risk == PAST_UNSELECTED) {
+		rt_buf_fmt(&rest, "; `pando undo %s` reverses the whole move",
+			past_id_format(x->verdict.id).text);
+	}
+	rt_buf_char(&rest, 0);
+	int r = app_fail(a, status, "%s%s", risk, (const char *)rest.p);
+	rt_buf_done(&rest);
+	rt_free(risk);
+	return r;
 }
 
 static int report_outcome(const struct restore_run *run)
@@ -282,7 +309,7 @@ static int report_outcome(const struct restore_run *run)
 	case PAST_HAS_CONFLICTS:
 		return fail_conflicts(run, BAD_VERSION);
 	case PAST_LOSES_MOVED_NODES:
-		return fail_moved(a, x);
+		return fail_moved(a, x, x->verdict.has_gap ? NO_HISTORY : BAD_VERSION);
 	case PAST_NOT_ATOMIC:
 		return app_fail(a, REFUSED,
 			"%s: the restore needs %zu transactions; restore smaller subtrees, or leave out --atomic",
@@ -324,8 +351,8 @@ int restore_run_warn(struct restore_run *run)
 		fail_unforced(run, OK);
 	if (!x->options.skips_conflicts && x->plan.conflict_count > 0)
 		fail_conflicts(run, OK);
-	if (x->half_move != NULL && x->attempt == 0)
-		fail_half_move(run->app, x, OK);
+	if (past_restore_has_risk(x) && x->attempt == 0)
+		fail_moved(run->app, x, OK);
 	warn_if_split(run);
 	if (x->attempt == 0)
 		warn_if_large(run);
@@ -367,6 +394,14 @@ int restore_run(struct restore_run *run, const struct call *c, struct past_resto
 	options.chroot_len = strlen(link_chroot(&run->app->main));
 	options.transaction_bytes = BULK_TRANSACTION_BYTES;
 	options.undo_bytes_max = UNDO_BYTES_MAX;
+	for (size_t i = 0; i < (run->named != NULL ? run->named->count : 1); i++) {
+		const char *path = run->named != NULL ? run->named->all[i] : options.paths[i];
+		if (path[1] != 0)
+			patterns_add(&run->roots, path, strlen(path));
+	}
+	changesets_add_roots(run->app, &run->roots);
+	options.roots = run->roots.all;
+	options.root_count = run->roots.count;
 	run->call = c;
 	run->pages = rt_calloc(2 * options.path_count, sizeof *run->pages);
 	past_restore_init(&run->x, &options);
@@ -381,4 +416,5 @@ void restore_run_done(struct restore_run *run)
 	past_restore_done(&run->x);
 	drop_pages(run);
 	rt_free(run->pages);
+	patterns_done(&run->roots);
 }

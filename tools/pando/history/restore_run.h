@@ -5,6 +5,7 @@
 #include "common/history/past_restore.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/tree/bulk.h"
+#include "tools/pando/lib/tree/patterns.h"
 
 /* The caller sets the first three members, and zeroes the rest. */
 struct restore_run {
@@ -18,6 +19,8 @@ struct restore_run {
 	size_t state_count;
 	bool has_warned;  /* that it is not atomic */
 	struct bulk bulk; /* the caller calls bulk_end, with advice on how to continue */
+	const struct patterns *named; /* set by an undo: the subtrees that the user has named */
+	struct patterns roots;        /* of the options */
 };
 
 /* How many steps of each action are shown before the user is asked to confirm. */

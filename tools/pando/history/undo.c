@@ -1,6 +1,5 @@
 /* undo: reverses the writes that an id stands for, or all since some point. Given only paths, it first finds the id,
  * and goes on by itself only where the mistake is plain. */
-#include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/confirm.h"
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/changesets.h"
@@ -138,108 +137,6 @@ static int aim_since(struct undo *u, const struct history_clock *clock)
 	(void)snprintf(u->rest, sizeof u->rest, "%s--since 0x%llx",
 		call_has(c, OPT_BY) ? "the same --by and " : "", (unsigned long long)at);
 	return r == OK && roots->count == 0 ? fail_no_change(u) : r;
-}
-
-/* ---- Moves since a point ---- */
-
-/* Not only `mv` moves nodes: so do its undo, a restore, and any client's transaction. Their changes in the area do not
- * show that, as past_moves.h needs, so this looks up what else they have written. */
-
-enum { LOOKUPS_MAX = 1000 };
-
-struct move_search {
-	const struct restore_run *run;
-	const struct area *area;
-	struct past_places reversed; /* by the kind of change that the plan reverses */
-	struct past_places seen;
-	struct past_extent extent; /* of the last lookup */
-	size_t lookups;
-	bool is_over;
-};
-
-/* The plan returns a node to what it was before it first came or went, so later moves do not count. */
-static bool is_suspect(struct move_search *s, const struct pando_change *change)
-{
-	struct rt_slice path = rt_slice_str(change->path);
-	return past_places_has(&s->reversed, change->kind, path) &&
-	       past_match_who(s->run->x.options.by, change) != PAST_BY_OTHER &&
-	       past_places_add(&s->seen, 0, path) && change->multi && !past_has_verb(change, "mv");
-}
-
-static int check_change(struct move_search *s, const struct pando_change *change)
-{
-	struct app *a = s->run->app;
-	struct past_id id = past_id_of(change);
-	if (s->lookups == 0 || past_id_order(id, s->extent.id) != 0) {
-		s->is_over = s->lookups++ == LOOKUPS_MAX;
-		if (s->is_over)
-			return app_fail(a, OK,
-				"%s: only the first %d transactions were checked for moved nodes",
-				s->run->name, LOOKUPS_MAX);
-		past_extent_done(&s->extent);
-		/* The plan stands even if the history has lost something outside the area. */
-		bool is_resolved;
-		int r = changesets_try_resolve(
-			a, id, s->run->x.base, NULL, &s->extent, &is_resolved);
-		if (r != OK)
-			return r;
-	}
-	char *other = change->after != NULL ? past_extent_source_of(&s->extent, change->path)
-					    : past_extent_destination_of(&s->extent, change->path);
-	bool skips = s->run->x.options.skips_conflicts;
-	int r = OK;
-	s->is_over = other != NULL && !area_selects(s->area, other);
-	if (s->is_over)
-		r = app_fail(a, skips ? OK : BAD_VERSION,
-			"%s seems to have been moved %s %s by %s, and would %s%s", change->path,
-			change->after != NULL ? "here from" : "to", other, past_id_format(id).text,
-			change->after != NULL ? "lose its only copy" : "exist twice",
-			skips ? ""
-			      : ", so nothing was changed; name both paths, or go on anyway with --skip-conflicts");
-	rt_free(other);
-	return r;
-}
-
-static int check_subtree(struct move_search *s, const char *path)
-{
-	struct history_scan scan = { .query = { .path = path,
-					     .scope = PANDO_SCOPE_SUBTREE,
-					     .from = position_after(s->run->x.options.at),
-					     .to = position_after(s->run->x.base) },
-		.strict = true };
-	const struct pando_change *change;
-	int r = OK;
-	while (r == OK && !s->is_over && (r = history_next(s->run->app, &scan, &change)) == OK &&
-		change != NULL)
-		if (is_suspect(s, change))
-			r = check_change(s, change);
-	history_scan_done(&scan);
-	return r;
-}
-
-/* Fails if the plan deletes a node that was moved into the area, or creates one that was moved out. It only warns if
- * conflicts are skipped, or if there are too many transactions to look up. */
-static int check_half_moves(const struct restore_run *run, const struct area *area)
-{
-	const struct past_restore *x = &run->x;
-	ASSERT(x->options.extent == NULL && x->options.by != NULL);
-	if (area_selects(area, "/"))
-		return OK;
-	struct move_search s = { run, .area = area };
-	for (size_t i = 0; i < x->plan.write_count; i++) {
-		const struct past_step *step = &x->plan.steps[i];
-		if (step->then == NULL || step->now == NULL)
-			(void)past_places_add(&s.reversed,
-				step->then == NULL ? PANDO_CHANGE_CREATED : PANDO_CHANGE_DELETED,
-				rt_slice_str(step->path));
-	}
-	int r = OK;
-	for (size_t i = 0; r == OK && s.reversed.bytes > 0 && i < x->options.path_count; i++)
-		r = check_subtree(&s, x->options.paths[i]);
-	past_extent_done(&s.extent);
-	past_places_done(&s.reversed);
-	past_places_done(&s.seen);
-	return r;
 }
 
 /* ---- By id ---- */
@@ -542,32 +439,17 @@ static int review_again(struct restore_run *run)
 	return OK;
 }
 
-/* Why the plan may delete the only copy of something, although the user has named only paths; NULL if it cannot. */
-static const char *risk_of_deletes(const struct undo *u)
+/* Why paths alone are not enough to confirm the plan's deletions; NULL if they are. */
+static const char *why_id_is_needed(const struct undo *u)
 {
-	const struct past_extent *e = &u->extent;
 	if (u->chosen == NULL || call_has(u->run.call, OPT_BY) ||
-		past_plan_deletes(&u->run.x.plan) == 0)
+		past_plan_deletes(&u->run.x.plan) == 0 ||
+		(u->run.x.outcome == PAST_LOSES_MOVED_NODES && u->run.x.verdict.has_gap))
 		return NULL;
-	if (e->changeset.verb == NULL)
+	if (u->extent.changeset.verb == NULL)
 		return "no command is recorded for them";
-	if (e->deletes_elsewhere || e->unseen_count > 0)
-		return "the command may have moved them here";
-	return past_extent_lacks_sources(e) ? "the rest of their move is not recorded" : NULL;
-}
-
-/* A gap may hide the other half of a move, so no node is deleted beside one unless the user insists. */
-static int check_deletes_beside_gap(const struct undo *u)
-{
-	if (!u->extent.has_gap_elsewhere || past_plan_deletes(&u->run.x.plan) == 0)
-		return OK;
-	bool skips = u->run.x.options.skips_conflicts;
-	return app_fail(u->run.app, skips ? OK : NO_HISTORY,
-		"%s: this deletes nodes that may have been moved here, but the history has a gap elsewhere%s",
-		u->run.name,
-		skips ? ""
-		      : ", so nothing was changed; name any path that they came from too, "
-			"and go on with --skip-conflicts");
+	return u->run.x.verdict.risk == PAST_UNFINISHED ? "the rest of their move is not recorded"
+							: NULL;
 }
 
 static int review(struct restore_run *run)
@@ -584,12 +466,7 @@ static int review(struct restore_run *run)
 		show_plan(u, &a->err, STEPS_ASKED, true);
 	else if (!a->out.json)
 		show_plan(u, &a->out, SIZE_MAX, !call_has(c, 'y'));
-	int r = call_has(c, OPT_FROM) && run->x.outcome == PAST_RESTORED
-			? check_half_moves(run, &u->area)
-			: check_deletes_beside_gap(u);
-	if (r != OK)
-		return r;
-	const char *risk = risk_of_deletes(u);
+	const char *risk = why_id_is_needed(u);
 	if (risk != NULL && !asks && !call_has(c, 'n'))
 		return app_fail(a, USAGE,
 			"%s: this would delete nodes, and %s, so nothing was changed; "
@@ -599,7 +476,7 @@ static int review(struct restore_run *run)
 	if (risk != NULL && !a->out.json)
 		app_warn(a, "this deletes nodes, and %s%s", risk,
 			asks ? "" : ", so --yes needs the id");
-	r = restore_run_warn(run);
+	int r = restore_run_warn(run);
 	if (r != OK || !needs_answer || run->x.outcome != PAST_RESTORED)
 		return r;
 	if (!asks && c->n == 0)
@@ -637,7 +514,8 @@ static int aim(struct undo *u, const struct call *c)
 
 int undo_command(struct app *a, const struct call *c)
 {
-	struct undo u = { .run = { a, .review = review, .call = c }, .by.kind = PAST_WHO_ANYBODY };
+	struct undo u = { .run = { a, .review = review, .call = c, .named = &u.area.subtrees },
+		.by.kind = PAST_WHO_ANYBODY };
 	int r = aim(&u, c) ?: restore_run(&u.run, c, u.options);
 	if (u.run.x.outcome == PAST_REFUSED && u.run.x.transactions == 0 &&
 		u.options.extent != NULL && !a->out.json)
@@ -646,7 +524,7 @@ int undo_command(struct app *a, const struct call *c)
 	if (u.run.x.outcome == PAST_HAS_CONFLICTS && past_is_consumed(u.run.x.failed_step) &&
 		u.options.extent != NULL && !a->out.json)
 		app_warn(a,
-			"to bring back what it deleted all the same, use `pando undo %s SOURCE`",
+			"to bring back what it deleted all the same, use `pando undo --skip-conflicts %s SOURCE`",
 			u.rest);
 	if (u.run.x.config.is_concerned && u.run.x.plan.conflict_count > 0 && !a->out.json)
 		app_warn(a, "a layer is reversed only as a whole; to change single keys back, "

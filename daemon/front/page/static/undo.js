@@ -43,6 +43,7 @@ function stepsView({ steps, writes }) {
 function planView(plan, noun) {
   const { unknown, conflicts, lostVersions, lostEphemerals } = plan;
   return [stepsView(plan), authorsView(plan),
+  plan.warning && h('p.warning.text', `${unmasked(plan.warning)}.`),
   lostVersions > 0 && note(`Not kept: the versions of ${plural(lostVersions, 'node')}.`),
   lostEphemerals.length > 0 && h('p.warning', 'These sessions lost ephemeral nodes. End those that are still open, ',
     'so that their clients register again:', lostEphemerals.map(({ session }) => [' ', sessionLink(session)])),

@@ -508,6 +508,7 @@ static int next_page(struct app *a, struct history_scan *scan, bool *ret_ended)
 	else if (stop != PANDO_STOP_END)
 		r = cross(a, scan, &q);
 	scan->query.flags &= query.flags | ~(unsigned)PANDO_SKIP_LOCKS;
+	scan->is_denied = q.result == PANDO_NO_AUTH;
 	*ret_ended = q.history == NULL;
 	if (q.history == NULL)
 		return r;

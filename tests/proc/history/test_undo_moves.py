@@ -1,0 +1,262 @@
+#!/usr/bin/env python3
+"""No undo loses or doubles a moved node, and none is refused without a reason.
+
+A seed draws short histories in three directories, of which an obstacle hides one. Every node has its own value, so
+the copies can be counted. Each history is then undone by one kind of selection, and compared with a model."""
+
+import collections
+import contextlib
+import os
+import pathlib
+import random
+import sys
+import tempfile
+from unittest import mock
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import httpapi  # noqa: E402
+import pandotest  # noqa: E402
+import roles  # noqa: E402
+from command import expect, pando  # noqa: E402
+
+SELECTIONS = "path", "by", "id", "id and path", "range and path", "since", "since and by", "wildcard", "http"
+CHEAP = "nothing", "acl", "roles", "excluded", "purged"
+COSTLY = "folded values", "folded nodes", "overload", "off", "crash", "corrupt"
+BEATS = [("set", "/beat", b"%d" % i) for i in range(15000)]
+LARGE = [f"/far/large{i}" for i in range(5000)]  # their old values do not fit into the history's queue
+
+# `before` and `after` are values, or None for no node.
+Change = collections.namedtuple("Change", "path before after")
+Transaction = collections.namedtuple("Transaction", "zxid session changes")
+
+
+def as_root(server):
+    client = server.client(timeout=600000)
+    client.must("auth", "digest", b"root:secret")
+    return client
+
+
+class History:
+    def __init__(self, server, rng, number):
+        self.server, self.rng, self.serial = server, rng, 0
+        self.directories = [f"/{top}/{number}" for top in ("a", "b", "far")]
+        self.tree = {f"{directory}/{self.fresh()}": self.fresh().encode() for directory in self.directories * 4}
+        self.kept = set(self.tree.values())  # the values that are only ever moved
+        self.moved, self.transactions = set(), []
+        with as_root(server) as client:
+            nodes = {**dict.fromkeys(self.directories, b"d"), **self.tree}
+            self.start = client.call("multi", [("create", *node) for node in nodes.items()]).zxid
+
+    def fresh(self):
+        self.serial += 1
+        return f"n{self.serial:03}"
+
+    def draw(self, kind, busy):
+        free = [path for path, value in self.tree.items() if path not in busy]
+        target = self.rng.choice(self.directories)
+        if kind == "create":
+            return [Change(f"{target}/{self.fresh()}", None, self.fresh().encode())]
+        if kind in ("set", "delete"):
+            path = self.rng.choice([path for path in free if self.tree[path] not in self.moved])
+            self.kept.discard(self.tree[path])
+            return [Change(path, self.tree[path], self.fresh().encode() if kind == "set" else None)]
+        again = [path for path in free if self.tree[path] in self.moved]
+        path = self.rng.choice([path for path in free if self.tree[path] in self.kept] + again * 4)
+        self.moved.add(self.tree[path])
+        name = self.fresh() if kind == "rename" or os.path.dirname(path) == target else os.path.basename(path)
+        return [Change(path, self.tree[path], None), Change(f"{target}/{name}", None, self.tree[path])]
+
+    def write(self, client, padding):
+        changes = []
+        for kind in self.rng.choices(("move", "move", "rename", "create", "delete", "set"), k=self.rng.randint(1, 3)):
+            changes += self.draw(kind, {change.path for change in changes})
+        self.rng.shuffle(changes)
+        parts = [("delete", path) if after is None else ("set" if before else "create", path, after)
+                 for path, before, after in changes]
+        near = [part for part in parts if not part[1].startswith("/far/")]
+        if padding:
+            parts = near + padding + [part for part in parts if part not in near]
+        self.transactions.append(Transaction(client.call("multi", parts).zxid, client.session.id, changes))
+        self.tree = with_values(self.tree, {path: after for path, _, after in changes})
+
+    def read(self):
+        with as_root(self.server) as client:
+            paths = [f"{directory}/{name}" for directory in self.directories
+                     for name in client.must("children", directory)]
+            return {path: client.must("get", path)[0] for path in paths}
+
+    def harm(self, tree):
+        copies = collections.Counter(tree.values())
+        return {value: copies[value] for value in self.kept if copies[value] != 1}
+
+    def model(self, chosen, area):
+        """The tree after a blind undo; whether that overwrites later work or cuts a move; whether /far is involved."""
+        old, is_doubtful, is_far = {}, False, False
+        for transaction in self.transactions:
+            undone = [c for c in transaction.changes if transaction in chosen and os.path.dirname(c.path) in area]
+            left = [c for c in transaction.changes if c not in undone]
+            values = {c.before or c.after for c in undone}
+            is_doubtful |= any(c.path in old or (c.before or c.after) in values for c in left)
+            is_far |= transaction in chosen and any(c.path.startswith("/far/") for c in transaction.changes)
+            for change in undone:
+                old.setdefault(change.path, change.before)
+        return with_values(self.tree, old), is_doubtful, is_far
+
+
+def with_values(tree, values):
+    return {path: value for path, value in {**tree, **values}.items() if value is not None}
+
+
+@contextlib.contextmanager
+def hindered(t, h, obstacle):
+    """Yields what the transactions in the block must write between their visible and their hidden changes."""
+    server, decoy = h.server, h.directories[2] + "/decoy"
+    if obstacle == "off":
+        server.terminate()
+        server.settings["history.enable"] = "false"
+        server.start()
+    elif obstacle in ("folded nodes", "crash"):
+        pando(server, "history", "status")
+        server.faults.write_text("write history.db hang")
+        with as_root(server) as client:
+            client.must("multi", BEATS)
+    elif obstacle == "overload":
+        with as_root(server) as client:
+            op = "create" if client.err("exists", LARGE[0]) else "set"
+            for i in range(0, len(LARGE), 250):
+                client.must("multi", [(op, path, bytes(2000)) for path in LARGE[i:i + 250]])
+        pando(server, "history", "status")
+        server.faults.write_text("write history.db hang")
+    yield {"folded values": BEATS, "folded nodes": [("create", decoy, b""), ("delete", decoy)],
+           "overload": [("set", path, b"") for path in LARGE]}.get(obstacle)
+
+    if obstacle in ("off", "crash", "corrupt"):
+        (server.kill9 if obstacle == "crash" else server.terminate)()
+        server.faults.write_text("")
+        server.settings.pop("history.enable", None)
+        if obstacle == "corrupt":
+            next(pathlib.Path(server.folder).rglob("history.db")).write_bytes(b"x" * 8192)
+        server.start()
+        server.api.wait_ready()
+    server.faults.write_text("")
+    if obstacle == "purged":
+        roles.run_as(t, server.hosts, "history purge " + h.directories[2])
+
+
+def select(h, selection):
+    """The words for undo, and the transactions and directories that they mean."""
+    area = h.rng.sample(h.directories[:2], h.rng.choice((1, 1, 2)))
+    every, one = h.transactions, h.rng.choice(h.transactions)
+    since, by = ["--since", hex(h.start)], ["--by", hex(one.session)]
+    return {"path": (area, every[-1:], area),
+            "by": (by + area, [one], area),
+            "id": ([hex(one.zxid)], [one], h.directories),
+            "http": ([hex(one.zxid)], [one], h.directories),
+            "id and path": ([hex(one.zxid), *area], [one], area),
+            "range and path": ([f"{every[0].zxid:#x}..{every[-1].zxid:#x}", *area], every, area),
+            "since": (since + area, every, area),
+            "since and by": (since + by + area, [one], area),
+            "wildcard": (since + [directory + "/n*" for directory in area], every, area)}[selection]
+
+
+def trial(t, h, obstacle, selection):
+    """Returns what it has shown."""
+    with hindered(t, h, obstacle) as padding, as_root(h.server) as shared:
+        for _ in range(1 if obstacle in COSTLY else h.rng.randint(1, 3)):
+            with as_root(h.server) as own:
+                h.write(shared if selection in ("range and path", "since") else own, padding)
+    words, chosen, area = select(h, selection)
+    wanted, is_doubtful, is_far = h.model(chosen, area)
+    if selection == "http":
+        status, said = h.server.api.post("/history/undo/a?id=" + words[0]).status - 200, ""
+    else:
+        status, said = pando(h.server, "undo", "--yes", *words)
+    tree = h.read()
+    story = f"undo {words} ({selection}) of {h.transactions}: status {status}, {said}"
+
+    t.eq(h.harm(tree), {}, "copies after " + story)
+    if status != 0:
+        t.eq(tree, h.tree, "a refusal writes nothing: " + story)
+    if h.harm(wanted):
+        return "prevented"
+    is_visible = obstacle == "nothing" or (obstacle in CHEAP and not is_far) or \
+        (obstacle == "folded values" and selection not in ("id", "http"))
+    # Given only paths, undo may ask which change is meant.
+    if is_doubtful or not is_visible or selection == "path" or wanted == h.tree:
+        return "either"
+    t.eq((status, tree), (0, wanted), story)
+    return "undone"
+
+
+@contextlib.contextmanager
+def serve(t, obstacle):
+    settings = {**roles.SETTINGS, "unsafeNoFsync": "yes", "memoryBudgetBytes": "128m",
+                "history.exclude": "/far" if obstacle == "excluded" else "/unused"}
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        faults = pathlib.Path(folder, "faults")
+        preload = {"LD_PRELOAD": t.options.module, "PANDO_FAULTS": str(faults),
+                   "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+        with mock.patch.dict(os.environ, preload if obstacle in COSTLY else {}), httpapi.serve(t, settings) as server:
+            server.faults = faults
+            lines = {"acl": ["acl set /far auth::cdrwa"],
+                     "roles": ["access grant app all /a", "access grant app all /b", "access bind app ip:127.0.0.1",
+                               "access mode enforce"]}.get(obstacle, [])
+            for line in "create /a", "create /b", "create /far", "create /beat", *lines:
+                roles.run_as(t, server.hosts, line)
+            yield server
+
+
+def generated(t, obstacle):
+    rng, shown = random.Random(f"{t.options.seed} {obstacle}"), collections.Counter()
+    with serve(t, obstacle) as server:
+        for number, selection in enumerate(SELECTIONS * (t.options.rounds if obstacle in CHEAP else 2)):
+            shown[trial(t, History(server, rng, number), obstacle, selection)] += 1
+        if obstacle.startswith("folded"):
+            t.ok(int(pandotest.metric(server, "zk_pando_history_folded")) > 0, "changes were folded")
+        elif obstacle in ("overload", "off", "corrupt"):
+            t.ok(f'"{obstacle}"' in roles.run_as(t, server.hosts, "-o json history status"), "the history has that gap")
+    print(f"# {obstacle}: {dict(shown)}")
+    t.ok(shown["prevented"] > 0 and (shown["undone"] > 0 or obstacle in COSTLY), "the histories try both sides")
+
+
+def beside_an_exclusion(t):
+    with serve(t, "excluded") as server, server.client() as client:
+        client.must("create", "/far/x", b"v")
+        for write in ("create", "/a/lone", b"v"), ("multi", [("set", "/far/x", b"w"), ("create", "/a/lone", b"v")]):
+            expect(t, pando(server, "undo", "-y", hex(client.call(*write).zxid)), 0, "undone with 1 write")
+        move = client.call("multi", [("create", "/a/x", b"w"), ("delete", "/far/x")]).zxid
+        said = expect(t, pando(server, "undo", "-y", hex(move), "/a"), 5, "only copy", "--skip-conflicts")
+        t.ok("/far" not in said, said)
+        t.ok("only copy" in server.api.post(f"/history/restore/a?dry-run&at={move - 1}")["warning"], "a restore")
+        expect(t, pando(server, "-o", "json", "undo", "-y", "--skip-conflicts", "--since", hex(move - 1), "/a"), 0,
+               "only copy", '"complete":false')
+        t.eq(client.must("children", "/a"), [], "on request")
+
+
+def a_moved_node_that_was_brought_back(t):
+    with serve(t, "nothing") as server, server.client() as client:
+        start = hex(client.call("create", "/b/x", b"v").zxid)
+        move = hex(client.call("multi", [("create", "/a/x", b"v"), ("delete", "/b/x")]).zxid)
+        expect(t, pando(server, "undo", "-y", hex(client.call("delete", "/a/x").zxid)), 0)
+        for words in ["--since", start], [move]:
+            expect(t, pando(server, "undo", "-y", *words, "/a"), 5, "from /b/x")
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--seed", type=int, default=1)
+        parser.add_argument("--rounds", type=int, default=2, help="of all selections, for each obstacle")
+        parser.add_argument("--gaps", action="store_true", help="add the obstacles that need floods or restarts")
+        parser.add_argument("--module", default=os.environ.get("PANDO_FAULTY_DISK"), help="the built faulty_disk.so")
+    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
+    for obstacle in CHEAP + (COSTLY if t.options.gaps else ()):
+        t.run("generated histories: " + obstacle, generated, obstacle)
+    for case in beside_an_exclusion, a_moved_node_that_was_brought_back:
+        t.run(case.__name__.replace("_", " "), case)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
