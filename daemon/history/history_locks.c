@@ -7,7 +7,11 @@
  *
  * L1  A page may end anywhere, also between a skipped witness and its parent's creation. So these are at most REACH
  *     changes apart, and each scan first looks that far beyond its start.
- * L2  Callers bound a search by the number and age of its changes, so a sample of the skipped ones remains. */
+ * L2  Callers bound a search by the number and age of its changes, so a sample of the skipped ones remains.
+ *
+ * L1 leaves one corner case. A session creates an empty /a, which is deleted, and more than REACH changes later creates
+ * it again as a lock's parent. If a page ends between the two creations, the next page knows no witness for the first.
+ * That is then listed, although a list of the unfiltered changes would hide it: one line too many, and no data lost. */
 #include "daemon/history/history_int.h"
 
 #include "schema/runtime/rt_hash.h"
