@@ -82,8 +82,8 @@ class Replay(socketserver.TCPServer):
             self.server.asked.add(word)
             text = self.server.answers[word]
             for key, value in self.server.changes.items():
-                home, separator = ("mntr", "\t") if key.startswith("zk_") else ("srvr", ": ") if " " in key else (
-                    "conf", "=")
+                home, separator = ("mntr", "\t") if key.startswith("zk_") else (
+                    ("srvr", ": ") if " " in key or key == "Mode" else ("conf", "="))
                 if word == home:
                     text = re.sub(r"(?m)^%s.*\n" % re.escape(key + separator), "", text)
                     text = text if value is None else "%s%s%s\n%s" % (key, separator, value, text)
@@ -171,6 +171,12 @@ def replayed(t, e):
                      (11 if verdict == "failed" else 0, [(check, verdict, True)]), "%s: %s" % (change, found))
         t.eq(problems(CASES[0][0], {}, "--strict")[0], 11, "--strict")
         recent_faults(t, problems, leader.number, e.others(leader)[0].number)
+        for state, mode, status in (0, "follower", 0), (1, "follower", 11), (1, "observer", 0), (2, "observer", 0):
+            problems({}, {})
+            replays[1].changes.update({f"zk_pando_link_{e.others(leader)[1].number}_state": state, "Mode": mode})
+            for command in "status", "doctor":
+                got, said = pando("-s", hosts, "--timeout", "500ms" if status else "1m", command, "--strict")
+                t.eq(got == 0, status == 0, f"{command}, with a link in state {state} at a {mode}: {said}")
         t.eq(replays[0].asked, {"srvr", "mntr", "conf", "cons"}, "it only reads")
 
 

@@ -100,6 +100,7 @@ def a_link_is_down(t, e, _):
     a.start()
     e.wait_whole()
     t.ok("--safe" not in plan_restart(t, e, leader), "also right after that")
+    expect(t, pando(e, "status", "--strict"), 11, f"servers {a.number} and {b.number}")
     e.heal()
     return pandotest.wait_until(lambda: "--safe" in plan_restart(t, e, leader), "the link to come back")
 

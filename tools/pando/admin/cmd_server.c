@@ -152,26 +152,31 @@ static bool warn_of_mismatch(struct app *a, const struct health *h)
 	return mismatch;
 }
 
-static bool warn_of_links(struct app *a, const struct health *h)
+/* Returns whether a quorum may depend on one of them. */
+static bool warn_of_links(struct app *a, const struct health *h, bool is_strict)
 {
 	struct faulty_links links = links_find_faulty(h);
-	bool has_warned = false;
+	bool is_unsafe = is_strict && links.has_connecting;
+	if (is_unsafe)
+		app_warn(a, "servers %d and %d have not connected yet; wait before you stop any member",
+			links.connecting.a, links.connecting.b);
 	for (size_t i = 0; i < links.count; i++) {
-		if (!links.all[i].is_down)
+		const struct faulty_link *link = &links.all[i];
+		if (!link->is_down)
 			continue;
-		app_warn(a, LINK_DOWN_FORMAT "; repair it before you stop any member", links.all[i].a,
-			links.all[i].b);
-		has_warned = true;
+		app_warn(a, LINK_DOWN_FORMAT "%s", link->a, link->b,
+			link->has_observer ? LINK_OBSERVER_NOTE : "; repair it before you stop any member");
+		is_unsafe |= !link->has_observer;
 	}
 	rt_free(links.all);
-	return has_warned;
+	return is_unsafe;
 }
 
 static int status(struct app *a, const struct call *c)
 {
 	struct health h;
 	struct out *o = &a->out;
-	int r = health_ask(a, &h);
+	int r = call_has(c, 'S') ? links_ask_settled(a, &h) : health_ask(a, &h);
 	if (r == OK && o->json) {
 		js_open(o, '[');
 		for (int i = 0; i < h.n; i++)
@@ -183,7 +188,7 @@ static int status(struct app *a, const struct call *c)
 	}
 	if (r == OK) {
 		bool has_warned = warn_of_mismatch(a, &h);
-		has_warned |= warn_of_links(a, &h);
+		has_warned |= warn_of_links(a, &h, call_has(c, 'S'));
 		r = health_status(&h) ?: has_warned && call_has(c, 'S') ? DEGRADED : OK;
 	}
 	health_done(&h);

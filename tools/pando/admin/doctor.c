@@ -5,6 +5,7 @@
 
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/admin/links.h"
 
 struct finding {
 	const char *check, *remedy;
@@ -159,9 +160,10 @@ static int examine(struct app *a, const struct call *c, struct doctor *d)
 
 int doctor(struct app *a, const struct call *c)
 {
-	struct doctor d = { .app = a };
+	struct doctor d = { .app = a, .is_strict = call_has(c, 'S') };
 	struct four *conf = NULL, *cons = NULL;
-	int conf_n = 0, cons_n = 0, status = health_ask(a, &d.health);
+	int conf_n = 0, cons_n = 0,
+	    status = d.is_strict ? links_ask_settled(a, &d.health) : health_ask(a, &d.health);
 	if (status == OK)
 		status = four_ask(a, "conf", d.health.srvr, &conf, &conf_n);
 	if (status == OK)

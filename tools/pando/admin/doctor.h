@@ -15,6 +15,7 @@ enum verdict { VERDICT_OK, VERDICT_UNKNOWN, VERDICT_WARNING, VERDICT_FAILED };
 
 struct doctor {
 	struct app *app;
+	bool is_strict;
 	struct health health;
 	const struct four *conf, *cons; /* one for each server */
 	const char *check;              /* the one that is running */

@@ -43,7 +43,10 @@ static void advise_on_leader(struct doctor *d, const struct faulty_links *links,
 
 static void note_link(struct doctor *d, const struct faulty_link *link, const char *loss_remedy)
 {
-	if (link->is_down)
+	if (link->is_down && link->has_observer)
+		doctor_note(d, VERDICT_OK, -1, NULL, LINK_DOWN_FORMAT LINK_OBSERVER_NOTE, link->a,
+			link->b);
+	else if (link->is_down)
 		doctor_note(d, VERDICT_WARNING, -1,
 			"open the peer port in both directions before you stop any member; " SEE_INCIDENT(
 				"A link is down or loses packets"),
@@ -60,6 +63,10 @@ void check_links(struct doctor *d)
 		"check the network there; " SEE_INCIDENT("A link is down or loses packets");
 	struct faulty_links links = links_find_faulty(&d->health);
 	int culprit = -1, percent = 0;
+	if (links.has_connecting && d->is_strict)
+		doctor_note(d, VERDICT_UNKNOWN, -1, "try again",
+			"servers %d and %d have not connected yet", links.connecting.a,
+			links.connecting.b);
 	if (links.count > 1 && all_lose_at(&links, links.all->a))
 		culprit = links.all->a;
 	else if (links.count > 1 && all_lose_at(&links, links.all->b))
