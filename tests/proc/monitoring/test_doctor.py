@@ -180,6 +180,16 @@ def replayed(t, e):
         t.eq(replays[0].asked, {"srvr", "mntr", "conf", "cons"}, "it only reads")
 
 
+def like_zookeeper(t, e):
+    with contextlib.ExitStack() as stack:
+        replays = [stack.enter_context(Replay(member)) for member in e]
+        for replay in replays:
+            replay.answers["mntr"] = re.sub(r"(?m)^zk_pando_.*\n", "", replay.answers["mntr"])
+            replay.changes = {"Zookeeper version": "3.8.0-1", "jute.maxbuffer": None, "zk_avg_fsynctime": 1}
+        findings = examine(",".join("%s:%d" % replay.server_address for replay in replays))[1]
+        t.eq([(f["check"], f["verdict"]) for f in findings if f["verdict"] != "ok"], [("security", "unknown")], "all")
+
+
 def planned_restarts(t, e):
     """Server 1 is to restart, and the others report these links."""
     for voters, links, expected in (("123", {}, "--safe"), ("123", {2: "link-down 3"}, "servers 2 and 3"),
@@ -220,6 +230,7 @@ def main():
         e.wait_whole()
         runner.run("a real ensemble", real, e)
         runner.run("each verdict", replayed, e)
+        runner.run("what ZooKeeper reports", like_zookeeper, e)
         runner.run("restarts while links are down", planned_restarts, e)
         runner.run("dead servers and whitelists", causes, e)
     runner.finish()

@@ -27,21 +27,22 @@ static const struct {
 static const struct {
 	const char *name;
 	void (*run)(struct doctor *d);
+	bool needs_pandod;
 } checks[] = {
-	{ "members", check_members },
-	{ "setup", check_setup },
-	{ "log-sync", check_log_sync },
-	{ "stalls", check_stalls },
-	{ "links", check_links },
-	{ "round-trips", check_round_trips },
-	{ "clocks", check_clocks },
-	{ "versions", check_versions },
-	{ "configuration", check_configuration },
-	{ "budgets", check_budgets },
-	{ "clients", check_clients },
-	{ "backups", check_backups },
-	{ "history", check_history },
-	{ "security", check_security },
+	{ "members", check_members, false },
+	{ "setup", check_setup, false },
+	{ "log-sync", check_log_sync, false },
+	{ "stalls", check_stalls, true },
+	{ "links", check_links, true },
+	{ "round-trips", check_round_trips, true },
+	{ "clocks", check_clocks, true },
+	{ "versions", check_versions, false },
+	{ "configuration", check_configuration, false },
+	{ "budgets", check_budgets, false },
+	{ "clients", check_clients, true },
+	{ "backups", check_backups, true },
+	{ "history", check_history, true },
+	{ "security", check_security, false },
 };
 
 void doctor_note(struct doctor *d, enum verdict verdict, int server, const char *remedy,
@@ -76,6 +77,13 @@ void doctor_note_no_reply(struct doctor *d, int server, const char *command)
 	else if (d->health.servers[server].serves)
 		doctor_note(d, VERDICT_UNKNOWN, server, "try again", "no reply to %s: %s", command,
 			*reply->trouble != 0 ? reply->trouble : "not serving");
+}
+
+bool doctor_is_zookeeper(const struct doctor *d, int server)
+{
+	char version[200];
+	four_field(&d->health.srvr[server], "Zookeeper version", version, sizeof version);
+	return *version != 0 && strstr(version, "-pando-") == NULL;
 }
 
 bool doctor_metric(const struct doctor *d, int server, const char *name, double *ret)
@@ -138,11 +146,16 @@ static void print_text(struct out *o, const struct doctor *d)
 
 static int examine(struct app *a, const struct call *c, struct doctor *d)
 {
-	bool answers = false;
-	for (int i = 0; i < d->health.n; i++)
+	bool answers = false, has_pandod = false, has_zookeeper = false;
+	for (int i = 0; i < d->health.n; i++) {
 		answers |= d->health.servers[i].answers || d->health.mntr[i].answer.len > 0;
+		has_zookeeper |= doctor_is_zookeeper(d, i);
+		has_pandod |= d->health.servers[i].serves && !doctor_is_zookeeper(d, i);
+	}
 	for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
 		d->check = checks[i].name;
+		if (checks[i].needs_pandod && has_zookeeper && !has_pandod)
+			continue;
 		if (answers || checks[i].run == check_members || checks[i].run == check_setup)
 			checks[i].run(d);
 	}

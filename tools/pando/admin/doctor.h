@@ -32,6 +32,9 @@ __attribute__((format(printf, 5, 6))) void doctor_note(struct doctor *d, enum ve
  * gets no finding: the check of the members has reported it. */
 void doctor_note_no_reply(struct doctor *d, int server, const char *command);
 
+/* Whether the server has reported a version, and that is not pandod's. */
+bool doctor_is_zookeeper(const struct doctor *d, int server);
+
 /* Finds a number in a server's mntr; false if it is not there. */
 bool doctor_metric(const struct doctor *d, int server, const char *name, double *ret);
 

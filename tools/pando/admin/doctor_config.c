@@ -176,12 +176,14 @@ void check_configuration(struct doctor *d)
 {
 	size_t before = d->count;
 	int compared = 0;
+	bool shows_all = true; /* ZooKeeper does not report forceSync */
 	for (int i = 0; i < d->health.n; i++) {
 		if (!has_conf(d, i)) {
 			doctor_note_no_reply(d, i, "conf");
 			continue;
 		}
 		compared++;
+		shows_all &= !doctor_is_zookeeper(d, i);
 		compare_keys(d, i);
 		if (is(d, i, "unsafeNoFsync", "yes"))
 			doctor_note(d, VERDICT_FAILED, i, "remove unsafeNoFsync",
@@ -194,7 +196,7 @@ void check_configuration(struct doctor *d)
 			"restart those members with the lines from `pando members`; see docs/operate/membership.md",
 			"%.*s", (int)text.len, (const char *)text.p);
 	rt_buf_done(&text);
-	if (d->count == before && compared > 0)
+	if (d->count == before && compared > (shows_all ? 0 : 1))
 		doctor_note(d, VERDICT_OK, -1, NULL, "%s",
 			compared > 1 ? "the servers agree" : "nothing unsafe is set");
 }
@@ -358,8 +360,7 @@ void check_security(struct doctor *d)
 		}
 		examined++;
 		if (strstr(build_of(d, i).text, "-pando-") == NULL) {
-			doctor_note(d, VERDICT_UNKNOWN, i,
-				"check its configuration file" SEE_SECURITY,
+			doctor_note(d, VERDICT_UNKNOWN, i, "check its configuration file",
 				"the server does not report its security settings");
 			continue;
 		}

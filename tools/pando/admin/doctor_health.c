@@ -426,7 +426,8 @@ void check_history(struct doctor *d)
 {
 	for (int i = 0; i < d->health.n; i++) {
 		double enabled, recording, gap_ms;
-		if (!d->health.servers[i].serves) /* it may not have opened its history yet */
+		/* One that does not serve may not have opened its history yet. */
+		if (!d->health.servers[i].serves || doctor_is_zookeeper(d, i))
 			continue;
 		if (!doctor_metric(d, i, "zk_pando_history_enabled", &enabled))
 			doctor_note_no_reply(d, i, "mntr");
