@@ -145,11 +145,12 @@ bool pace_stop_is_overdue(int64_t waited_ms, uint64_t file_bytes)
 }
 
 /* The log has all that a stop does not flush. Staged rows are always merged, since older releases cannot open them,
- * and a backup would have to wait for them. */
+ * and a backup would have to wait for them. Only a leader can tell a member which entries of its log are committed, so
+ * one that serves reads without a leader needs all that it has applied in the state file. */
 static bool abandons_flush(const struct slice_facts *f)
 {
 	return f->is_abandoned ||
-	       (f->is_stopping && !f->is_staged &&
+	       (f->is_stopping && !f->is_staged && !f->may_serve_alone &&
 		       pace_stop_is_overdue(f->stopping_ms, f->backlog.file_bytes));
 }
 

@@ -81,6 +81,7 @@ struct slice_facts {
 	int64_t stopping_ms;  /* for how long */
 	bool is_abandoned;    /* by an earlier plan */
 	bool is_staged;       /* see store_db_is_staged */
+	bool may_serve_alone; /* after a restart, it may serve reads before it finds a leader */
 	bool is_urgent;       /* writes stall until it ends */
 	bool is_next_awaited; /* somebody waits for a later transaction */
 	bool may_postpone;    /* it is a checkpoint, which a copy of the file can do without */

@@ -418,6 +418,7 @@ static struct slice_plan plan_flush(struct store_worker *t, struct slice_facts *
 	f->stopping_ms = run_now_ms() - t->stop_began_ms;
 	f->is_abandoned = t->is_abandoned;
 	f->is_staged = store_db_is_staged(r->db);
+	f->may_serve_alone = r->conf->read_only_mode;
 	f->is_urgent = atomic_load(&r->gauges.flush_is_urgent);
 	f->is_next_awaited = st.written_index < atomic_load(&r->gauges.awaited_index);
 	f->may_postpone = t->may_postpone && store_copy_is_instant(r->db);

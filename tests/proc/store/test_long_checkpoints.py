@@ -13,7 +13,8 @@ import bulk  # noqa: E402
 import disks  # noqa: E402
 import pandotest  # noqa: E402
 import releases  # noqa: E402
-from command import TOOL  # noqa: E402
+from command import TOOL, pando  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
 
 NODES, VALUE_BYTES, PATIENCE = 30000, 3000, 300
@@ -96,12 +97,35 @@ def stops(t):
         check_tree(t, server.start())
 
 
+def serves_the_newest_alone(t):
+    settings = {"readonlymode.enabled": "true", "stateIntervalMs": "1h", "maxSessionTimeout": 600000}
+    with Ensemble(t.server_class, 2, settings, wired=False) as e:
+        member = e[1]
+        with e.wait_whole().client(timeout=600000) as client:
+            write(client, "create", range(NODES), bytes(VALUE_BYTES))
+        member.terminate(PATIENCE)
+        faults, command = disks.Faults(t, member.folder), member.command
+        member.command = lambda: faults.prefix() + command()
+        member.start()
+        e.wait_whole()
+        with member.client(timeout=600000) as client:
+            faults.set("sync state.db +700")
+            write(client, "set", SCATTERED, NEW)
+            client.must("create", "/last", b"newest")
+        e[2].kill9()
+        t.eq(member.terminate(PATIENCE), 0, "the exit status")
+        faults.set("")
+        member.start()
+        t.eq(pando(member, "--read-only", "--timeout", "5m", "get", "/last"), (0, "newest"), "the last write")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, disks.add_option))
     t.run("a backup overtakes the checkpoint", backs_up, False)
     t.run("and one that a stop has left undone", backs_up, True)
     t.run("also with little free space", backs_up_with_little_space)
     t.run("a stop abandons it, and the last release opens the directory", stops)
+    t.run("but not if the member may serve reads alone", serves_the_newest_alone)
     t.finish()
 
 
