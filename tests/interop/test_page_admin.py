@@ -146,6 +146,13 @@ def search(t, page, site):
     t.eq(page.texts(".match mark"), ["broker-2"] * 2, "the marks")
     site.look("search")
     page.press(ESCAPE)
+    page.run("""const input = document.querySelector('[type=search]');
+        input.focus();
+        input.value = 'broker-';
+        input.dispatchEvent(new Event('input'));
+        input.dispatchEvent(new KeyboardEvent('keydown', {key: 'Enter', bubbles: true}));""")
+    page.find(".results", "matches under /")
+    page.press(ESCAPE)
 
 
 def undo_on_the_spot(t, page, site):

@@ -36,6 +36,7 @@ export async function search(element, scope, text, signal, widen) {
 
   function render() {
     if (signal.aborted) return;
+    element.classList.toggle('continues', !running); // Enter may then press the button, which is not Stop
     patch(element, h('div', [...found.values()].map(row => row.cloneNode(true))),
       failure ? problem(failure) : status());
   }
