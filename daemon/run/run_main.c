@@ -389,7 +389,7 @@ static void print_problems(const struct rt_buf *notices, const struct rt_err *fi
 }
 
 /* The exit status of --check. */
-static int print_check(const struct run_conf *conf)
+static int print_check(const struct run_conf *conf, const struct rt_buf *notices)
 {
 	struct run_tls tls;
 	struct rt_err err;
@@ -412,6 +412,10 @@ static int print_check(const struct run_conf *conf)
 		rc = secrets_open(conf, &secrets, &err);
 	secrets_close(&secrets);
 	bool warned = sandbox_warn(conf);
+	enum run_conf_level level;
+	struct rt_slice text;
+	for (size_t at = 0; run_conf_next_notice(notices, &at, &level, &text);)
+		warned |= level <= RUN_CONF_WARN;
 	if (rc != 0)
 		sandbox_explain(&err);
 	if (rc == 0)
@@ -464,7 +468,7 @@ int main(int argc, char **argv)
 		if (!memory_confine_command(&conf, todo))
 			status = no_memory_status;
 		else if (todo == RUN_CONF_CHECK)
-			status = print_check(&conf);
+			status = print_check(&conf, &notices);
 		else if (todo == RUN_CONF_SET_ASIDE)
 			status = set_data_aside(&conf);
 		else if (todo == RUN_CONF_NEW_ENSEMBLE)

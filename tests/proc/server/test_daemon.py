@@ -108,6 +108,8 @@ def version_and_check(t):
         t.ok(not os.path.exists(data), "--check makes nothing")
         good = write(folder, "good.cfg", "tickTime=500\ndataDir=%s\nclientPort=2181\n" % data)
         t.eq(run("-c", good, "--check")[0], 0, "--check of a good file")
+        typo = write(folder, "typo.cfg", "tickTiem=500\ndataDir=%s\nclientPort=2181\n" % data)
+        t.eq(run("-c", typo, "--check")[:2], (0, "the server can start, but see the warnings\n"), "a mistyped key")
         status, out, _ = run("--check", "--data", data, "--id", "2", "--set", "server.1=zoo1:2888:3888", "--set",
                              "server.2=zoo2:2888;2181")
         t.eq((status, out), (0, "the configuration is good\nserver.1=zoo1:2888:3888:participant\n"
