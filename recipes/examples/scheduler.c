@@ -9,6 +9,7 @@
 #include <err.h>
 #include <pando/grant.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -17,12 +18,22 @@
 
 static struct pando_grant *leadership;
 static volatile sig_atomic_t stopping;
+static atomic_bool revoked;
 
 static void stop(int signal_number)
 {
 	if (!stopping)
 		pando_grant_interrupt(leadership);
 	stopping = signal_number;
+}
+
+/* After `pando revoke`, the leader finishes its run and goes to the end of the queue. */
+static void on_event(struct pando_grant *grant, enum pando_grant_event event, void *arg)
+{
+	(void)grant;
+	(void)arg;
+	if (event == PANDO_GRANT_ASKED)
+		revoked = true;
 }
 
 static int lead(struct pando *c, const char *name)
@@ -35,7 +46,7 @@ static int lead(struct pando *c, const char *name)
 		return result;
 	long long token = pando_grant_fence(leadership);
 	printf("%s leads with token %lld, after run %ld\n", name, token, run);
-	for (char text[32]; !stopping && pando_grant_held(leadership); usleep(100000)) {
+	for (char text[32]; !stopping && !revoked && pando_grant_held(leadership); usleep(100000)) {
 		/* Do the job here. */
 		size_t len = (size_t)snprintf(text, sizeof text, "%ld", ++run);
 		result = pando_fenced_set(leadership, LAST_RUN, text, len, 6000);
@@ -64,7 +75,7 @@ int main(int argc, char **argv)
 		give_up(c, "log in");
 	pando_set_session_timeout(c, 6000);
 	pando_set_session_grace(c, 1000); /* if this process dies, a standby waits only so long */
-	struct pando_grant_options options = { .id = argv[2] };
+	struct pando_grant_options options = { .fn = on_event, .id = argv[2] };
 	if (pando_start_thread(c) != PANDO_OK || pando_wait(c, 6000) != PANDO_OK ||
 		(leadership = pando_leader_new(c, "/app/scheduler/leader", &options)) == NULL)
 		give_up(c, "connect");
@@ -78,6 +89,7 @@ int main(int argc, char **argv)
 			printf("%s steps down\n", argv[2]);
 		}
 		pando_grant_drop(leadership);
+		revoked = false;
 		if (pando_login_refused(c))
 			give_up(c, "log in");
 		if (result != PANDO_OK) {

@@ -173,7 +173,7 @@ LIBRARIES = {
                   "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
     "stdatomic.h": ["daemon/front/etcd/etcd_call.c", "daemon/front/etcd/etcd_hasher.c",
-                    "daemon/core/replica/",
+                    "daemon/core/replica/", "recipes/examples/",
                     "daemon/disk/data/", "daemon/os/", "daemon/run/", "daemon/net/tls/",
                     "libclient/loop/", "libclient/sync/", "tools/pando/lib/job/"] + PEERS + BENCH + THREADS,
 }
