@@ -57,6 +57,7 @@ struct pando_grant {
 	} waiter;
 	bool kazoo; /* its nodes have kazoo's names */
 	struct {
+		bool is_logged;
 		pando_mixed_fn *fn;
 		void *arg;
 		enum rc_family family; /* of its own name */

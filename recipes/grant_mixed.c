@@ -1,5 +1,6 @@
 #include "recipes/grant_mixed.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,12 +15,34 @@ struct mixed_watch {
 	struct rc_foreign foreign;
 };
 
+/* Once for each grant, since a busy lock would fill the log. The log's callback may drop or free the grant. */
+static void log_contender(struct pando_grant *g, const char *name)
+{
+	if (g->mixed.is_logged)
+		return;
+	g->mixed.is_logged = true;
+	char text[600];
+	(void)snprintf(text, sizeof text,
+		"%.200s: the contender %.100s uses another recipe and may not wait for this one, so both may hold "
+		"the lock at once; %s",
+		g->path, name,
+		rc_place_of(name).family == RC_KAZOO
+			? "beside kazoo, call pando_grant_use_kazoo_names"
+			: "use one recipe on this path");
+	rc_ref(&g->refs);
+	pando_guard_log(g->client, PANDO_LOG_WARNING, text);
+	rc_unref(&g->refs);
+}
+
 void grant_mixed_check(struct pando_grant *g, const char *name)
 {
-	if (g->mixed.fn == NULL || g->mixed.reported || name == NULL ||
-		rc_place_of(name).family == g->mixed.family)
+	if (g->mixed.reported || name == NULL || rc_place_of(name).family == g->mixed.family)
 		return;
 	g->mixed.reported = true;
+	if (g->mixed.fn == NULL) {
+		log_contender(g, name);
+		return;
+	}
 	/* L4: a drop would free the name. */
 	char *copy = strdup(name);
 	pando_mixed_fn *fn = g->mixed.fn;

@@ -5,12 +5,10 @@
 
 #include "recipes/grant_int.h"
 
-/* All of these do nothing unless pando_grant_on_mixed has asked for it. */
-
 /* Reports the contender with this name if it is of another kind, and none has been reported since the grant was
- * asked for. NULL is fine. */
+ * asked for. Without a function from pando_grant_on_mixed, it goes to the log. NULL is fine. */
 void grant_mixed_check(struct pando_grant *g, const char *name);
-/* Watches the queue until grant_mixed_stop or a report. A failure only ends the watch. */
+/* Watches the queue until grant_mixed_stop or a report, if there is such a function. A failure only ends the watch. */
 void grant_mixed_start(struct pando_grant *g);
 void grant_mixed_stop(struct pando_grant *g);
 

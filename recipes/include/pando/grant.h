@@ -101,7 +101,10 @@ int pando_grant_use_kazoo_names(struct pando_grant *grant);
  * another recipe. For example, a lock reports a read or write lock, a LeaderLatch or a kazoo Lock on its path. `fn`
  * must not use the grant. A waiter notices the two contenders ahead of it. A holder reads the whole queue about once a
  * second while it changes, so it can miss a brief contender. The results are those of pando_grant_use_kazoo_names. If
- * the call replaces an earlier function, it waits for a running callback. */
+ * the call replaces an earlier function, it waits for a running callback.
+ *
+ * Without such a function, a grant logs one warning if it meets such a contender while it waits; see
+ * pando_set_log_callback. It does not look for contenders that arrive after it. */
 typedef void pando_mixed_fn(const char *name, void *arg);
 int pando_grant_on_mixed(struct pando_grant *grant, pando_mixed_fn *fn, void *arg);
 
