@@ -146,11 +146,12 @@ static void read_line(struct looking *k);
 
 static void look_at_next(struct looking *k)
 {
-	if (k->seen < k->all->count) {
-		rc_op_sent(&k->op, pando_get_async(k->op.client, k->all->holders[k->seen].node,
-					   NULL, PANDO_FOREVER, place_seen, k));
+	for (size_t i = rc_op_in_flight(&k->op); i < RC_WINDOW && k->seen + i < k->all->count; i++)
+		if (!rc_op_sent(&k->op, pando_get_async(k->op.client, k->all->holders[k->seen + i].node,
+						NULL, PANDO_FOREVER, place_seen, k)))
+			return;
+	if (k->seen < k->all->count)
 		return;
-	}
 	int rc = find_holders(k->all, k->path) ? PANDO_OK : PANDO_NO_MEMORY;
 	if (rc == PANDO_OK && k->checks)
 		rc = fence_found(k->all, k->fence);
@@ -280,6 +281,7 @@ static void synced(struct pando *c, const struct pando_reply *reply, void *arg)
 static void looking_look(struct rc_op *op)
 {
 	struct looking *k = (struct looking *)op;
+	rc_forget(&op->calls);
 	pando_holders_free(k->all);
 	k->all = calloc(1, sizeof *k->all);
 	k->line = LINE;

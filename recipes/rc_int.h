@@ -102,6 +102,11 @@ void rc_op_retry(struct rc_op *op);
 struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply);
 /* Counts a request; when it was not accepted, op is finished with that. False then. */
 bool rc_op_sent(struct rc_op *op, int result);
+/* A series of reads keeps up to so many requests in flight. Their replies come in order. Before such an op starts
+ * again, as its `look` does after a lost connection, it calls rc_forget. */
+#define RC_WINDOW 256u
+/* How many replies are still to come, and wanted. */
+static inline size_t rc_op_in_flight(const struct rc_op *op) { return op->calls.waiting - op->calls.skip; }
 
 /* Locks the mutex of an object of that client. False only in the child of a fork, if a thread of the parent had it:
  * nobody will unlock it, and what it guards may be half changed. */

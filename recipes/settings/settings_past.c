@@ -68,6 +68,7 @@ struct work {
 	struct layer *now;
 	struct layer *reading; /* of those, the next */
 	bool needs_now;
+	bool is_in_callback; /* `past` is running */
 
 	/* What comes of it, when all has been read. */
 	int (*ready)(struct work *w);
@@ -126,6 +127,7 @@ static void work_clean(struct rc_op *op)
 static int work_begin(struct work *w)
 {
 	work_forget(w);
+	rc_forget(&w->op.calls);
 	w->phase = w->edits_count > 0 ? READ_LAYERS : LIST_CHANGES;
 	for (size_t i = 0; i < w->edits_count; i++) {
 		const char *name = w->edits[i].layer;
@@ -159,15 +161,17 @@ static int changes_listed(struct work *w, const struct pando_reply *reply)
 		       : PANDO_NO_NODE;
 }
 
-static int tell_past(const struct work *w, int64_t number, const struct pando_reply *reply)
+static int tell_past(struct work *w, int64_t number, const struct pando_reply *reply)
 {
 	char *who = note_of(reply->data, "who"), *why = note_of(reply->data, "why");
 	bool good = who != NULL && why != NULL;
 	const struct pando_settings_past change = {
 		.number = number, .time = reply->stat->ctime, .who = who, .why = why
 	};
+	w->is_in_callback = true;
 	if (good)
 		RC_CALLBACK(w->op.client, w->past(&change, w->arg));
+	w->is_in_callback = false;
 	free(who);
 	free(why);
 	return good ? PANDO_OK : PANDO_NO_MEMORY;
@@ -221,10 +225,15 @@ static int layer_read(struct work *w, const struct pando_reply *reply)
 		       : PANDO_NO_MEMORY;
 }
 
+static bool needs_acl(const struct layer *l)
+{
+	return (l->touched || l->is_saved) && (l->version >= 0 || l->change > 0);
+}
+
 /* Goes on to the next layer, from this one on, that a record copies and that has had an ACL. */
 static void seek_acl(struct work *w, struct layer *l)
 {
-	while (l != NULL && !((l->touched || l->is_saved) && (l->version >= 0 || l->change > 0)))
+	while (l != NULL && !needs_acl(l))
 		l = l->next;
 	w->reading = l;
 	w->phase = l != NULL ? READ_ACLS : WRITE;
@@ -246,9 +255,12 @@ static void work_step(struct work *w, int rc);
 
 static void work_read(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
-	struct work *w = (struct work *)rc_op_answered(arg, reply);
-	if (w == NULL)
+	struct work *w = arg;
+	/* A callback that closes the client fails the other reads at once. The work must outlast that callback, and
+	 * learns of the close when it asks again. */
+	if (w->is_in_callback)
+		rc_forget(&w->op.calls);
+	if (rc_op_answered(arg, reply) == NULL)
 		return;
 	bool missing = reply->result == PANDO_NO_NODE;
 	if (reply->result == PANDO_NO_AUTH && w->phase == READ_CHANGES && w->past != NULL)
@@ -359,27 +371,10 @@ static int work_write(struct work *w)
 	return rc;
 }
 
-/* For free; NULL: no memory. */
-static char *path_to_read(const struct work *w)
+/* Frees the path, which is NULL without memory. False if the work has ended. */
+static bool work_send(struct work *w, char *path)
 {
-	if (w->phase == READ_ACLS && w->reading->version < 0)
-		return record_path(w->root, w->reading->change);
-	if (w->phase == READ_LAYERS || w->phase == READ_ACLS)
-		return layer_path(w->root, w->reading->name);
-	if (w->phase != READ_CHANGES)
-		return rc_join(w->root, w->phase == LIST_CHANGES ? "history" : "layers");
-	return record_path(w->root, w->changes[w->next]);
-}
-
-/* Asks for what the phase wants, also again after the connection broke. */
-static void work_look(struct rc_op *op)
-{
-	struct work *w = (struct work *)op;
-	if (w->phase == WRITE) {
-		rc_op_sent(op, work_write(w));
-		return;
-	}
-	char *path = path_to_read(w);
+	struct rc_op *op = &w->op;
 	int rc = PANDO_NO_MEMORY;
 	if (path != NULL && (w->phase == LIST_CHANGES || w->phase == LIST_LAYERS))
 		rc = pando_children_async(op->client, path, NULL, rc_op_left(op), work_read, w);
@@ -388,7 +383,42 @@ static void work_look(struct rc_op *op)
 	else if (path != NULL)
 		rc = pando_get_async(op->client, path, NULL, rc_op_left(op), work_read, w);
 	free(path);
-	rc_op_sent(op, rc);
+	return rc_op_sent(op, rc);
+}
+
+static void ask_layers(struct work *w)
+{
+	size_t count = 0, asked = rc_op_in_flight(&w->op);
+	for (const struct layer *l = w->reading; l != NULL && count < RC_WINDOW; l = l->next) {
+		if ((w->phase == READ_ACLS && !needs_acl(l)) || count++ < asked)
+			continue;
+		bool is_gone = w->phase == READ_ACLS && l->version < 0;
+		if (!work_send(w, is_gone ? record_path(w->root, l->change) : layer_path(w->root, l->name)))
+			return;
+	}
+}
+
+/* Asks for what the phase wants, and is not in flight yet. */
+static void work_ask(struct work *w)
+{
+	if (w->phase == WRITE) {
+		rc_op_sent(&w->op, work_write(w));
+	} else if (w->phase == READ_LAYERS || w->phase == READ_ACLS) {
+		ask_layers(w);
+	} else if (w->phase == READ_CHANGES) {
+		for (size_t i = rc_op_in_flight(&w->op); i < RC_WINDOW && w->next + i < w->count; i++)
+			if (!work_send(w, record_path(w->root, w->changes[w->next + i])))
+				return;
+	} else {
+		work_send(w, rc_join(w->root, w->phase == LIST_CHANGES ? "history" : "layers"));
+	}
+}
+
+/* At the start, and again after the connection broke. */
+static void work_look(struct rc_op *op)
+{
+	rc_forget(&op->calls);
+	work_ask((struct work *)op);
 }
 
 /* The next request, or the end. */
@@ -407,7 +437,7 @@ static void work_step(struct work *w, int rc)
 		}
 	}
 	if (rc == PANDO_OK)
-		work_look(&w->op);
+		work_ask(w);
 	else
 		rc_op_finish(&w->op, rc);
 }

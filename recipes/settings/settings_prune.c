@@ -58,6 +58,7 @@ struct prune {
 
 static void prune_reset(struct prune *p)
 {
+	rc_forget(&p->op.calls);
 	free(p->changes);
 	free(p->versions);
 	free(p->bases);
@@ -166,6 +167,7 @@ static int64_t changes_among(const struct prune *p, size_t from, size_t to)
 
 static int cutoff_found(struct prune *p)
 {
+	rc_forget(&p->op.calls);
 	p->left = p->read - 1;
 	int64_t prunable = changes_among(p, 0, p->left);
 	if (p->flags & PANDO_PRUNE_DRY_RUN) {
@@ -187,16 +189,23 @@ static bool has_other_readers(const struct prune *p, const struct pando_acl *acl
 	return acl_is_masked(own) || !acl_readers_within(own, acl) || !acl_readers_within(acl, own);
 }
 
+/* The layer after `l`, or with NULL the first, that the cutoff takes from an older record. NULL at the end. */
+static struct layer *next_to_check(const struct prune *p, struct layer *l)
+{
+	l = l != NULL ? l->next : p->layers;
+	while (l != NULL && l->change == p->changes[p->read - 1])
+		l = l->next;
+	return l;
+}
+
 static int acl_read(struct prune *p, const struct pando_reply *reply)
 {
 	if (p->checked != NULL)
-		p->readers_differ = has_other_readers(p, reply->acl);
+		p->readers_differ |= has_other_readers(p, reply->acl);
 	else if (!common_acl_add(&p->cutoff_acl, reply->acl))
 		return PANDO_NO_MEMORY;
-	p->checked = p->checked != NULL ? p->checked->next : p->layers;
-	while (p->checked != NULL && p->checked->change == p->changes[p->read - 1])
-		p->checked = p->checked->next;
-	if (p->checked != NULL && !p->readers_differ)
+	p->checked = next_to_check(p, p->checked);
+	if (p->checked != NULL)
 		return PANDO_OK;
 	p->phase = WRITE;
 	return fold_layers(p) ? PANDO_OK : PANDO_NO_MEMORY;
@@ -236,7 +245,7 @@ static int records_written(struct prune *p)
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-static void prune_look(struct rc_op *op);
+static void prune_ask(struct prune *p);
 
 static int step_after(struct prune *p, const struct pando_reply *reply)
 {
@@ -283,7 +292,7 @@ static void prune_answered(struct pando *c, const struct pando_reply *reply, voi
 		return;
 	int rc = step_after(p, reply);
 	if (rc == PANDO_OK)
-		prune_look(&p->op);
+		prune_ask(p);
 	else
 		rc_op_finish(&p->op, rc == FINISHED ? PANDO_OK : rc);
 }
@@ -377,34 +386,62 @@ static int send_request(struct prune *p, const char *path)
 	return write_records(p);
 }
 
-/* For free(). NULL without memory. */
-static char *path_to_ask(const struct prune *p)
+/* False if the pruning has ended. */
+static bool ask_record(struct prune *p, int64_t change)
 {
-	if (p->phase == READ_ACL)
-		return record_path(
-			p->root, p->checked != NULL ? p->checked->change : p->changes[p->read - 1]);
-	if (p->phase == READ || p->phase == READ_TIME)
-		return record_path(p->root, p->changes[p->phase == READ ? p->read : p->count - 1]);
-	return rc_join(p->root, "history");
+	char *path = record_path(p->root, change);
+	int rc = path == NULL ? PANDO_NO_MEMORY : send_request(p, path);
+	free(path);
+	return rc_op_sent(&p->op, rc);
 }
 
-static void prune_look(struct rc_op *op)
+/* The cutoff is not known in advance, and after most changes it is the second record. So this reads ahead only about
+ * as far as it has come. */
+static void ask_records(struct prune *p)
 {
-	struct prune *p = (struct prune *)op;
+	size_t window = p->read < 3 ? 1 : p->read < RC_WINDOW ? p->read : RC_WINDOW;
+	for (size_t i = rc_op_in_flight(&p->op); i < window && p->read + i < p->count; i++)
+		if (!ask_record(p, p->changes[p->read + i]))
+			return;
+}
+
+static void ask_acls(struct prune *p)
+{
+	struct layer *l = p->checked;
+	size_t asked = rc_op_in_flight(&p->op);
+	for (size_t i = 0; i < RC_WINDOW && (i == 0 || l != NULL); i++, l = next_to_check(p, l))
+		if (i >= asked && !ask_record(p, l != NULL ? l->change : p->changes[p->read - 1]))
+			return;
+}
+
+static void prune_ask(struct prune *p)
+{
+	struct rc_op *op = &p->op;
+	if (p->phase == READ || p->phase == READ_ACL) {
+		(p->phase == READ ? ask_records : ask_acls)(p);
+		return;
+	}
 	if (p->phase == LIST && p->keep == 0 && p->max_age_ms == 0) {
 		rc_op_finish(op, PANDO_OK);
 		return;
 	}
-	char *path = path_to_ask(p);
+	char *path = p->phase == READ_TIME ? record_path(p->root, p->changes[p->count - 1])
+					   : rc_join(p->root, "history");
 	int rc = path == NULL ? PANDO_NO_MEMORY : send_request(p, path);
 	free(path);
 	if (rc == PANDO_TOO_LARGE && p->fold && !p->use_bases) { /* refused before it was sent */
 		p->use_bases = true;
 		prune_reset(p);
-		prune_look(op);
+		prune_ask(p);
 		return;
 	}
 	rc_op_sent(op, rc);
+}
+
+static void prune_look(struct rc_op *op)
+{
+	rc_forget(&op->calls);
+	prune_ask((struct prune *)op);
 }
 
 /* --- starting --------------------------------------------------------------------------------- */
