@@ -74,12 +74,15 @@ static bool is_own(const struct past_restore *x, const struct pando_change *chan
 	       change->session_id == x->options.session_id;
 }
 
-static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool with_values)
+static enum past_scope scope_at(const struct past_restore *x, size_t at)
 {
 	const struct past_extent *extent = x->options.extent;
-	return (struct past_read){ x->options.paths[x->at], x->options.at, zxid,
-		.scope = extent != NULL && !extent->regions[x->at].is_subtree ? PAST_OF_NODE
-									      : PAST_OF_SUBTREE,
+	return extent != NULL && !extent->regions[at].is_subtree ? PAST_OF_NODE : PAST_OF_SUBTREE;
+}
+
+static struct past_read read_of(const struct past_restore *x, int64_t zxid, bool with_values)
+{
+	return (struct past_read){ x->options.paths[x->at], x->options.at, zxid, scope_at(x, x->at),
 		.with_values = with_values };
 }
 
@@ -116,6 +119,7 @@ static void drop_plan(struct past_restore *x)
 		*s = (struct past_subtree){ 0 };
 	}
 	x->at = x->change_count = 0;
+	x->found_parent = (struct rt_slice){ 0 };
 }
 
 /* ---- Other writers ---- */
@@ -557,6 +561,8 @@ static void on_parent(struct past_restore *x)
 {
 	struct past_extent *extent = x->options.extent;
 	size_t region = x->at;
+	x->found_parent = x->result == PANDO_OK ? path_parent(rt_slice_str(x->read.path))
+						: (struct rt_slice){ 0 };
 	if (x->result == PANDO_NO_NODE && extent != NULL && past_extent_may_widen(extent, region)) {
 		/* The parent's history says whether it comes back too, as an emptied container does. */
 		drop_plan(x);
@@ -588,7 +594,8 @@ static void plan_subtree(struct past_restore *x)
 		object(x, PAST_NEVER_EXISTED, path);
 	else if (s->plan.hidden != NULL)
 		object(x, PAST_HIDDEN_NODE, s->plan.hidden);
-	else if (creates_root && path[1] != 0 && !past_is_key_write(s->plan.steps))
+	else if (creates_root && path[1] != 0 && !past_is_key_write(s->plan.steps) &&
+		 !rt_slice_eq(x->found_parent, path_parent(rt_slice_str(path))))
 		need(x, PAST_NEED_PARENT, on_parent);
 	else
 		next_subtree(x);
@@ -684,6 +691,20 @@ void past_restore_continue(struct past_restore *x)
 	need(x, PAST_NEED_NOTHING, NULL);
 	if (x->outcome == PAST_RESTORED && next != NULL)
 		next(x);
+}
+
+bool past_restore_peek(const struct past_restore *x, size_t ahead, struct past_read *ret)
+{
+	/* The first subtree of each batch stands for the others, so no read is named twice. */
+	enum { BATCH = 128 };
+	ASSERT(ahead > 0);
+	if (x->at % BATCH != 0 || ahead >= BATCH || x->at + ahead >= x->options.path_count ||
+		x->read.path != x->options.paths[x->at])
+		return false;
+	*ret = x->read;
+	ret->path = x->options.paths[x->at + ahead];
+	ret->scope = scope_at(x, x->at + ahead);
+	return true;
 }
 
 bool past_restore_take(struct past_restore *x, const struct pando_change *change)

@@ -125,7 +125,8 @@ struct past_restore {
 	/* subtrees that are left out, because the nodes moved from there are gone */
 	struct past_places skipped;
 	struct past_trial trial;
-	size_t at; /* the index of the current subtree */
+	size_t at;                    /* the index of the current subtree */
+	struct rt_slice found_parent; /* of an earlier subtree; its siblings need not ask again */
 	size_t budget, raised;
 	int64_t checked_zxid, previous_zxid;
 	bool has_no_login;         /* the server has refused the scheme auth in a record's ACL */
@@ -137,6 +138,9 @@ void past_restore_aim(struct past_restore_options *options, struct past_extent *
 void past_restore_init(struct past_restore *x, const struct past_restore_options *options);
 /* Call this once x->need has been met. It sets the next need. */
 void past_restore_continue(struct past_restore *x);
+/* Sets *ret to the read that is likely to follow for the subtree `ahead` places after the current one, so that the
+ * caller can ask early. False if there is none. */
+bool past_restore_peek(const struct past_restore *x, size_t ahead, struct past_read *ret);
 /* Returns whether more changes are wanted. */
 bool past_restore_take(struct past_restore *x, const struct pando_change *change);
 /* The number of transactions, counting both those done and those still to do. */

@@ -148,6 +148,7 @@ proc_tests = {
   'lock-safety': ['command/test_lock_safety.py', ['big']],
   'together': ['command/test_together.py', []],
   'manual': ['command/test_manual.py', ['quick', 'big']],
+  'round-trips': ['command/test_round_trips.py', ['slow']],
   'prompt': ['command/test_prompt.py', ['quick']],
   'release': ['command/test_release.py', ['quick']],
   'setup-adopted': ['command/test_setup_adopted.py', ['big']],

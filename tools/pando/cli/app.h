@@ -55,6 +55,7 @@ struct app {
 	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
 	bool mute_watches; /* printwatches off */
 	struct source *source;  /* the credentials of `other`, if it has its own; else NULL */
+	struct prefetch *prefetched; /* see history_prefetch */
 	struct waiter *waiters; /* watches that the shell keeps */
 };
 
@@ -177,6 +178,8 @@ struct ask {
 struct ask *ask_new(void);
 struct ask *ask_new_quiet(void);
 void ask_done(struct pando *c, const struct pando_reply *reply, void *k);
+/* For a request that is waited for later: notes whether it was accepted, so that ask_wait can be given PANDO_OK. */
+struct ask *ask_sent(struct ask *k, int accepted);
 int ask_wait(struct app *a, struct ask *k, int accepted, const char *path);
 void ask_free(struct ask *k);
 /* After ask_wait: whether a write may or may not have been applied. */

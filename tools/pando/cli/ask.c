@@ -32,13 +32,19 @@ void ask_done(struct pando *c, const struct pando_reply *reply, void *arg)
 		k->reply = k->copy;
 }
 
-int ask_wait(struct app *a, struct ask *k, int accepted, const char *path)
+struct ask *ask_sent(struct ask *k, int accepted)
 {
-	int r = OK;
 	if (accepted != PANDO_OK) {
 		k->answered = true;
 		k->result = accepted;
 	}
+	return k;
+}
+
+int ask_wait(struct app *a, struct ask *k, int accepted, const char *path)
+{
+	int r = OK;
+	ask_sent(k, accepted);
 	int64_t began_ms = app_now(), give_up_ms = 0;
 	while (r == OK && !k->answered) {
 		/* A server that lets the client back in, but never answers, must not restart the timeout. */

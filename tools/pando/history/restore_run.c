@@ -14,6 +14,7 @@ enum { UNDO_BYTES_MAX = 1 << 30 };
 
 static void drop_pages(struct restore_run *run)
 {
+	history_prefetch_done(run->app);
 	while (run->state_count > 0)
 		history_pages_done(&run->pages[--run->state_count]);
 }
@@ -28,9 +29,8 @@ static int read_present(struct restore_run *run)
 }
 
 /* An older server can only list everybody's changes. */
-static enum pando_history_scope scope_of(const struct restore_run *run)
+static enum pando_history_scope scope_of(const struct restore_run *run, enum past_scope scope)
 {
-	enum past_scope scope = run->x.read.scope;
 	if (scope == PAST_OF_NODE)
 		return PANDO_SCOPE_NODE;
 	if (scope == PAST_OF_SUBTREE || !(pando_features(run->app->main.client) & PANDO_COMMANDS))
@@ -38,21 +38,37 @@ static enum pando_history_scope scope_of(const struct restore_run *run)
 	return scope == PAST_OF_COMMAND ? PANDO_SCOPE_COMMAND : PANDO_SCOPE_WRITER;
 }
 
-static struct pando_history_query query_of(const struct restore_run *run)
+static struct pando_history_query query_of(
+	const struct restore_run *run, const struct past_read *read)
 {
-	const struct past_read *read = &run->x.read;
-	return (struct pando_history_query){ .path = read->path,
-		.scope = scope_of(run),
+	struct pando_history_query query = { .path = read->path,
+		.scope = scope_of(run, read->scope),
 		.session_id = read->key,
 		.flags = (read->with_values ? PANDO_WITH_DATA | PANDO_WITH_ACL : 0U) |
 			 (read->is_survey ? PANDO_NEWEST_FIRST | PANDO_PARTIAL : 0U) };
+	if (read->state != NULL) {
+		query.zxid = read->zxid;
+	} else {
+		query.from = position_after(read->after_zxid);
+		query.to = position_after(read->zxid);
+	}
+	return query;
+}
+
+/* A state far in the past takes several requests, and a server keeps only a few of them, so none is asked early. */
+static void prefetch(const struct restore_run *run)
+{
+	struct past_read read;
+	for (size_t ahead = 1; past_restore_peek(&run->x, ahead, &read); ahead++)
+		if (read.zxid == run->x.base)
+			history_prefetch(run->app, query_of(run, &read), read.state != NULL);
 }
 
 static int read_state(struct restore_run *run)
 {
-	struct pando_history_query query = query_of(run);
+	struct pando_history_query query = query_of(run, &run->x.read);
 	struct history_state state;
-	query.zxid = run->x.read.zxid;
+	prefetch(run);
 	int r = history_state(run->app, query, &state);
 	ASSERT(run->state_count < 2 * run->x.options.path_count);
 	run->pages[run->state_count++] = state.pages;
@@ -63,10 +79,9 @@ static int read_state(struct restore_run *run)
 static int read_changes(struct restore_run *run)
 {
 	struct past_read *read = &run->x.read;
-	struct history_scan scan = { query_of(run), .strict = !read->is_survey,
+	struct history_scan scan = { query_of(run, read), .strict = !read->is_survey,
 		.optional = read->is_survey };
-	scan.query.from = position_after(read->after_zxid);
-	scan.query.to = position_after(read->zxid);
+	prefetch(run);
 	const struct pando_change *change;
 	int r;
 	while ((r = history_next(run->app, &scan, &change)) == OK && change != NULL &&

@@ -5,6 +5,7 @@
 #include "common/history/past.h"
 #include "common/locks/rc_places.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/subtrees.h"
@@ -43,6 +44,37 @@ static void add_lock(struct path_set *locks, struct path_set *semaphores, const 
 	rt_free(path);
 }
 
+/* Keys that contend for a lock if the leases that they name are their own. */
+struct candidates {
+	struct {
+		char *path;
+		struct pando_stat stat;
+		struct ask *lease;
+	} all[CENSUS_WINDOW];
+	size_t count;
+};
+
+/* Adds their locks, unless `r` is a failure already, and empties the list. Returns the new status. */
+static int settle_candidates(struct app *a, struct candidates *keys, struct path_set *locks, int r)
+{
+	for (size_t i = 0; i < keys->count; i++) {
+		char *path = keys->all[i].path;
+		enum node_class class = NODE_LEASED;
+		if (r == OK)
+			r = node_class_wait(a,
+				&(struct walk_node){ .path = path, .stat = &keys->all[i].stat },
+				keys->all[i].lease, &class);
+		else
+			ask_free(keys->all[i].lease);
+		path_up(path);
+		if (node_is_of_lock(class))
+			path_set_add(locks, path);
+		rt_free(path);
+	}
+	keys->count = 0;
+	return r;
+}
+
 /* Sets *ret_hidden to NOT_ALLOWED, after a message, if part of the subtree cannot be listed. */
 static int find_locks(struct app *a, const char *top, struct path_list *ret, int *ret_hidden)
 {
@@ -51,12 +83,23 @@ static int find_locks(struct app *a, const char *top, struct path_list *ret, int
 	rt_set_init(&semaphores.set);
 	struct walk *w = walk_new(a, &a->main, top, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
-	int r;
-	while ((r = walk_next(w, &n)) == OK && n != NULL) {
+	struct candidates keys = { .count = 0 };
+	int r = OK;
+	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
+		struct ask *lease = node_class_begin(a, n);
+		if (lease != NULL) {
+			keys.all[keys.count].path = rt_strdup(n->path);
+			keys.all[keys.count].stat = *n->stat;
+			keys.all[keys.count++].lease = lease;
+			r = keys.count == CENSUS_WINDOW ? settle_candidates(a, &keys, &locks, r)
+							: r;
+			continue;
+		}
+
 		enum node_class class;
-		r = read_node_class(a, n, &class);
-		if (r != OK)
-			break;
+		r = node_class_wait(a, n, NULL, &class);
+		if (class == NODE_LOCKED)
+			key_lock_prefetch(a, n->path, n->stat);
 		if (keyspaces_are_hidden(&a->main) && names_a_key(n->path) &&
 			n->stat->ephemeral_owner != 0)
 			*ret_hidden = app_fail(a, NOT_ALLOWED,
@@ -67,6 +110,7 @@ static int find_locks(struct app *a, const char *top, struct path_list *ret, int
 		else if (n->class != NODE_OWN && tree_whole(a, n) != OK)
 			*ret_hidden = NOT_ALLOWED;
 	}
+	r = settle_candidates(a, &keys, &locks, r);
 	walk_free(w);
 	path_set_clear(&semaphores);
 	*ret = path_set_take(&locks);
@@ -97,24 +141,78 @@ static int find_visible_locks(
 	return r;
 }
 
-/* ---- Reading one lock ---- */
+/* ---- Reading them ---- */
 
-int census_read_queue(struct app *a, const char *path, struct lock_summary *ret)
+/* One of the two is in use. */
+struct census_read {
+	struct walk *keys;
+	struct lock_view queue;
+};
+
+static int sum_up_queue(
+	struct app *a, const char *path, struct lock_view *view, struct lock_summary *ret)
 {
-	struct lock_view view;
-	int r = lock_view_read(a, path, &view);
-	*ret = (struct lock_summary){ .holders = view.who.held,
-		.waiters = view.who.count - view.who.held,
-		.guess = view.guess };
-	if (view.who.count > 0) {
-		const struct pando_holder *first = &view.who.holders[0];
+	int r = lock_view_wait(a, path, view);
+	*ret = (struct lock_summary){ .holders = view->who.held,
+		.waiters = view->who.count - view->who.held,
+		.guess = view->guess };
+	if (view->who.count > 0) {
+		const struct pando_holder *first = &view->who.holders[0];
 		ret->fence = first->fence;
 		ret->since_ms = first->since;
 		(void)snprintf(ret->id, sizeof ret->id, "%s", contender_name(first->id));
 	}
-	lock_view_done(&view);
+	lock_view_done(view);
 	return r;
 }
+
+int census_read_queue(struct app *a, const char *path, struct lock_summary *ret)
+{
+	struct lock_view view;
+	lock_view_begin(a, path, &view);
+	return sum_up_queue(a, path, &view, ret);
+}
+
+int census_next(struct app *a, struct census_reader *x, struct lock_summary *ret)
+{
+	ASSERT(x->done < x->locks->count);
+	x->reads = x->reads ?: rt_calloc(CENSUS_WINDOW, sizeof *x->reads);
+	for (; x->begun < x->locks->count && x->begun < x->done + CENSUS_WINDOW; x->begun++) {
+		const char *path = x->locks->paths[x->begun];
+		struct census_read *read = &x->reads[x->begun % CENSUS_WINDOW];
+		*read = (struct census_read){ 0 };
+		if (keyspace_of(&a->main, path) != NULL)
+			read->keys = key_lock_begin(a, path);
+		else
+			lock_view_begin(a, path, &read->queue);
+	}
+
+	const char *path = x->locks->paths[x->done];
+	struct census_read *read = &x->reads[x->done++ % CENSUS_WINDOW];
+	if (read->keys == NULL)
+		return sum_up_queue(a, path, &read->queue, ret);
+	return key_lock_summary(a, path, read->keys,
+		&x->leases[keyspace_of(&a->main, path) - a->main.keyspaces->all], ret);
+}
+
+void census_skip(struct census_reader *x)
+{
+	ASSERT(x->done < x->begun);
+	struct census_read *read = &x->reads[x->done++ % CENSUS_WINDOW];
+	walk_free(read->keys);
+	lock_view_done(&read->queue);
+}
+
+void census_reader_done(struct census_reader *x)
+{
+	while (x->done < x->begun)
+		census_skip(x);
+	rt_free(x->reads);
+	for (size_t i = 0; i < KEYS_SPACES; i++)
+		leases_done(&x->leases[i]);
+}
+
+/* ---- The command ---- */
 
 /* A very long path overflows its column, rather than widen every line. */
 static size_t path_column_width(const struct path_list *locks)
@@ -162,7 +260,7 @@ static void show(struct out *o, const char *path, size_t width, const char *prot
 int census_run(struct app *a, const struct call *c)
 {
 	struct path_list locks = { 0 };
-	struct leases leases[KEYS_SPACES] = { 0 };
+	struct census_reader reader = { .locks = &locks };
 	int hidden = OK;
 	size_t shown = 0;
 	int r = keyspaces_load(a, &a->main)
@@ -172,8 +270,7 @@ int census_run(struct app *a, const struct call *c)
 		const char *path = locks.paths[i];
 		const struct keyspace *ks = keyspace_of(&a->main, path);
 		struct lock_summary s = { 0 };
-		r = ks != NULL ? key_lock_summary(a, path, &leases[ks - a->main.keyspaces->all], &s)
-			       : census_read_queue(a, path, &s);
+		r = census_next(a, &reader, &s);
 		if (r == NOT_ALLOWED) {
 			hidden = r;
 			r = OK;
@@ -188,8 +285,8 @@ int census_run(struct app *a, const struct call *c)
 	}
 	if (r == OK && hidden == OK && shown == 0 && !a->out.json)
 		out_str(&a->out, "no locks\n");
-	for (size_t i = 0; i < KEYS_SPACES; i++)
-		leases_done(&leases[i]);
+	census_reader_done(&reader);
+	history_prefetch_done(a);
 	path_list_done(&locks);
 	return r != OK ? r : hidden;
 }

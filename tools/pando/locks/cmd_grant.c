@@ -139,7 +139,7 @@ static int read_key_leader(struct app *a, const struct spellings *s, struct pand
 					   : pando_watch_add_async(watches[i], s->path[i], true, 0, ask_done, k),
 			s->path[i]);
 		ask_free(k);
-		r = r ?: key_lock_summary(a, s->path[i], &leases, ret);
+		r = r ?: key_lock_summary(a, s->path[i], key_lock_begin(a, s->path[i]), &leases, ret);
 	}
 	leases_done(&leases);
 	return r;

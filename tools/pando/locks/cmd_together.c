@@ -428,9 +428,9 @@ static void warn_unreadable(int result, const char *path, void *arg)
 		app_warn(arg, "%s is left out: %s", path, pando_text(result));
 }
 
-static int list_one(struct app *a, struct pando *t, const char *base, const char *name)
+/* Frees `s`, which may be NULL. */
+static int list_one(struct app *a, struct pando_services *s, const char *base)
 {
-	struct pando_services *s = pando_services_new(t, base, name, NULL, NULL);
 	int rc = s == NULL ? PANDO_INVALID : pando_services_wait(s, (int)a->timeout_ms);
 	if (rc == PANDO_OK) {
 		pando_services_each(s, show_service, &a->out);
@@ -441,6 +441,22 @@ static int list_one(struct app *a, struct pando *t, const char *base, const char
 	return rc == PANDO_OK ? OK : app_refused(a, rc, base);
 }
 
+static int list_all(struct app *a, struct pando *t, const char *base, const struct pando_reply *names)
+{
+	enum { WINDOW = 256 }; /* services that load at once */
+	struct pando_services *loading[WINDOW];
+	size_t begun = 0, shown = 0;
+	int r = OK;
+	while (r == OK && shown < names->names_count) {
+		for (; begun < names->names_count && begun < shown + WINDOW; begun++)
+			loading[begun % WINDOW] = pando_services_new(t, base, names->names[begun], NULL, NULL);
+		r = list_one(a, loading[shown++ % WINDOW], base);
+	}
+	while (shown < begun)
+		pando_services_free(loading[shown++ % WINDOW]);
+	return r;
+}
+
 static int service_list(struct app *a, const struct call *c)
 {
 	struct pando *t;
@@ -449,13 +465,13 @@ static int service_list(struct app *a, const struct call *c)
 		return r;
 	struct pando_reply *names = NULL;
 	if (c->n > 1) {
-		r = list_one(a, t, c->args[0], c->args[1]);
+		r = list_one(a, pando_services_new(t, c->args[0], c->args[1], NULL, NULL), c->args[0]);
 	} else {
 		int rc = pando_children(t, c->args[0], NULL, (int)a->timeout_ms, &names);
 		r = rc == PANDO_OK ? OK : app_refused_listing(a, rc, c->args[0]);
 	}
-	for (size_t i = 0; r == OK && names != NULL && i < names->names_count; i++)
-		r = list_one(a, t, c->args[0], names->names[i]);
+	if (r == OK && names != NULL)
+		r = list_all(a, t, c->args[0], names);
 	pando_reply_free(names);
 	pando_close(t);
 	return r;

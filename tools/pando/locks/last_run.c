@@ -151,12 +151,22 @@ static void report_skip(
 	rt_buf_done(&ago);
 }
 
-int last_run_read(struct app *a, const char *lock_path, bool may_be_hidden, struct run_record *ret)
+struct ask *last_run_ask(struct app *a, const char *lock_path)
+{
+	char *path = record_path(lock_path);
+	struct ask *k = ask_new_quiet();
+	ask_sent(k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k));
+	rt_free(path);
+	return k;
+}
+
+int last_run_read(struct app *a, const char *lock_path, struct ask *k, bool may_be_hidden,
+	struct run_record *ret)
 {
 	char *path = record_path(lock_path);
 	*ret = (struct run_record){ 0 };
-	struct ask *k = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
+	k = k ?: last_run_ask(a, lock_path);
+	int r = ask_wait(a, k, PANDO_OK, path);
 	ret->is_hidden = may_be_hidden && k->result == PANDO_NO_AUTH;
 	if (r == NO_NODE || ret->is_hidden)
 		r = OK;
@@ -226,7 +236,7 @@ int last_run_explain_holder(const struct last_run *run)
 	for (;;) {
 		struct run_record last;
 		bool is_last_look = app_now() >= until_ms;
-		int r = last_run_read(a, run->lock_path, false, &last);
+		int r = last_run_read(a, run->lock_path, NULL, false, &last);
 		if (r != OK)
 			return r;
 		if (is_covered(run, &last, wall_now())) {
@@ -249,7 +259,7 @@ int last_run_begin(struct last_run *run, struct pando_grant *lock, bool *ret_ski
 {
 	/* This needs no sync: the session has seen the previous holder's node go, and so all that it wrote. */
 	struct run_record last;
-	int r = last_run_read(run->app, run->lock_path, false, &last);
+	int r = last_run_read(run->app, run->lock_path, NULL, false, &last);
 	if (r != OK)
 		return r;
 	run->started_ms = wall_now();

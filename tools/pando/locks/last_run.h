@@ -36,9 +36,12 @@ struct run_record {
 	char program[NAME_MAX + 1], checksum[8];
 };
 
+/* Sends the request of a later last_run_read. */
+struct ask *last_run_ask(struct app *a, const char *lock_path);
 /* OK, also if there is no record, or a status after a message. With may_be_hidden, a record that the caller has no
- * permission to read gives OK too, and sets is_hidden. */
-int last_run_read(struct app *a, const char *lock_path, bool may_be_hidden, struct run_record *ret);
+ * permission to read gives OK too, and sets is_hidden. `k` is NULL or from last_run_ask, and is freed. */
+int last_run_read(struct app *a, const char *lock_path, struct ask *k, bool may_be_hidden,
+	struct run_record *ret);
 
 /* Notes the time of the firing. Call it before waiting for the lock. */
 void last_run_fire(struct last_run *run);

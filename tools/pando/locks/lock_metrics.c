@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "common/text/utf8.h"
+#include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/path_set.h"
@@ -26,30 +27,52 @@ static const struct {
 
 struct sample {
 	int64_t values[METRICS]; /* -1 if unknown */
+	size_t spellings;     /* how many paths may be its lock; the first with contenders counts */
+	struct ask *last_run; /* NULL in a keyspace */
 };
 
-static int read_key_lock(struct app *a, const char *path, struct lock_summary *lock)
+static void add_path(struct path_list *list, const char *path)
 {
-	struct spellings s = spellings_of(&a->main, path);
-	struct leases leases = { 0 };
-	int r = OK;
-	for (size_t i = 0; r == OK && lock->holders + lock->waiters == 0 && i < s.count; i++)
-		if (spelling_is_valid(&a->main, s.path[i]))
-			r = key_lock_summary(a, s.path[i], &leases, lock);
-	leases_done(&leases);
-	spellings_done(&s);
-	return r;
+	list->paths = rt_array_grow(list->paths, list->count, sizeof *list->paths);
+	list->paths[list->count++] = rt_strdup(path);
 }
 
-static int read_sample(struct app *a, const char *path, struct sample *ret)
+static int begin_sample(
+	struct app *a, const char *path, struct path_list *to_read, struct sample *ret)
+{
+	if (!utf8_valid(path, strlen(path)))
+		return app_fail(a, USAGE, "%s: a metric's label must be UTF-8", path);
+	size_t before = to_read->count;
+	if (keyspace_of(&a->main, path) == NULL) {
+		add_path(to_read, path);
+		ret->last_run = last_run_ask(a, path);
+	} else {
+		struct spellings s = spellings_of(&a->main, path);
+		for (size_t i = 0; i < s.count; i++)
+			if (spelling_is_valid(&a->main, s.path[i]))
+				add_path(to_read, s.path[i]);
+		spellings_done(&s);
+	}
+	ret->spellings = to_read->count - before;
+	return OK;
+}
+
+static int read_sample(
+	struct app *a, const char *path, struct census_reader *reader, struct sample *ret)
 {
 	struct lock_summary lock = { 0 };
 	struct run_record last = { 0 };
-	if (!utf8_valid(path, strlen(path)))
-		return app_fail(a, USAGE, "%s: a metric's label must be UTF-8", path);
-	int r = keyspace_of(&a->main, path) != NULL
-			? read_key_lock(a, path, &lock)
-			: census_read_queue(a, path, &lock) ?: last_run_read(a, path, true, &last);
+	int r = OK;
+	for (size_t i = 0; r == OK && i < ret->spellings; i++) {
+		if (lock.holders + lock.waiters == 0)
+			r = census_next(a, reader, &lock);
+		else
+			census_skip(reader);
+	}
+	if (r == OK && ret->last_run != NULL) {
+		r = last_run_read(a, path, ret->last_run, true, &last);
+		ret->last_run = NULL;
+	}
 	ret->values[HOLDERS] = (int64_t)lock.holders;
 	ret->values[WAITERS] = (int64_t)lock.waiters;
 	ret->values[GUESSED] = lock.guess != LOCK_CERTAIN;
@@ -81,8 +104,17 @@ int lock_metrics_run(struct app *a, const struct call *c)
 	struct path_list locks = path_set_take(&unique);
 	struct sample *samples = rt_calloc(locks.count, sizeof *samples);
 	int r = app_open(a, &a->main, a->servers) ?: keyspaces_load(a, &a->main);
+	struct path_list to_read = { 0 };
+	struct census_reader reader = { .locks = &to_read };
 	for (size_t i = 0; r == OK && i < locks.count; i++)
-		r = read_sample(a, locks.paths[i], &samples[i]);
+		r = begin_sample(a, locks.paths[i], &to_read, &samples[i]);
+	for (size_t i = 0; i < locks.count; i++) {
+		r = r ?: read_sample(a, locks.paths[i], &reader, &samples[i]);
+		ask_free(samples[i].last_run);
+	}
+	census_reader_done(&reader);
+	path_list_done(&to_read);
+
 	for (size_t m = 0; r == OK && m < METRICS; m++) {
 		const char *name = metrics[m].name;
 		out_fmt(&a->out, "# HELP %s %s\n# TYPE %s gauge\n", name, metrics[m].help, name);

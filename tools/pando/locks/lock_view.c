@@ -18,17 +18,22 @@ static void on_holders(struct pando *c, int result, struct pando_holders *who, v
 	rt_free(x);
 }
 
-static int read_queue(struct app *a, const char *path, struct lock_view *view)
+void lock_view_begin(struct app *a, const char *path, struct lock_view *ret)
 {
-	struct ask *k = ask_new();
+	*ret = (struct lock_view){ .listing = ask_new(), .node = ask_new_quiet() };
 	struct reading *x = rt_alloc(sizeof *x);
-	*x = (struct reading){ k, view };
+	*x = (struct reading){ ret->listing, ret };
 	int accepted =
 		pando_grant_holders_async(a->main.client, path, PANDO_FOREVER, on_holders, x);
 	if (accepted != PANDO_OK)
 		rt_free(x);
-	int r = ask_wait(a, k, accepted, path);
-	ask_free(k);
+	ask_sent(ret->listing, accepted);
+	ask_sent(ret->node, pando_get_async(a->main.client, path, NULL, 0, ask_done, ret->node));
+}
+
+static int read_queue(struct app *a, const char *path, struct lock_view *view)
+{
+	int r = ask_wait(a, view->listing, PANDO_OK, path);
 	if (view->queue != NULL)
 		view->who = *view->queue;
 	struct lock_kinds kinds = { 0 };
@@ -61,9 +66,8 @@ static int find_unknown_child(struct app *a, const char *path, bool *ret)
 
 static int read_node(struct app *a, const char *path, struct lock_view *view)
 {
-	struct ask *k = view->node = ask_new_quiet();
-	int r = wait_unless_missing(
-		a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
+	struct ask *k = view->node;
+	int r = wait_unless_missing(a, k, PANDO_OK, path);
 	if (r != OK || k->result != PANDO_OK)
 		return r;
 	const struct pando_stat *stat = view->stat = k->reply->stat;
@@ -83,18 +87,23 @@ static int read_node(struct app *a, const char *path, struct lock_view *view)
 	return r;
 }
 
+int lock_view_wait(struct app *a, const char *path, struct lock_view *view)
+{
+	int r = read_queue(a, path, view);
+	return r == OK && view->who.count == 0 ? read_node(a, path, view) : r;
+}
+
 int lock_view_read(struct app *a, const char *path, struct lock_view *ret)
 {
-	*ret = (struct lock_view){ 0 };
-	int r = read_queue(a, path, ret);
-	return r == OK && ret->who.count == 0 ? read_node(a, path, ret) : r;
+	lock_view_begin(a, path, ret);
+	return lock_view_wait(a, path, ret);
 }
 
 void lock_view_done(struct lock_view *view)
 {
 	pando_holders_free(view->queue);
-	if (view->node != NULL)
-		ask_free(view->node);
+	ask_free(view->listing);
+	ask_free(view->node);
 }
 
 void lock_guess_json(struct out *o, enum lock_guess guess)

@@ -11,17 +11,20 @@
 struct lock_view {
 	struct pando_holders who;
 	enum lock_guess guess;
-	/* The path's own node. It is read only if there is no queue, and is NULL if it is missing. */
+	/* The path's own node. It is set only if there is no queue, and is NULL if it is missing. */
 	const struct pando_stat *stat;
 
 	/* What those point into. */
 	struct pando_holders *queue;
-	struct ask *node;
+	struct ask *listing, *node;
 	struct pando_holder owner;
 };
 
 /* Fills *ret in any case, for lock_view_done, until which `path` must last. OK, or a status after a message. */
 int lock_view_read(struct app *a, const char *path, struct lock_view *ret);
+/* The same in two steps, so that many locks can be read at once. */
+void lock_view_begin(struct app *a, const char *path, struct lock_view *ret);
+int lock_view_wait(struct app *a, const char *path, struct lock_view *view);
 void lock_view_done(struct lock_view *view);
 
 /* Adds the key "guess" to a JSON object, unless there is none. */

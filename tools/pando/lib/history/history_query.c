@@ -46,7 +46,7 @@ static void on_answer(struct pando *c, int result, struct pando_history *history
 	}
 }
 
-static int ask_once(struct app *a, struct pando *client, struct question *q)
+static struct pending *send_question(struct pando *client, struct question *q)
 {
 	struct pending *p = rt_calloc(1, sizeof *p);
 	p->question = q;
@@ -66,13 +66,92 @@ static int ask_once(struct app *a, struct pando *client, struct question *q)
 	else
 		q->result = pando_history_nodes_async(client, q->query, 0, on_answer, p);
 	p->answered = q->result != PANDO_OK;
-	int r = OK;
-	while (r == OK && !p->answered)
-		r = app_turn(a, -1, -1);
+	return p;
+}
+
+/* ---- Questions that were sent ahead ---- */
+
+struct prefetch {
+	struct prefetch *next;
+	struct pando_history_query query;
+	unsigned flags; /* of the query, as the caller gave them */
+	struct question question;
+	struct pending *pending;
+	char path[];
+};
+
+void history_prefetch(struct app *a, struct pando_history_query query, bool is_state)
+{
+	struct prefetch **end = &a->prefetched;
+	for (size_t count = 1; *end != NULL; end = &(*end)->next)
+		if (++count > HISTORY_PREFETCH_MAX)
+			return;
+	size_t size = strlen(query.path) + 1;
+	struct prefetch *f = *end = rt_calloc(1, sizeof *f + size);
+	f->query = query;
+	f->query.flags |= is_state ? PANDO_PARTIAL : 0U; /* as history_state does */
+	f->query.size = sizeof query;
+	f->query.path = memcpy(f->path, query.path, size);
+	f->flags = f->query.flags;
+	f->question = (struct question){ is_state ? ASK_NODES : ASK_CHANGES, .query = &f->query };
+	f->pending = send_question(a->main.client, &f->question);
+}
+
+static bool is_prefetch_of(const struct prefetch *f, const struct question *q)
+{
+	const struct pando_history_query *x = &f->query, *y = q->query;
+	return f->question.kind == q->kind && y->previous == NULL && x->scope == y->scope &&
+	       f->flags == y->flags && x->zxid == y->zxid && x->session_id == y->session_id &&
+	       x->from.zxid == y->from.zxid && x->from.index == y->from.index &&
+	       x->to.zxid == y->to.zxid && x->to.index == y->to.index &&
+	       strcmp(x->path, y->path) == 0;
+}
+
+/* Hands a matching request over to *q, with its answer if that has come. NULL if there is none. */
+static struct pending *take_prefetch(struct app *a, struct question *q)
+{
+	struct prefetch **at = &a->prefetched;
+	while (*at != NULL && !is_prefetch_of(*at, q))
+		at = &(*at)->next;
+	struct prefetch *f = *at;
+	if (f == NULL)
+		return NULL;
+	struct pending *p = f->pending;
+	p->question = q;
+	q->result = f->question.result;
+	q->history = f->question.history;
+	*at = f->next;
+	rt_free(f);
+	return p;
+}
+
+static void stop_waiting(struct pending *p)
+{
 	if (p->answered)
 		rt_free(p);
 	else
 		p->question = NULL;
+}
+
+void history_prefetch_done(struct app *a)
+{
+	for (struct prefetch *f; (f = a->prefetched) != NULL; rt_free(f)) {
+		a->prefetched = f->next;
+		stop_waiting(f->pending);
+		pando_history_free(f->question.history);
+	}
+}
+
+/* ---- Asking the members ---- */
+
+static int ask_once(struct app *a, struct pando *client, struct question *q)
+{
+	struct pending *p = client == a->main.client ? take_prefetch(a, q) : NULL;
+	p = p ?: send_question(client, q);
+	int r = OK;
+	while (r == OK && !p->answered)
+		r = app_turn(a, -1, -1);
+	stop_waiting(p);
 	return r;
 }
 

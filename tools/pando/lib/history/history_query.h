@@ -75,6 +75,14 @@ struct history_state {
 /* Call history_state_done even after a failure. */
 int history_state(struct app *a, struct pando_history_query query, struct history_state *ret);
 void history_state_done(struct history_state *s);
+
+enum { HISTORY_PREFETCH_MAX = 5000 };
+/* Asks now for the first page of a later history_state or history_scan with the same query, so that many of them share
+ * a round trip. The query needs a path, and must end at a fixed zxid. Beyond the limit, this does nothing. */
+void history_prefetch(struct app *a, struct pando_history_query query, bool is_state);
+/* Frees the pages that were not used. */
+void history_prefetch_done(struct app *a);
+
 /* Reports a node that the history marks as unknown. `consequence` is empty, or begins with a comma. */
 int history_fail_unknown(struct app *a, const char *path, const char *consequence);
 

@@ -49,9 +49,14 @@ static void key_lock_done(struct key_lock *lock)
 	rt_free(lock->semaphore);
 }
 
-static int read_contenders(struct app *a, const char *path, struct key_lock *lock)
+struct walk *key_lock_begin(struct app *a, const char *path)
 {
-	struct walk *w = walk_new(a, &a->main, path, WALK_DATA, 1);
+	return walk_new(a, &a->main, path, WALK_DATA, 1);
+}
+
+/* Frees the walk. */
+static int read_contenders(struct app *a, const char *path, struct walk *w, struct key_lock *lock)
+{
 	const struct walk_node *n;
 	int r;
 	walk_may_miss(w);
@@ -80,15 +85,27 @@ struct moment {
 	int64_t zxid, time_ms;
 };
 
+static struct pando_history_query changes_of(const char *path, const struct pando_stat *stat)
+{
+	return (struct pando_history_query){
+		.path = path, .flags = PANDO_NEWEST_FIRST, .to = position_after(stat->mzxid)
+	};
+}
+
+void key_lock_prefetch(struct app *a, const char *path, const struct pando_stat *stat)
+{
+	struct pando_history_query query = changes_of(path, stat);
+	query.limit = 8; /* a holder seldom writes its key again */
+	if (stat->mzxid != stat->czxid)
+		history_prefetch(a, query, false);
+}
+
 /* When the key got its lease. Where the history does not say, its last write has to do. */
 static struct moment attached_at(struct app *a, const struct contender *c)
 {
 	enum { CHANGES_MAX = 10000 };
 	struct moment found = { c->stat.mzxid, c->stat.mtime };
-	struct history_scan scan = { .query = { .path = c->path,
-					     .flags = PANDO_NEWEST_FIRST,
-					     .to = position_after(c->stat.mzxid) },
-		.optional = true };
+	struct history_scan scan = { changes_of(c->path, &c->stat), .optional = true };
 	const struct pando_change *change;
 	int fd = app_mute(a);
 	for (int i = 0; i < CHANGES_MAX && found.zxid != c->stat.czxid &&
@@ -116,11 +133,11 @@ static bool holds(const struct key_lock *lock, size_t i, const struct lease_name
 		rt_slice_str(lock->semaphore ?: ""));
 }
 
-int key_lock_summary(
-	struct app *a, const char *path, struct leases *leases, struct lock_summary *ret)
+int key_lock_summary(struct app *a, const char *path, struct walk *w, struct leases *leases,
+	struct lock_summary *ret)
 {
 	struct key_lock lock = { .keyspace = keyspace_of(&a->main, path) };
-	int r = read_contenders(a, path, &lock);
+	int r = read_contenders(a, path, w, &lock);
 	*ret = (struct lock_summary){ 0 };
 	for (size_t i = 0; r == OK && i < lock.count; i++) {
 		const struct contender *c = &lock.all[i];
@@ -242,7 +259,7 @@ int key_holders(struct app *a, const char *path)
 	for (size_t k = 0; r == OK && count == 0 && k < s.count; k++) {
 		struct key_lock lock = { .keyspace = ks };
 		if (spelling_is_valid(&a->main, s.path[k]))
-			r = read_contenders(a, s.path[k], &lock);
+			r = read_contenders(a, s.path[k], key_lock_begin(a, s.path[k]), &lock);
 		for (; r == OK && count < lock.count; count++)
 			show(a, &lock, count, &leases);
 		exists |= lock.exists;

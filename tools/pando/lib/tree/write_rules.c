@@ -19,18 +19,33 @@ struct holders {
 	size_t owned_count;
 };
 
-int read_node_class(struct app *a, const struct walk_node *n, enum node_class *ret)
+struct ask *node_class_begin(struct app *a, const struct walk_node *n)
 {
 	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
-	struct pando_stat lease = { .czxid = LEASE_MISSING };
 	struct rt_buf path;
-	int r = OK, result = PANDO_OK;
 	rt_buf_init(&path, SIZE_MAX);
-	if (live_node_names_lease(&node, &path))
-		r = tree_stat(a, &a->main, (const char *)path.p, &result, &lease);
+	struct ask *k = live_node_names_lease(&node, &path) ? ask_new_quiet() : NULL;
+	if (k != NULL)
+		ask_sent(k, pando_exists_async(
+				    a->main.client, (const char *)path.p, NULL, 0, ask_done, k));
 	rt_buf_done(&path);
-	*ret = live_node_exact_class(
-		&node, result == PANDO_NO_AUTH ? LEASE_UNREADABLE : lease.czxid);
+	return k;
+}
+
+int node_class_wait(
+	struct app *a, const struct walk_node *n, struct ask *lease, enum node_class *ret)
+{
+	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
+	int64_t czxid = LEASE_MISSING;
+	int r = lease != NULL ? ask_wait(a, lease, PANDO_OK, n->path) : OK;
+	if (lease != NULL && r == OK) {
+		czxid = lease->reply->stat->czxid;
+	} else if (lease != NULL && lease->result != PANDO_OK) {
+		czxid = lease->result == PANDO_NO_AUTH ? LEASE_UNREADABLE : LEASE_MISSING;
+		r = OK;
+	}
+	ask_free(lease);
+	*ret = live_node_exact_class(&node, czxid);
 	return r;
 }
 
@@ -38,7 +53,7 @@ int read_node_class(struct app *a, const struct walk_node *n, enum node_class *r
 static int see_node(struct app *a, const struct walk_node *n, bool asks, struct holders *h)
 {
 	enum node_class class;
-	int r = read_node_class(a, n, &class);
+	int r = node_class_wait(a, n, node_class_begin(a, n), &class);
 	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
 	const char *objection = live_node_objection(&node, class);
 	if (objection != NULL && (asks || names_a_key(n->path))) {

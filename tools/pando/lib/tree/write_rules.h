@@ -8,8 +8,11 @@
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/walk.h"
 
-/* live_node_exact_class, for which it may read a lease. After keyspaces_load. */
-int read_node_class(struct app *a, const struct walk_node *n, enum node_class *ret);
+/* Asks for the lease on which the node's exact class depends. NULL if there is none; otherwise for node_class_wait. */
+struct ask *node_class_begin(struct app *a, const struct walk_node *n);
+/* Sets *ret to that class, and frees `lease`. OK, or a status after a message. */
+int node_class_wait(
+	struct app *a, const struct walk_node *n, struct ask *lease, enum node_class *ret);
 
 enum write_kind { WRITE_SET, WRITE_DELETE, WRITE_DELETE_SUBTREE };
 /* OK if a write may go ahead: no lock or running client is in the way, or the user accepts that. */
