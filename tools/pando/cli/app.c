@@ -21,6 +21,8 @@
 
 /* For so long nobody wonders whether it hangs. */
 enum { QUIET_MS = 1000 };
+/* A script stays silent through a restart, or cron would send mail each time. */
+enum { SCRIPT_QUIET_MS = 10000 };
 enum { ATTEMPT_MS = 500 };
 
 /* ---- Reading a command ---- */
@@ -119,9 +121,9 @@ int64_t app_wait_left(const struct app *a, int64_t wait_ms)
 
 /* ---- Failing ---- */
 
-/* One line on standard error; with status OK it is a warning. */
-__attribute__((format(printf, 3, 0))) static void report(
-	struct app *a, enum status status, const char *fmt, va_list ap)
+/* One line on standard error; with status OK it is a warning, or a note. */
+__attribute__((format(printf, 4, 0))) static void report(
+	struct app *a, enum status status, bool is_note, const char *fmt, va_list ap)
 {
 	char text[1200];
 	vsnprintf(text, sizeof text, fmt, ap);
@@ -141,12 +143,12 @@ __attribute__((format(printf, 3, 0))) static void report(
 		js_close(e, '}');
 		js_end(e);
 	} else {
-		out_colour(e, status == OK ? YELLOW : RED);
+		out_colour(e, is_note ? DIM : status == OK ? YELLOW : RED);
 		if (a->shell == NULL)
 			out_str(e, a->doing != NULL ? "pando " : "pando");
 		out_str(e, a->doing != NULL ? a->doing : "");
 		out_str(e, a->doing != NULL || a->shell == NULL ? ": " : "");
-		out_str(e, status == OK ? "warning: " : "");
+		out_str(e, status == OK && !is_note ? "warning: " : "");
 		out_colour(e, PLAIN);
 		out_shown(e, text, strlen(text));
 		out_char(e, '\n');
@@ -158,7 +160,7 @@ int app_fail(struct app *a, enum status status, const char *fmt, ...)
 {
 	va_list ap;
 	va_start(ap, fmt);
-	report(a, status, fmt, ap);
+	report(a, status, false, fmt, ap);
 	va_end(ap);
 	return status;
 }
@@ -167,7 +169,15 @@ void app_warn(struct app *a, const char *fmt, ...)
 {
 	va_list ap;
 	va_start(ap, fmt);
-	report(a, OK, fmt, ap);
+	report(a, OK, false, fmt, ap);
+	va_end(ap);
+}
+
+void app_note(struct app *a, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	report(a, OK, true, fmt, ap);
 	va_end(ap);
 }
 
@@ -472,10 +482,28 @@ static int start(struct app *a, struct link *l, struct ask *identity)
 	return e == PANDO_OK ? OK : app_refused(a, e, NULL);
 }
 
+int app_report_wait(struct app *a, struct pando *client, int64_t since_ms)
+{
+	int64_t quiet_ms = a->err.terminal ? QUIET_MS : SCRIPT_QUIET_MS;
+	if (a->has_reported_wait || a->out.json || (a->is_quiet && !a->err.terminal) || a->timeout_ms <= quiet_ms)
+		return -1;
+	int64_t left_ms = since_ms + quiet_ms - app_now();
+	if (left_ms > 0)
+		return (int)left_ms;
+	char why[600];
+	pando_trouble(client, why, sizeof why);
+	a->has_reported_wait = true;
+	if (a->err.terminal)
+		app_note(a, "waiting for a server%s%s; press Ctrl-C to give up", *why != 0 ? ": " : "", why);
+	else
+		app_note(a, "no server has answered yet%s%s; still trying, for %lld s in all", *why != 0 ? ": " : "",
+			why, (long long)(a->timeout_ms / 1000));
+	return -1;
+}
+
 /* Waits until a server answers. A person who waits for long is told for what. */
 static int wait_up(struct app *a, struct link *l)
 {
-	bool tell = a->err.terminal && !a->out.json;
 	int r = OK;
 	while (r == OK && !l->up) {
 		if (pando_tls_rejected(l->client))
@@ -483,18 +511,7 @@ static int wait_up(struct app *a, struct link *l)
 		if (login_failed(
 			    l->source != NULL ? &l->source->login : login_options(), l->client))
 			return login_options_explain(a, l->client);
-		int64_t quiet = l->down_since_ms + QUIET_MS - app_now();
-		if (tell && quiet <= 0) {
-			char why[600];
-			pando_trouble(l->client, why, sizeof why);
-			out_colour(&a->err, DIM);
-			out_fmt(&a->err, "waiting for a server%s%s; press Ctrl-C to give up\n",
-				*why != 0 ? ": " : "", why);
-			out_colour(&a->err, PLAIN);
-			out_flush(&a->err);
-			tell = false;
-		}
-		r = app_turn(a, tell ? (int)quiet : -1, -1);
+		r = app_turn(a, app_report_wait(a, l->client, l->down_since_ms), -1);
 	}
 	return r == OK ? OK : app_stopped(a, r);
 }

@@ -53,6 +53,8 @@ struct app {
 	char *own_auth;       /* and auth after its `addauth` */
 	bool progress; /* a line on err shows how far it is: it goes before anything else is said there */
 	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
+	bool is_quiet;     /* a lock command's -q */
+	bool has_reported_wait; /* see app_report_wait */
 	bool mute_watches; /* printwatches off */
 	struct source *source;  /* the credentials of `other`, if it has its own; else NULL */
 	struct prefetch *prefetched; /* see history_prefetch */
@@ -75,6 +77,9 @@ __attribute__((format(printf, 3, 4))) int app_fail(
 /* Prints a warning in the same form. */
 __attribute__((format(printf, 2, 3))) void app_warn(struct app *a, const char *fmt, ...);
 
+/* The same for news that is no cause for concern. Only JSON, which has no other key for it, calls it a warning. */
+__attribute__((format(printf, 2, 3))) void app_note(struct app *a, const char *fmt, ...);
+
 /* Drops all messages until app_unmute, which takes the result. */
 int app_mute(struct app *a);
 void app_unmute(struct app *a, int fd);
@@ -94,6 +99,9 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 
 /* Opens a session with the servers, unless there is one, and waits for it. OK, or a status after a message. */
 int app_open(struct app *a, struct link *l, const char *servers);
+/* While a client connects: says once for each command that this takes long. Returns the milliseconds until that is
+ * due, or -1. */
+int app_report_wait(struct app *a, struct pando *client, int64_t since_ms);
 /* Whether its server is pandod rather than ZooKeeper. */
 bool link_is_pandod(struct link *l);
 /* Its chroot, or "" for none. Lives as long as the link. */

@@ -10,13 +10,15 @@
 enum { POLL_MS = 100 };
 
 /* pando_wait, but PANDO_TLS_FAILED as soon as waiting is of no use. */
-static int wait_for_session(const struct app *a, struct pando *c)
+static int wait_for_session(struct app *a, struct pando *c)
 {
 	int64_t until = app_now() + a->timeout_ms;
 	int rc = PANDO_TIMED_OUT;
-	for (int64_t left; rc == PANDO_TIMED_OUT && (left = until - app_now()) > 0;)
+	for (int64_t left; rc == PANDO_TIMED_OUT && (left = until - app_now()) > 0;) {
+		(void)app_report_wait(a, c, until - a->timeout_ms);
 		rc = pando_tls_rejected(c) ? PANDO_TLS_FAILED
 					   : pando_wait(c, left < POLL_MS ? (int)left : POLL_MS);
+	}
 	return rc;
 }
 

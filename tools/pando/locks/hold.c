@@ -448,14 +448,14 @@ static int serve_term(struct holding *h, struct term *t)
 		(void)pando_grant_use_kazoo_names(t->grant);
 	bool verbose = call_has(h->call, 'v');
 	if (verbose)
-		job_warn(h->app, "%s: waiting for its turn", h->path);
+		job_note(h->app, "%s: waiting for its turn", h->path);
 	int r = acquire(h, t);
 	if (r == OK && h->once)
 		r = last_run_begin(&h->last_run, t->grant, &t->skipped)
 			    ?: t->skipped ? REFUSED
 					  : OK;
 	if (r == OK && verbose)
-		job_warn(h->app, "%s: acquired; starting the command", h->path);
+		job_note(h->app, "%s: acquired; starting the command", h->path);
 	if (r == OK)
 		r = run_command(h, t);
 	pando_grant_free(t->grant);

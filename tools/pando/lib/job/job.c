@@ -24,23 +24,37 @@ int64_t job_now(void)
 	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-void job_warn(struct app *a, const char *fmt, ...)
+__attribute__((format(printf, 3, 0))) static void report(
+	struct app *a, bool is_note, const char *fmt, va_list ap)
 {
 	struct pollfd err = { .fd = a->err.fd, .events = POLLOUT };
 	if (poll(&err, 1, 0) <= 0)
 		return;
 	char text[1000];
-	va_list ap;
-	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
-	va_end(ap);
 	/* After `stty tostop`, a warning from the background would suspend us. */
 	sigset_t output, old;
 	sigemptyset(&output);
 	sigaddset(&output, SIGTTOU);
 	pthread_sigmask(SIG_BLOCK, &output, &old);
-	app_warn(a, "%s", text);
+	(is_note ? app_note : app_warn)(a, "%s", text);
 	pthread_sigmask(SIG_SETMASK, &old, NULL);
+}
+
+void job_warn(struct app *a, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	report(a, false, fmt, ap);
+	va_end(ap);
+}
+
+void job_note(struct app *a, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	report(a, true, fmt, ap);
+	va_end(ap);
 }
 
 static void record_exit(struct job_shared *s, const siginfo_t *child)

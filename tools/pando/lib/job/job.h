@@ -88,6 +88,8 @@ int64_t job_now(void);
 
 /* app_warn, but dropped if nobody reads standard error: a blocked write would keep us from stopping the job. */
 __attribute__((format(printf, 2, 3))) void job_warn(struct app *a, const char *fmt, ...);
+/* Likewise for app_note. */
+__attribute__((format(printf, 2, 3))) void job_note(struct app *a, const char *fmt, ...);
 
 /* Reaps the caller's children and records what has become of them. Resumes a suspended helper. */
 void job_reap(struct job *job);
