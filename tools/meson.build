@@ -52,6 +52,7 @@ pando_sources = files(
   'pando/cli/help.c',
   'pando/cli/keyboard.c',
   'pando/cli/keyspace_list.c',
+  'pando/cli/layout.c',
   'pando/cli/level.c',
   'pando/cli/lines.c',
   'pando/cli/login_options.c',

@@ -149,6 +149,8 @@ proc_tests = {
   'together': ['command/test_together.py', []],
   'manual': ['command/test_manual.py', ['quick', 'big']],
   'round-trips': ['command/test_round_trips.py', ['slow']],
+  'terminal': ['command/test_terminal.py'],
+  'terminal-tour': ['command/test_terminal.py', ['slow'], ['--slow']],
   'prompt': ['command/test_prompt.py', ['quick']],
   'release': ['command/test_release.py', ['quick']],
   'setup-adopted': ['command/test_setup_adopted.py', ['big']],

@@ -6,6 +6,7 @@
 
 #include "common/pki/secret.h"
 #include "common/pki/tls_files.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/setup/cert.h"
 
 enum {
@@ -67,6 +68,7 @@ __attribute__((format(printf, 4, 5))) static void report(
 	out_str(o, ": ");
 	out_name(o, text);
 	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
 }
 
 /* Formats the name in the notation of RFC 2253. Returns ret. */

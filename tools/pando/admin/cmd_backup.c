@@ -7,6 +7,7 @@
 #include "schema/runtime/rt_hex.h"
 #include "tools/pando/cli/app.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/tree/transfer.h"
 
 enum { OPT_CHECK = OPT_LONG, OPT_KEY_FILE, OPT_ALLOW_EXPANSION };
@@ -63,6 +64,7 @@ static void report(const struct job *j, struct out *o, const char *verdict,
 	out_fmt(o, ": %s; %.*s; %s%s%s\n", verdict, (int)origin.len, (const char *)origin.p, size,
 		h->flags & BACKUP_FLAG_ZSTD ? ", compressed" : "",
 		h->flags & BACKUP_FLAG_AES_GCM ? ", encrypted" : "");
+	layout_wrap(o, 2);
 	rt_buf_done(&origin);
 }
 

@@ -11,6 +11,7 @@
 #include "tools/pando/admin/top.h"
 #include "tools/pando/admin/voters.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/level.h"
 #include "tools/pando/lib/cons.h"
 #include "tools/pando/lib/tree/node.h"
@@ -86,15 +87,15 @@ static void status_json(struct out *o, const struct health *h, int i)
 static void known(struct out *o, int width, int64_t v)
 {
 	if (v >= 0)
-		out_fmt(o, "  %*lld", width, (long long)v);
+		out_fmt(o, "\t  %*lld", width, (long long)v);
 	else
-		out_fmt(o, "  %*s", width, "-");
+		out_fmt(o, "\t  %*s", width, "-");
 }
 
 static void status_row(struct out *o, const struct health *h, int i, int width)
 {
 	const struct health_server *s = &h->servers[i];
-	out_fmt(o, "%-*s  ", width, s->server);
+	out_fmt(o, "%-*s  \t", width, s->server);
 	if (!s->answers) {
 		out_in(o, RED, s->trouble);
 		out_char(o, '\n');
@@ -111,7 +112,7 @@ static void status_row(struct out *o, const struct health *h, int i, int width)
 		known(o, 5, s->term);
 		known(o, 6, s->lag);
 	}
-	out_fmt(o, "  %11s  %5.0f  %7.0f  %-16s  %-14s  %s\n", nodes, x.connections, x.waiting,
+	out_fmt(o, "\t  %11s\t  %5.0f\t  %7.0f\t  %-16s\t  %-14s\t  %s\n", nodes, x.connections, x.waiting,
 		x.latency, x.zxid, x.version);
 }
 
@@ -122,17 +123,23 @@ static void status_table(struct out *o, const struct health *h)
 		int len = (int)strlen(h->servers[i].server);
 		width = len > width ? len : width;
 	}
-	out_fmt(o, "%-*s  %-10s%s  %11s  %5s  %7s  %-16s  %-14s  %s\n", width, "SERVER", "MODE",
-		h->ensemble ? "   ID   TERM     LAG" : "", "NODES", "CONNS", "WAITING",
+	struct out table = layout_table_begin(o);
+	out_fmt(&table, "%-*s\t  %-10s%s\t  %11s\t  %5s\t  %7s\t  %-16s\t  %-14s\t  %s\n", width, "SERVER", "MODE",
+		h->ensemble ? "\t   ID\t   TERM\t     LAG" : "", "NODES", "CONNS", "WAITING",
 		"LATENCY ms", "ZXID", "VERSION");
 	for (int i = 0; i < h->n; i++)
-		status_row(o, h, i, width);
+		status_row(&table, h, i, width);
+	layout_table_end(o, &table, h->ensemble ? "l0 l0 r9 r3 r8 r7 r6 r2 l1 l4 l5" : "l0 l0 r7 r6 r2 l1 l4 l5", true);
 	for (int i = 0; i < h->n; i++) {
-		if (h->servers[i].answers && !h->servers[i].serves)
+		if (h->servers[i].answers && !h->servers[i].serves) {
 			out_fmt(o, "%s: %s\n", h->servers[i].server, h->servers[i].trouble);
-		if (*h->servers[i].refusing != 0)
+			layout_wrap(o, LAYOUT_INDENT);
+		}
+		if (*h->servers[i].refusing != 0) {
 			out_fmt(o, "%s: writes that grow the tree are refused: %s\n",
 				h->servers[i].server, h->servers[i].refusing);
+			layout_wrap(o, LAYOUT_INDENT);
+		}
 	}
 	char text[200];
 	if (health_conflict(h, text, sizeof text))
@@ -214,7 +221,7 @@ static void session_row(struct out *o, const char *server, const struct cons_lin
 		js_close(o, '}');
 		js_end(o);
 	} else {
-		out_fmt(o, "%-20s %-22s %-20s %8lld %10lld  %-6s %s\n", sid, line->client, when,
+		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10lld\t  %-6s\t %s\n", sid, line->client, when,
 			(long long)line->timeout_ms, (long long)line->received, line->last_op, server);
 	}
 }
@@ -229,8 +236,9 @@ static int sessions(struct app *a, const struct call *c)
 		return app_fail(a, USAGE, "--now goes with --end ID");
 	struct four *fs;
 	int n, r = four_ask(a, "cons", NULL, &fs, &n);
+	struct out table = layout_table_begin(&a->out);
 	if (r == OK && !a->out.json)
-		out_fmt(&a->out, "%-20s %-22s %-20s %8s %10s  %-6s %s\n", "SESSION", "CLIENT",
+		out_fmt(&table, "%-20s\t %-22s\t %-20s\t %8s\t %10s\t  %-6s\t %s\n", "SESSION", "CLIENT",
 			"SINCE", "TIMEOUT", "REQUESTS", "LAST", "SERVER");
 	for (int i = 0; i < n && r != INTERRUPTED; i++) {
 		if (fs[i].answer.len == 0)
@@ -238,8 +246,9 @@ static int sessions(struct app *a, const struct call *c)
 		struct cons_line line;
 		for (size_t at = 0; cons_next(&fs[i], &at, &line);)
 			if (line.has_session)
-				session_row(&a->out, fs[i].server, &line);
+				session_row(&table, fs[i].server, &line);
 	}
+	layout_table_end(&a->out, &table, "l0 l0 l4 r3 r2 l1 l5", true);
 	four_done(fs, n);
 	return r;
 }
@@ -258,6 +267,7 @@ static void show_ephemeral(struct out *o, const char *path, int64_t owner)
 		js_end(o);
 	} else {
 		out_fmt(o, "%-20s %s\n", session, path);
+		layout_wrap(o, 2);
 	}
 }
 

@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/admin/links.h"
+#include "tools/pando/cli/layout.h"
 
 struct finding {
 	const char *check, *remedy;
@@ -139,8 +140,11 @@ static void print_text(struct out *o, const struct doctor *d)
 		out_fmt(o, "%-15s", f->check);
 		print_servers(o, d, f);
 		out_fmt(o, "%s\n", f->text);
-		if (f->remedy != NULL)
-			out_fmt(o, "%24sRemedy: %s\n", "", f->remedy);
+		layout_wrap(o, 24);
+		if (f->remedy == NULL)
+			continue;
+		out_fmt(o, "%24sRemedy: %s\n", "", f->remedy);
+		layout_wrap(o, 24);
 	}
 }
 

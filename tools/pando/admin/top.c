@@ -11,6 +11,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/admin/health.h"
 #include "tools/pando/admin/top_roles.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/tty.h"
 #include "tools/pando/lib/cons.h"
 
@@ -167,7 +168,7 @@ static void server_row(
 	const struct four *old = &before->mntr[i], *now = &at->mntr[i];
 	struct health_server s = { .lag = -1 };
 	char nodes[32], data[32], lag[24] = "-";
-	out_fmt(o, "%-22s ", now->server);
+	out_fmt(o, "%-22s \t", now->server);
 	if (now->answer.len == 0 || four_not_serving(now)) {
 		out_in(o, RED, now->answer.len == 0 ? now->trouble : "not serving");
 		out_char(o, '\n');
@@ -178,7 +179,7 @@ static void server_row(
 		snprintf(lag, sizeof lag, "%lld", (long long)s.lag);
 	text_count(nodes, (uint64_t)four_number(now, "zk_znode_count"));
 	text_bytes(data, (uint64_t)four_number(now, "zk_approximate_data_size"));
-	out_fmt(o, "%-10s %6s %9.0f %9.0f %8.2f %7.0f %6.0f %8.0f %11s %9s\n", s.mode, lag,
+	out_fmt(o, "%-10s\t %6s\t %9.0f\t %9.0f\t %8.2f\t %7.0f\t %6.0f\t %8.0f\t %11s\t %9s\n", s.mode, lag,
 		rate(old, now, "zk_packets_received", seconds),
 		rate(old, now, "zk_packets_sent", seconds), four_number(now, "zk_avg_latency"),
 		four_number(now, "zk_outstanding_requests"),
@@ -186,13 +187,15 @@ static void server_row(
 		nodes, data);
 }
 
-static void client_row(struct out *o, const struct client *x)
+static void client_row(struct out *o, const struct client *x, bool has_roles)
 {
-	out_fmt(o, "%-22s %-20s %9.0f %12.0f  %-*s", x->address, x->session, x->rate, x->requests,
+	out_fmt(o, "%-22s\t %-20s\t %9.0f\t %12.0f\t  %-*s", x->address, x->session, x->rate, x->requests,
 		x->roles[0] != '\0' ? 22 : 0, x->server);
 	if (x->roles[0] != '\0') {
-		out_fmt(o, " %4.0f%%  ", x->held_percent);
+		out_fmt(o, has_roles ? "\t %4.0f%%\t  " : " %4.0f%%  ", x->held_percent);
 		out_shown(o, x->roles, strlen(x->roles));
+	} else if (has_roles) {
+		out_str(o, "\t\t");
 	}
 	out_char(o, '\n');
 }
@@ -204,21 +207,25 @@ static void show(struct app *a, const struct look *old, const struct look *now, 
 	struct client *all;
 	size_t n = clients(old, now, seconds > 0 ? seconds : 1, &all);
 	seconds = seconds > 0 ? seconds : 1;
-	out_colour(o, BOLD);
-	out_fmt(o, "%-22s %-10s %6s %9s %9s %8s %7s %6s %8s %11s %9s\n", "SERVER", "MODE", "LAG",
-		"IN/s", "OUT/s", "LAT ms", "WAITING", "CONNS", "WATCHES", "NODES", "DATA");
-	out_colour(o, PLAIN);
+	struct out table = layout_table_begin(o);
+	out_colour(&table, BOLD);
+	out_fmt(&table, "%-22s\t %-10s\t %6s\t %9s\t %9s\t %8s\t %7s\t %6s\t %8s\t %11s\t %9s\n", "SERVER", "MODE",
+		"LAG", "IN/s", "OUT/s", "LAT ms", "WAITING", "CONNS", "WATCHES", "NODES", "DATA");
+	out_colour(&table, PLAIN);
 	for (int i = 0; i < now->n; i++)
-		server_row(o, old, now, i, seconds);
+		server_row(&table, old, now, i, seconds);
+	layout_table_end(o, &table, "l0 l0 r7 r9 r1 r8 r6 r5 r3 r4 r2", false);
 	int role_lines = top_roles_show(o, old->mntr, now->mntr, now->n, seconds);
 	rows = rows - role_lines > MIN_CLIENT_ROWS ? rows - role_lines : MIN_CLIENT_ROWS;
 	out_char(o, '\n');
-	out_colour(o, BOLD);
-	out_fmt(o, "%-22s %-20s %9s %12s  %s\n", "CLIENT", "SESSION", "IN/s", "REQUESTS",
-		role_lines > 0 ? "SERVER                  HELD  ROLES" : "SERVER");
-	out_colour(o, PLAIN);
+	table = layout_table_begin(o);
+	out_colour(&table, BOLD);
+	out_fmt(&table, "%-22s\t %-20s\t %9s\t %12s\t  %s\n", "CLIENT", "SESSION", "IN/s", "REQUESTS",
+		role_lines > 0 ? "SERVER\t                  HELD\t  ROLES" : "SERVER");
+	out_colour(&table, PLAIN);
 	for (size_t i = 0; i < n && (int)i < rows; i++)
-		client_row(o, &all[i]);
+		client_row(&table, &all[i], role_lines > 0);
+	layout_table_end(o, &table, role_lines > 0 ? "l0 l5 r0 r1 l2 r4 l3" : "l0 l5 r0 r1 l2", false);
 	for (int i = 0; i < now->cons_n; i++)
 		if (now->cons[i].answer.len == 0 && now->mntr[i].answer.len > 0)
 			out_fmt(o, "%s: %s\n", now->cons[i].server, now->cons[i].trouble);

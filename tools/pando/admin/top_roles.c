@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/policy/policy.h"
+#include "tools/pando/cli/layout.h"
 
 #define FIRST_KEY "\nzk_pando_role_sessions_"
 
@@ -62,7 +63,7 @@ static void show_usage(struct out *o, const struct role *r, enum policy_limit wh
 	format(most, (uint64_t)r->most[what]);
 	snprintf(both, sizeof both, "%s%s%s", used, r->most[what] > 0 ? "/" : "",
 		r->most[what] > 0 ? most : "");
-	out_fmt(o, " %*s", width, both);
+	out_fmt(o, "\t %*s", width, both);
 }
 
 static void show_role(struct out *o, const struct role *r, const char *server)
@@ -75,7 +76,7 @@ static void show_role(struct out *o, const struct role *r, const char *server)
 	show_usage(o, r, POLICY_WATCHES, 15);
 	show_usage(o, r, POLICY_REQUESTS, 15);
 	show_usage(o, r, POLICY_WRITE_BYTES, 19);
-	out_fmt(o, " %5.0f %9.0f %7.0f  %s", r->held, r->delayed_rate, r->refused, server);
+	out_fmt(o, "\t %5.0f\t %9.0f\t %7.0f\t  %s", r->held, r->delayed_rate, r->refused, server);
 	out_colour(o, PLAIN);
 	out_char(o, '\n');
 }
@@ -83,6 +84,7 @@ static void show_role(struct out *o, const struct role *r, const char *server)
 int top_roles_show(
 	struct out *o, const struct four *old, const struct four *now, int servers, double seconds)
 {
+	struct out table = layout_table_begin(o);
 	int lines = 0;
 	for (int i = 0; i < servers; i++) {
 		struct role r;
@@ -90,16 +92,18 @@ int top_roles_show(
 			lines++) {
 			if (lines == 0) {
 				out_char(o, '\n');
-				out_colour(o, BOLD);
-				out_fmt(o, "%-14s %11s %15s %15s %19s %5s %9s %7s  %s\n", "ROLE",
-					"SESSIONS", "WATCHES", "IN/s", "WRITTEN/s", "HELD",
+				out_colour(&table, BOLD);
+				out_fmt(&table,
+					"%-14s\t %11s\t %15s\t %15s\t %19s\t %5s\t %9s\t %7s\t  %s\n",
+					"ROLE", "SESSIONS", "WATCHES", "IN/s", "WRITTEN/s", "HELD",
 					"DELAYED/s", "REFUSED", "SERVER");
-				out_colour(o, PLAIN);
+				out_colour(&table, PLAIN);
 				lines = 2;
 			}
-			show_role(o, &r, now[i].server);
+			show_role(&table, &r, now[i].server);
 		}
 	}
+	layout_table_end(o, &table, "l0 r6 r3 r7 r2 r5 r1 r4 l0", false);
 	return lines;
 }
 

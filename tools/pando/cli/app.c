@@ -13,6 +13,7 @@
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/default_servers.h"
 #include "tools/pando/cli/keyspace_list.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/cli/shell.h"
@@ -152,6 +153,7 @@ __attribute__((format(printf, 4, 0))) static void report(
 		out_colour(e, PLAIN);
 		out_shown(e, text, strlen(text));
 		out_char(e, '\n');
+		layout_wrap(e, 2);
 	}
 	out_flush(e);
 }

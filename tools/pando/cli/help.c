@@ -3,14 +3,15 @@
 #include <strings.h>
 
 #include "tools/pando/cli/cmd.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/out.h"
 
 enum { LEFT_COLUMNS = 32, SCREEN_COLUMNS = 80 };
 
 /* With the rest of the overview, these commands fill one screen of 24 lines. */
-static const char *const everyday[] = { "ls", "tree", "find", "get", "set", "edit", "create",
-	"delete", "watch", "history", "undo", "lock", "elect", "setup", "status", "doctor",
-	"backup", "shell", "cd" };
+static const char *const everyday[] = { "ls", "tree", "find", "get", "set", "create", "delete",
+	"watch", "why", "history", "undo", "lock", "elect", "setup", "status", "doctor", "backup",
+	"shell", "cd" };
 
 static bool is_listed(const struct cmd *c, bool shell)
 {
@@ -34,6 +35,7 @@ static void help_options(struct out *o, const struct opt *opts)
 		(void)snprintf(left + n, sizeof left - (size_t)n, "--%s%s%s", p->name,
 			p->value != NULL ? " " : "", p->value != NULL ? p->value : "");
 		out_fmt(o, "  %-*s %s\n", LEFT_COLUMNS, left, p->help);
+		layout_wrap(o, LEFT_COLUMNS + 3);
 	}
 }
 
@@ -44,6 +46,7 @@ static void show_command(struct out *o, const struct cmd *c)
 	if (is_long)
 		out_fmt(o, "  %s\n", left);
 	out_fmt(o, "  %-*s %s\n", LEFT_COLUMNS, is_long ? "" : left, c->help);
+	layout_wrap(o, LEFT_COLUMNS + 3);
 }
 
 static void show_group_names(struct out *o)
@@ -117,6 +120,7 @@ void cmd_help_one(struct out *o, const struct cmd *cmd)
 	}
 	out_fmt(o, "usage: %s%s%s%s\n%s\n", cmd->name, cmd->opts != NULL ? " [OPTION]..." : "",
 		*cmd->args ? " " : "", cmd->args, cmd->help != NULL ? cmd->help : "");
+	layout_wrap(o, 2);
 	help_options(o, cmd->opts);
 	if (cmd->flags & CMD_HOLDS)
 		help_options(o, (const struct opt[]){ cmd_globals[CMD_GLOBAL_SESSION], { 0 } });

@@ -143,13 +143,15 @@ void out_in(struct out *o, enum colour c, const char *s)
 
 void out_wrap(struct out *o, bool wrap) { out_control(o, wrap ? "\033[?7h" : "\033[?7l"); }
 
-int out_columns(const struct out *o)
+int out_known_columns(const struct out *o)
 {
 	struct winsize w;
 	if (o->terminal && ioctl(o->fd, TIOCGWINSZ, &w) == 0 && w.ws_col > 0)
 		return w.ws_col;
-	return 80;
+	return 0;
 }
+
+int out_columns(const struct out *o) { return out_known_columns(o) ?: 80; }
 
 int out_rows(const struct out *o)
 {

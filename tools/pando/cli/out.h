@@ -55,6 +55,8 @@ void out_in(struct out *o, enum colour c, const char *s);
 void out_wrap(struct out *o, bool wrap);
 /* Columns of the terminal, 80 where that is unknown. */
 int out_columns(const struct out *o);
+/* The same, but 0 where it is unknown. */
+int out_known_columns(const struct out *o);
 /* Its lines, 24 where that is unknown. */
 int out_rows(const struct out *o);
 

@@ -53,6 +53,9 @@ int shell_show_history(struct app *a)
 	for (int r = history(a->shell->history.lines, &ev, H_LAST); r >= 0;
 		r = history(a->shell->history.lines, &ev, H_PREV))
 		out_fmt(&a->out, "%5d  %.*s\n", ev.num, (int)strcspn(ev.str, "\n"), ev.str);
+	if (a->out.terminal)
+		out_in(&a->out, DIM,
+			"these lines are for `redo`; `history /` lists the changes, with ids for `undo`\n");
 	return OK;
 }
 

@@ -1,5 +1,6 @@
 #include "tools/pando/history/authors.h"
 
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/change.h"
 
 static void author_json(struct out *o, const struct past_author *author)
@@ -30,6 +31,7 @@ void authors_show(struct out *o, const struct past_authors *authors)
 			author->change_count == 1 ? "" : "s");
 		out_name(o, author->text);
 		out_str(o, author->redacted ? ", whose identity you may not see\n" : "\n");
+		layout_wrap(o, LAYOUT_INDENT);
 	}
 	if (authors->incomplete)
 		out_str(o,

@@ -4,6 +4,7 @@
 
 #include "common/policy/policy.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/cli/progress.h"
 #include "tools/pando/history/cmd_history.h"
@@ -398,6 +399,7 @@ void changeset_show(struct out *o, const struct past_changeset *changeset)
 		out_fmt(o, "; %zu more like it since %.19s", changeset->repeat_count, when);
 	}
 	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
 }
 
 void changeset_json(struct out *o, const struct past_changeset *changeset)

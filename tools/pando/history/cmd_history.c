@@ -3,6 +3,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/lib/history/change.h"
 
@@ -201,7 +202,7 @@ static void show_point(struct out *o, const char *label, int64_t zxid, int64_t t
 
 static void show_gap(struct out *o, const struct pando_gap *gap)
 {
-	out_str(o, "\ngap     ");
+	out_str(o, "gap     ");
 	if (gap->path != NULL) {
 		out_str(o, "in ");
 		out_name(o, gap->path[0] != 0 ? gap->path : "sessions' events");
@@ -211,7 +212,8 @@ static void show_gap(struct out *o, const struct pando_gap *gap)
 			gap->after_time_ms);
 	if (!gap->is_open)
 		show_point(o, " to ", gap->last_zxid, gap->last_time_ms);
-	out_fmt(o, ": %s", past_gap_text(gap->reason));
+	out_fmt(o, ": %s\n", past_gap_text(gap->reason));
+	layout_wrap(o, LAYOUT_INDENT);
 }
 
 static void show_status(struct out *o, const struct pando_history *h)
@@ -227,11 +229,12 @@ static void show_status(struct out *o, const struct pando_history *h)
 		out_str(o, ", kept for up to ");
 		past_put_duration(&o->buf, h->max_age_ms);
 	}
+	out_char(o, '\n');
 	for (size_t i = 0; i < h->gap_count; i++)
 		show_gap(o, h->gaps[i]);
 	for (size_t i = 0; i < h->subtree_gap_count; i++)
 		show_gap(o, h->subtree_gaps[i]);
-	out_str(o, h->gap_count + h->subtree_gap_count == 0 ? "\ngaps    none\n" : "\n");
+	out_str(o, h->gap_count + h->subtree_gap_count == 0 ? "gaps    none\n" : "");
 }
 
 static int status_command(struct app *a, const struct call *c)

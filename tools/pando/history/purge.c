@@ -1,5 +1,6 @@
 /* history purge */
 #include "tools/pando/cli/confirm.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 
@@ -55,11 +56,14 @@ static void show(struct out *o, const char *path, int64_t zxid, bool is_known)
 	out_str(o, "purged ");
 	out_name(o, path);
 	out_fmt(o,
-		" at zxid 0x%llx: each member erases the subtree's earlier values from its history,\n"
+		" at zxid 0x%llx: each member erases the subtree's earlier values from its history,%c"
 		"at once or when it is back. A leaked secret still has to be changed. The purge does not reach:\n",
-		(unsigned long long)zxid);
-	for (const char *const *text = not_reached; *text != NULL; text++)
+		(unsigned long long)zxid, out_known_columns(o) > 0 ? ' ' : '\n');
+	layout_wrap(o, 0);
+	for (const char *const *text = not_reached; *text != NULL; text++) {
 		out_fmt(o, "  - %s\n", *text);
+		layout_wrap(o, 4);
+	}
 }
 
 static int purge(struct app *a, const char *path, bool is_known)

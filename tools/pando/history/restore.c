@@ -2,6 +2,7 @@
 #include "tools/pando/history/restore.h"
 
 #include "tools/pando/cli/confirm.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/history/unrestored.h"
@@ -146,6 +147,7 @@ static void report(struct app *a, const struct past_restore *x, bool dry_run)
 			(unsigned long long)x->start_zxid);
 	else
 		out_fmt(o, "to undo it, use `pando undo %s`\n", id_of(a, x).text);
+	layout_wrap(o, 2);
 }
 
 int restore_check_known(struct app *a, const struct past_plan *plan)

@@ -1,5 +1,6 @@
 /* why: who created, changed or deleted a node, and how a session ended. */
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/keyspace/leases.h"
@@ -150,6 +151,7 @@ static void show_timeline(struct app *a, const struct timeline *s)
 		out_name(o, s->moved_to);
 	}
 	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
 	show_if(o, s->deleted_before);
 	show_if(o, s->created);
 	if (s->created == NULL)

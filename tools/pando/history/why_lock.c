@@ -1,5 +1,6 @@
 /* why, for a lock or an election: who held it when, and how each tenure ended. */
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/keyspace/leases.h"
@@ -174,6 +175,7 @@ static void show_change(struct out *o, const struct pando_change *change)
 	show_event(o, change);
 	change_describe(o, change);
 	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
 }
 
 static void show_contender(
@@ -206,6 +208,7 @@ static void show_tenure(struct out *o, const struct past_tenure *t, const struct
 		past_put_duration(&o->buf, t->ended->time_ms - t->acquired->time_ms);
 	}
 	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
 	if (t->guess != NULL)
 		out_fmt(o, "  (%s)\n", t->guess);
 	if (t->joined != NULL && t->joined != t->acquired) {

@@ -5,6 +5,7 @@
 #include "common/history/past.h"
 #include "common/locks/rc_places.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/tree/path_set.h"
@@ -246,11 +247,11 @@ static void show(struct out *o, const char *path, size_t width, const char *prot
 		js_end(o);
 		return;
 	}
-	out_fmt(o, "%-9s  %4zu  %4zu  %-19s  ", protocol, s->holders, s->waiters, since);
+	out_fmt(o, "%-9s\t  %4zu\t  %4zu\t  %-19s\t  ", protocol, s->holders, s->waiters, since);
 	out_name(o, path);
 	for (size_t column = out_width(path); column < width; column++)
 		out_char(o, ' ');
-	out_str(o, "  ");
+	out_str(o, "\t  ");
 	out_name(o, is_held ? s->id : "");
 	if (s->guess != LOCK_CERTAIN)
 		out_in(o, DIM, "  (a guess; see `holders`)");
@@ -266,7 +267,8 @@ int census_run(struct app *a, const struct call *c)
 	int r = keyspaces_load(a, &a->main)
 			?: find_visible_locks(a, call_arg(c, 0, "/"), &locks, &hidden);
 	size_t width = path_column_width(&locks);
-	for (size_t i = 0; r == OK && i < locks.count && out_pace(&a->out) == 0; i++) {
+	struct out table = layout_table_begin(&a->out);
+	for (size_t i = 0; r == OK && i < locks.count; i++) {
 		const char *path = locks.paths[i];
 		const struct keyspace *ks = keyspace_of(&a->main, path);
 		struct lock_summary s = { 0 };
@@ -276,13 +278,14 @@ int census_run(struct app *a, const struct call *c)
 			r = OK;
 		} else if (r == OK && s.holders + s.waiters > 0) {
 			if (shown++ == 0 && !a->out.json)
-				out_fmt(&a->out,
-					"PROTOCOL   HOLD  WAIT  SINCE                %-*s  HOLDER\n",
+				out_fmt(&table,
+					"PROTOCOL\t   HOLD\t  WAIT\t  SINCE\t                %-*s\t  HOLDER\n",
 					(int)width, "PATH");
-			show(&a->out, path, width,
+			show(&table, path, width,
 				ks != NULL ? dialect_name(ks->dialect) : "zookeeper", &s);
 		}
 	}
+	layout_table_end(&a->out, &table, "l1 r0 r0 l2 l0 l0", true);
 	if (r == OK && hidden == OK && shown == 0 && !a->out.json)
 		out_str(&a->out, "no locks\n");
 	census_reader_done(&reader);

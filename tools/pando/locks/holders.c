@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/keyspaces.h"
@@ -82,6 +83,7 @@ static void show_holder(
 	if (slot >= 0)
 		out_fmt(o, "  slot %d", slot);
 	out_fmt(o, "  %s\n", h->node);
+	layout_wrap(o, 2);
 }
 
 int holders_run(struct app *a, const struct call *c)

@@ -144,6 +144,22 @@ static unsigned char insert_tab(EditLine *edit)
 	return el_insertstr(edit, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 }
 
+/* Asks before a list that would fill the screen. */
+static bool wants_list(struct shell *sh, size_t count)
+{
+	enum { LISTED_UNASKED = 100 };
+	if (count <= LISTED_UNASKED)
+		return true;
+	wchar_t key;
+	out_fmt(&sh->app->out, "\nList all %zu matches? [y/N] ", count);
+	out_flush(&sh->app->out);
+	int r = keyboard_read(&sh->keyboard, &key);
+	app_calm();
+	if (r == OK && key == KEYBOARD_PASTE)
+		keyboard_discard(&sh->keyboard);
+	return r == OK && (key == L'y' || key == L'Y');
+}
+
 static unsigned char on_tab(EditLine *edit, int key)
 {
 	struct shell *sh;
@@ -170,6 +186,10 @@ static unsigned char on_tab(EditLine *edit, int key)
 			edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished);
 	} else if (c.partial) {
 		out_str(&sh->app->out, "\ntoo many matches; type more of the name\n");
+		out_flush(&sh->app->out);
+		r = CC_REDISPLAY;
+	} else if (!wants_list(sh, c.n)) {
+		out_char(&sh->app->out, '\n');
 		out_flush(&sh->app->out);
 		r = CC_REDISPLAY;
 	} else {

@@ -82,6 +82,12 @@ static int tree(struct app *a, const struct call *c)
 			out_in(&a->out, DIM, " (leased)");
 		if (call_has(c, 'v'))
 			tree_value(&a->out, n);
+		if (a->out.terminal && n->depth == deepest && n->stat->num_children > 0) {
+			out_colour(&a->out, DIM);
+			out_fmt(&a->out, " (%d child%s not shown)", n->stat->num_children,
+				n->stat->num_children == 1 ? "" : "ren");
+			out_colour(&a->out, PLAIN);
+		}
 		out_char(&a->out, '\n');
 		hidden = tree_whole(a, n) != OK ? NOT_ALLOWED : hidden;
 		count++;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "tools/config_file/config_file.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/secrets/secrets.h"
@@ -135,6 +136,7 @@ static void report(struct out *o, const char *path, bool is_saved)
 	out_str(o, is_saved ? " was saved\n"
 			    : " was not saved: the text is unchanged. If the editor is still open, "
 			      "make it wait, as in EDITOR='code --wait'\n");
+	layout_wrap(o, 2);
 }
 
 static int edit_node(struct app *a, const char *path, const struct pando_reply *node)

@@ -2,6 +2,7 @@
 #include "tools/pando/lib/history/change.h"
 
 #include "common/history/past_changeset.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/line_diff.h"
 #include "tools/pando/lib/tree/node.h"
 
@@ -145,6 +146,7 @@ void change_show(struct out *o, const struct pando_change *change, unsigned deta
 		out_fmt(o, "  [%s %s]", change->command->verb,
 			past_id_format(past_id_of(change)).text);
 	out_char(o, '\n');
+	layout_wrap(o, LAYOUT_INDENT);
 	if (!(details & CHANGE_VALUES) || change->path == NULL)
 		return;
 	versions_show(o, change->before, change->after);

@@ -8,11 +8,15 @@
 #include "tools/pando/lib/secrets/secrets.h"
 
 enum { CELLS_MAX = 4 << 20, BINARY_SHOWN = 48 };
+/* What a terminal gets of each version of a value: lines, bytes of a line, and those before its first difference. */
+enum { LINES_SHOWN = 40, LINE_BYTES_SHOWN = 300, CONTEXT_BYTES = 30 };
 
 struct text_lines {
 	struct rt_slice *line; /* each with its newline, if it has one */
 	size_t count;
 	bool binary;
+	size_t differing; /* lines so far */
+	bool is_abridged;
 };
 
 static struct text_lines split(struct rt_slice data)
@@ -31,8 +35,44 @@ static struct text_lines split(struct rt_slice data)
 	return t;
 }
 
-static void show_line(struct out *o, bool added, const struct text_lines *t, size_t i)
+static size_t character_start(struct rt_slice text, size_t at)
 {
+	while (at > 0 && at < text.len && (text.p[at] & 0xc0) == 0x80)
+		at--;
+	return at < text.len ? at : text.len;
+}
+
+/* Secrets are masked before the line is cut, since a part of one would not be recognised. */
+static bool show_excerpt(struct out *o, struct rt_slice line, struct rt_slice other)
+{
+	struct out own, theirs;
+	out_init(&own, -1);
+	out_init(&theirs, -1);
+	out_masked(&own, (const char *)line.p, line.len);
+	out_masked(&theirs, (const char *)other.p, other.len);
+	struct rt_slice text = rt_buf_view(&own.buf);
+	size_t same = 0;
+	while (same < text.len && same < theirs.buf.len && text.p[same] == theirs.buf.p[same])
+		same++;
+
+	bool is_long = text.len > LINE_BYTES_SHOWN;
+	size_t from =
+		character_start(text, is_long && same > CONTEXT_BYTES ? same - CONTEXT_BYTES : 0);
+	size_t to = character_start(text, from + LINE_BYTES_SHOWN);
+	out_fmt(o, "%s%.*s%s", from > 0 ? "..." : "", (int)(to - from), (const char *)text.p + from,
+		to < text.len ? "..." : "");
+	out_done(&own);
+	out_done(&theirs);
+	return is_long;
+}
+
+static void show_line(
+	struct out *o, bool added, struct text_lines *t, const struct text_lines *other, size_t i)
+{
+	if (++t->differing > LINES_SHOWN && o->terminal) {
+		t->is_abridged = true;
+		return;
+	}
 	struct rt_slice line = t->line[i];
 	bool ends = line.len > 0 && line.p[line.len - 1] == '\n';
 	out_colour(o, added ? GREEN : RED);
@@ -44,6 +84,9 @@ static void show_line(struct out *o, bool added, const struct text_lines *t, siz
 		out_str(o, line.len > BINARY_SHOWN ? "..." : "");
 	} else if (line.len == 0) {
 		out_str(o, "(empty)");
+	} else if (o->terminal && line.len > LINE_BYTES_SHOWN) {
+		t->is_abridged |= show_excerpt(o, rt_slice_of(line.p, line.len - ends),
+			i < other->count ? other->line[i] : rt_slice_str(""));
 	} else {
 		out_masked(o, (const char *)line.p, line.len - ends);
 	}
@@ -76,7 +119,7 @@ static uint32_t *common_lengths(const struct text_lines *a, const struct text_li
 	return cells;
 }
 
-static void show_edits(struct out *o, const struct text_lines *a, const struct text_lines *b)
+static void show_edits(struct out *o, struct text_lines *a, struct text_lines *b)
 {
 	uint32_t *cells = common_lengths(a, b);
 	size_t width = b->count + 1;
@@ -87,9 +130,9 @@ static void show_edits(struct out *o, const struct text_lines *a, const struct t
 			k++;
 		} else if (both ? cells[(i + 1) * width + k] >= cells[i * width + k + 1]
 				: i < a->count) {
-			show_line(o, false, a, i++);
+			show_line(o, false, a, b, i++);
 		} else {
-			show_line(o, true, b, k++);
+			show_line(o, true, b, a, k++);
 		}
 	}
 	rt_free(cells);
@@ -107,6 +150,13 @@ void line_diff(struct out *o, struct rt_slice from, struct rt_slice to)
 		b.count--;
 	}
 	show_edits(o, &a, &b);
+	if (a.is_abridged || b.is_abridged) {
+		out_colour(o, DIM);
+		out_fmt(o,
+			"    (abridged from -%zu and +%zu lines; with `| less`, diff and log show all)\n",
+			a.differing, b.differing);
+		out_colour(o, PLAIN);
+	}
 	rt_free(all_a.line);
 	rt_free(all_b.line);
 }

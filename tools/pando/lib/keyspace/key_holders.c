@@ -5,6 +5,7 @@
 
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
@@ -189,6 +190,7 @@ static void show(struct app *a, const struct key_lock *lock, size_t i, struct le
 	out_str(o, "  ");
 	out_name(o, c->path);
 	out_char(o, '\n');
+	layout_wrap(o, 2);
 }
 
 /* Without this, a lock that refuses everybody would look free. */

@@ -11,6 +11,7 @@
 #include "common/files/atomic_file.h"
 #include "common/files/durable.h"
 #include "common/pki/secret.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/setup/cert.h"
 
 enum {
@@ -240,6 +241,7 @@ static void print_result(
 	if (!o->json) {
 		out_fmt(o, "wrote %s and %s: %s %s, valid until %s\n", paths->cert, paths->key,
 			kind, subject, when);
+		layout_wrap(o, 2);
 		return;
 	}
 	js_open(o, '{');

@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+"""What the commands print fits a terminal of 80 or 100 columns, and a pipe still gets all of it."""
+
+import contextlib
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import termios
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import pandotest  # noqa: E402
+import roles  # noqa: E402
+import zkwire  # noqa: E402
+from command import TOOL, environment, expect, pando  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from terminal import Terminal  # noqa: E402
+
+# Every command of `pando help all` needs a place here. Some are refused, which tries their messages.
+TOUR = """
+create -p /shop/settings/rate 1; set /shop/settings/rate 2; put /shop/note text; edit /shop/note; get /shop/note
+ls /shop; ls -l /shop; ls -R /shop; tree -v /shop; find /shop; stat /shop; count /shop; du /shop; sync; check /shop
+cp -r /shop/settings /shop/copy; mv /shop/copy /shop/moved; delete /shop; delete -r /shop/moved; multi /dev/null
+watch -r -n 2 --from 0x1 /shop; history; history status; why /shop/copy; why /locks/report; log -r -v /shop
+diff --from 0x1 /shop; undo -n /shop; undo -y /shop/moved; restore -n --at 0x1 /shop; history purge /shop/note
+acl get /shop; acl set /shop/note world:anyone:r; acl id a:b; whoami
+access grant billing all /shop; access bind billing ip:127.0.0.1; access limit billing sessions 1000; access list
+access test ip:127.0.0.1 /shop; access mode dry-run; top -n 1 -d 100ms; access unbind billing ip:127.0.0.1
+access revoke billing all /shop; access delete billing; access load /dev/null
+team add mail; team list; user add --generate bob; user passwd --generate bob; user map bob digest:x; user list
+user unmap bob digest:x; user mode; token new bob ci; token import bob old; token revoke bob ci; user delete bob
+team delete mail; quota set -n 100 /shop; quota get; quota get /shop; quota delete /shop
+cert init pki; cert issue pki web; cert check pki/web.crt; cert revoke pki web
+lock -w 0 /locks/report -- true; elect -v /leader -- true; semaphore /pool 2 -- true; locks; holders /locks/report
+revoke /leader; barrier set /gate; barrier lift /gate; barrier wait /gate; barrier join /round 1
+queue put /jobs one; queue take -n 1 /jobs; service register /services web 80 -- true; service list /services
+config set application rate=1 greeting=hello; config get rate; config explain; config render; config watch --bad
+config unset application rate; config import missing.yml; config history; config diff 1; config rollback 1
+config prune --keep 1; config protect
+key new --name old ring; key new --name new ring; key use new ring; key list ring; key rotate --keyring ring /shop
+key rebind --keyring ring --from /old /shop; key remove old ring
+keyspace create /etcd; keyspace list; keyspace close /etcd; keyspace import /etcd /dev/null
+setup prod 127.0.0.1 127.0.0.2 127.0.0.3; status; doctor; sessions; members; ephemerals
+bench get --connections 1 --nodes 2 --count 10 --warmup 0; sim --help; audit head; audit verify /dev/null
+backup whole.backup; backup --check whole.backup; dump /missing; load /dev/null; import SERVERS /missing
+shell /dev/null; help; help all; version; access close
+"""
+
+
+def on_terminal(server, columns, *words):
+    ours, theirs = os.openpty()
+    termios.tcsetwinsize(theirs, (24, columns))
+    text = b""
+    with subprocess.Popen([TOOL, *words], stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs,
+                          env=environment(server, PANDO_AUTH=roles.ROOT, VISUAL="true", LC_ALL="C.UTF-8")):
+        os.close(theirs)
+        with contextlib.suppress(OSError):  # the end of a terminal's output
+            while more := os.read(ours, 65536):
+                text += more
+    os.close(ours)
+    return re.sub(r"\x1b\[[0-9;?]*[a-zA-Z]|[^\n]*\r", "", text.decode().replace("\r\n", "\n"))
+
+
+def every_command_fits(t, columns):
+    names = re.findall(r"^  ([a-z]+(?: [a-z]+)?)\b", pando("help", "all")[1], re.M)
+    lines = re.split("; |\n", TOUR.strip())
+    t.eq([name for name in names if not any(f"{line} ".startswith(name + " ") for line in lines)], [], "left out")
+    with Ensemble(t.server_class, settings={**roles.SETTINGS, "unsafeNoFsync": "yes"}, wired=False) as e, \
+            e.wait_whole().client(timeout=600000) as client, contextlib.chdir(e[1].folder):
+        client.must("multi", [("create", "/locks", b""), ("create", "/locks/report", b"")])
+        for holder in b"web-1.example.com:31337", b"web-2.example.com:4242":
+            client.must("create", "/locks/report/_c_0b3c5a1e-7b52-4f39-9e83-25d0c7a1b6f4-lock-", holder,
+                        zkwire.OPEN_ACL, zkwire.EPHEMERAL | zkwire.SEQUENTIAL)
+        for line in lines + ["help " + name for name in names]:
+            text = on_terminal(e, columns, "--linearizable", *line.replace("SERVERS", e.hosts).split())
+            # A word, such as a path, stays in one piece so that it can be copied. So does a command to paste.
+            wide = [row for row in text.splitlines() if len(row) > columns]
+            t.eq([row for row in wide if not re.fullmatch(r" *(\S+|`.*`\S?)", row)], [], line)
+
+
+def the_overview(t, server):
+    text = on_terminal(server, 80, "help")
+    t.ok("\n  why " in text and text.count("\n") < 24, text)
+
+
+def narrow_tables_keep_what_matters(t, server):
+    heading, row = on_terminal(server, 80, "status").splitlines()[:2]
+    t.ok({"SERVER", "MODE", "NODES"} <= set(heading.split()) and "standalone" in row, heading)
+    t.eq(on_terminal(server, 200, "status").split()[:9], pando(server, "status")[1].split()[:9], "with enough room")
+
+
+def what_is_cut_is_marked(t, server):
+    with server.client() as client:
+        start = client.call("multi", [("create", path, b"") for path in ("/t", "/t/a", "/t/a/b", "/t/c")]).zxid
+        middle = client.call("set", "/t/a", b"x" * 130000 + b"old" + b"x" * 130000).zxid
+        client.must("set", "/t/a", b"x" * 130000 + b"new" + b"x" * 130000)
+        client.must("set", "/t/c", b"line\n" * 50000)
+    t.ok("a (1 child not shown)\n└── c\n" in on_terminal(server, 80, "tree", "-d", "1", "/t"), "tree")
+    t.eq(pando(server, "tree", "-d", "1", "/t")[1], "/t\n├── a\n└── c\n", "in a pipe")
+    for words in ["diff", "--from", hex(start)], ["log", "-r", "-v"], ["diff", "--from", hex(middle)]:
+        text = on_terminal(server, 80, *words, "/t")
+        t.ok(len(text) < 8000 and "| less" in text, text[:2000])
+        t.ok(len(pando(server, *words, "/t")[1]) > 500000, "in a pipe")
+    t.ok("xoldx" in text and "xnewx" in text, "a long line is shown where it differs")
+
+
+def at_the_prompt(t, server):
+    with server.client() as client:
+        client.must("multi", [("create", "/many", b"")] + [("create", f"/many/{i}x", b"") for i in range(1500)])
+    shell = Terminal([TOOL, "shell"], environment(server))
+    for answer, is_listed in ("n", False), ("y", True):
+        shell.prompt()
+        shell.type("ls /many/\t")
+        t.eq(shell.expect(r"all 1500 matches\?|1499x")[0], "all 1500 matches?", "Tab asks")
+        shell.type(answer)
+        t.eq("1499x" in shell.expect(r"(?s).*?> ls /many/")[0], is_listed, "after " + answer)
+        shell.type("\x15history\nversion\n")
+        t.ok("`history /`" in shell.expect(r"(?s).*?pando \d")[0], "the hint")
+    shell.prompt()
+    shell.type("quit\n")
+    t.eq(shell.wait(), 0, "the status")
+
+
+def success_is_no_warning(t, server):
+    said = expect(t, pando(server, "elect", "-v", "/leader", "--", "true"), 0, "acquired")
+    t.ok("warning" not in said, said)
+
+
+def a_script_is_told_of_a_long_wait(t):
+    cases = {"12s get /x": 1, "12s lock /x -- true": 1, "12s barrier wait /x": 1, "12s diff -q --from 1m /x": 1,
+             "2s get /x": 0, "12s -o json get /x": 0, "12s lock -q /x -- true": 0}
+    nobody = f"127.0.0.1:{pandotest.free_port()}"
+    running = {line: subprocess.Popen([TOOL, "-s", nobody, "--timeout", *line.split()], env=environment(),
+                                      stderr=subprocess.PIPE, text=True) for line in cases}
+    t.eq({line: one.communicate()[1].count("still trying") for line, one in running.items()}, cases, "the notices")
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--slow", action="store_true", help="add the tour of all commands, and a long wait")
+    t = pandotest.Runner(*pandotest.arguments(__doc__, more))
+    for columns in (80, 100) if t.options.slow else ():
+        t.run(f"every command fits {columns} columns", every_command_fits, columns)
+    with t.server(roles.SETTINGS) as server:
+        for case in (the_overview, narrow_tables_keep_what_matters, what_is_cut_is_marked, at_the_prompt,
+                     success_is_no_warning):
+            t.run(case.__name__.replace("_", " "), case, server)
+    if t.options.slow:
+        t.run("a script is told of a long wait", a_script_is_told_of_a_long_wait)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
