@@ -4,6 +4,7 @@ install_headers('include/pando/types.h', 'include/pando/history_types.h', subdir
 subdir('text')
 subdir('pki')
 subdir('locks')
+subdir('services')
 subdir('secrets')
 subdir('settings')
 subdir('history')

@@ -21,7 +21,7 @@ recipes_sources = recipes_simulated_sources + files('mutex.c', 'rc_system.c')
 recipes_system_deps = [pki_deps, threads_dep]
 recipes_code_lib = static_library('pando_recipes', recipes_sources,
   include_directories: [root_inc, recipes_inc, client_inc], dependencies: recipes_system_deps)
-recipes_parts = [settings_lib, secrets_lib, pki_lib, locks_lib]
+recipes_parts = [settings_lib, secrets_lib, pki_lib, locks_lib, services_lib]
 
 if with_shared
   recipes_lib = shared_library('pando-recipes', link_whole: recipes_code_lib, link_with: recipes_parts,

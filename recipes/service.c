@@ -1,6 +1,4 @@
-/* Services in Curator's words. The JSON is a flat object with one value (the payload) that may be
- * anything: what is written is written here, and what is read is looked through for the few names
- * that matter. */
+/* Services in Curator's words. Their records are written here, and read by service_record.h. */
 #include "recipes/rc_int.h"
 
 #include <pando/cache.h>
@@ -8,6 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "common/services/service_record.h"
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -105,142 +105,6 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 	return m;
 }
 
-/* --- reading ---------------------------------------------------------------------------------- */
-
-static const char *skip_space(const char *at) { return at + strspn(at, " \t\r\n"); }
-
-/* Behind a string that begins at `at`; NULL when it has no end. */
-static const char *string_end(const char *at)
-{
-	for (at++; *at != 0 && *at != '"'; at++)
-		if (*at == '\\' && at[1] != 0)
-			at++;
-	return *at == '"' ? at + 1 : NULL;
-}
-
-/* Behind any value; NULL when it has no end. */
-static const char *value_end(const char *at)
-{
-	if (*at == '"')
-		return string_end(at);
-	for (int depth = 0; at != NULL && *at != 0;) {
-		if (*at == '"') {
-			at = string_end(at);
-			continue;
-		}
-		if (depth == 0 && (*at == ',' || *at == '}' || *at == ']'))
-			return at;
-		depth += (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
-		at++;
-		if (depth == 0 && (at[-1] == '}' || at[-1] == ']'))
-			return at;
-	}
-	return NULL;
-}
-
-static char *put_utf8(char *to, unsigned code)
-{
-	if (code < 0x80) {
-		*to++ = (char)code;
-	} else if (code < 0x800) {
-		*to++ = (char)(0xc0 | code >> 6);
-		*to++ = (char)(0x80 | (code & 0x3f));
-	} else {
-		*to++ = (char)(0xe0 | code >> 12);
-		*to++ = (char)(0x80 | (code >> 6 & 0x3f));
-		*to++ = (char)(0x80 | (code & 0x3f));
-	}
-	return to;
-}
-
-/* A value as text, for free: a string without its quotes, anything else as it stands, null as NULL. */
-static char *value_text(const char *from, const char *end)
-{
-	size_t len = (size_t)(end - from);
-	if (len == 4 && memcmp(from, "null", 4) == 0)
-		return NULL;
-	if (*from != '"')
-		return strndup(from, len);
-	char *text = malloc(len), *to = text;
-	for (const char *at = from + 1; text != NULL && at < end - 1; at++) {
-		static const char names[] = "nrtbf", codes[] = "\n\r\t\b\f";
-		const char *known;
-		unsigned code;
-		if (*at != '\\')
-			*to++ = *at;
-		else if (*++at == 'u' && end - at > 5 &&
-			 sscanf((char[]){ at[1], at[2], at[3], at[4], 0 }, "%4x", &code) == 1)
-			to = put_utf8(to, code), at += 4;
-		else if ((known = strchr(names, *at)) != NULL && *at != 0)
-			*to++ = codes[known - names];
-		else
-			*to++ = *at;
-	}
-	if (text != NULL)
-		*to = 0;
-	return text;
-}
-
-struct read_service {
-	struct pando_service face;
-	char *texts[4]; /* name, id, address, payload */
-};
-
-static void read_done(struct read_service *s)
-{
-	for (size_t i = 0; i < sizeof s->texts / sizeof *s->texts; i++)
-		free(s->texts[i]);
-}
-
-static void take_field(struct read_service *s, const char *name, char *value)
-{
-	static const char *const texts[] = { "name", "id", "address", "payload" };
-	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
-		if (strcmp(name, texts[i]) == 0) {
-			free(s->texts[i]);
-			s->texts[i] = value;
-			return;
-		}
-	if (value != NULL && strcmp(name, "port") == 0)
-		s->face.port = (int)strtol(value, NULL, 10);
-	else if (value != NULL && strcmp(name, "sslPort") == 0)
-		s->face.tls_port = (int)strtol(value, NULL, 10);
-	else if (value != NULL && strcmp(name, "registrationTimeUTC") == 0)
-		s->face.since = strtoll(value, NULL, 10);
-	else if (value != NULL && strcmp(name, "enabled") == 0)
-		s->face.disabled = strcmp(value, "false") == 0;
-	free(value);
-}
-
-/* False when it is no service; read_done in any case. */
-static bool service_read(const char *text, struct read_service *ret)
-{
-	*ret = (struct read_service){ 0 };
-	const char *at = text == NULL ? "" : skip_space(text);
-	if (*at != '{')
-		return false;
-	for (at = skip_space(at + 1); *at == '"'; at = skip_space(at + 1)) {
-		const char *name_end = string_end(at);
-		const char *colon = name_end == NULL ? NULL : skip_space(name_end);
-		if (colon == NULL || *colon != ':')
-			return false;
-		const char *value = skip_space(colon + 1), *end = value_end(value);
-		char *name = end == NULL ? NULL : value_text(at, name_end);
-		if (name == NULL)
-			return false;
-		take_field(ret, name, value_text(value, end));
-		free(name);
-		at = skip_space(end);
-		if (*at != ',')
-			break;
-	}
-	ret->face.name = ret->texts[0];
-	ret->face.id = ret->texts[1];
-	ret->face.address = ret->texts[2];
-	ret->face.payload = ret->texts[3];
-	return *at == '}' && ret->face.name != NULL && ret->face.id != NULL;
-}
-
 /* --- finding ---------------------------------------------------------------------------------- */
 
 struct pando_services {
@@ -315,13 +179,15 @@ struct visiting {
 static void visit_service(const struct pando_cache_node *node, void *arg)
 {
 	struct visiting *v = arg;
-	struct read_service s;
-	if (service_read(node->data, &s) && !s.face.disabled) {
+	struct service_record s;
+	if (service_record_read(node->data, &s) && !s.disabled) {
+		const struct pando_service service = { .name = s.name, .id = s.id, .address = s.address,
+			.port = s.port, .tls_port = s.tls_port, .payload = s.payload, .since = s.since };
 		if (v->fn != NULL && (v->only == SIZE_MAX || v->only == v->count))
-			v->fn(&s.face, v->arg);
+			v->fn(&service, v->arg);
 		v->count++;
 	}
-	read_done(&s);
+	service_record_done(&s);
 }
 
 size_t pando_services_each(struct pando_services *s, pando_service_fn *fn, void *arg)

@@ -225,7 +225,7 @@ pando_exe = executable('pando', pando_sources,
     audit_verify_dep, plan_dep,
     client_core_dep.partial_dependency(includes: true, sources: true), client_system_deps,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, libraries_dep, client_tls_dep,
-    secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep],
+    secret_dep, policy_dep, credentials_dep, lock_guard_dep, keys_dep, services_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true, install_rpath: bin_rpath)
 install_data('pando/cli/pando.bash', rename: 'pando',

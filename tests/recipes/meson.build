@@ -46,7 +46,8 @@ foreach name : ['malloc', 'calloc', 'realloc', 'strdup', 'strndup', 'asprintf']
 endforeach
 recipes_memory_lib = static_library('recipes_memory', recipes_sources, secrets_sources, settings_sources,
   c_args: recipes_memory_args,
-  include_directories: [root_inc, recipes_inc], dependencies: [locks_dep, pando_dep, pki_dep, threads_dep],
+  include_directories: [root_inc, recipes_inc],
+  dependencies: [locks_dep, services_dep, pando_dep, pki_dep, threads_dep],
   build_by_default: false)
 recipes_memory_exe = executable('recipes_memory', 'memory.c', link_with: recipes_memory_lib,
   include_directories: [root_inc, recipes_inc], dependencies: [pando_dep, threads_dep], build_by_default: false)

@@ -408,7 +408,7 @@ SERVER_DEFECTS = [
      "o->path, m->watch,", "o->path, NULL,"),
     ("recipes: settings miss a change", "recipes/settings/settings.c", "s->paths[i], s->watches[i],",
      "s->paths[i], NULL,"),
-    ("recipes: a disabled instance is offered", "recipes/service.c", " && !s.face.disabled", ""),
+    ("recipes: a disabled instance is offered", "recipes/service.c", " && !s.disabled", ""),
 ]
 
 

@@ -4,7 +4,7 @@ sim_recipes_lib = static_library('sim_recipes',
   '../../libclient/sync/sy_listen.c', '../../libclient/sync/sy_post.c', '../../libclient/sync/sy_text.c',
   '../../libclient/sync/sy_guard.c', '../../libclient/sync/sy_log.c', recipes_simulated_sources,
   include_directories: [root_inc, client_inc, recipes_inc],
-  dependencies: [client_core_dep, crypto_dep, settings_dep, locks_dep, threads_dep],
+  dependencies: [client_core_dep, crypto_dep, settings_dep, locks_dep, services_dep, threads_dep],
   build_by_default: false)
 sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace_string: '@COMMIT@',
   command: ['git', 'describe', '--always', '--dirty', '--abbrev=12'], fallback: meson.project_version())

@@ -243,6 +243,7 @@ LIBC_ALONE = {names for names in BANNED_CALLS if "strdup" in names or "snprintf"
 ALLOWED_CALLS = {
     ("libclient/sync/sy_log.c", "vsnprintf"): "rt_buf aborts without memory, which a library may not",
     ("common/pki/tls_error.c", "vsnprintf"): "rt_buf aborts without memory, which a library may not",
+    ("common/services/service_record.c", "strndup"): "rt_alloc aborts without memory, which a library may not",
     ("daemon/run/run_main.c", "printf"): "--version, --check and the start's one line are standard output",
     ("daemon/run/run_main.c", "fprintf"): "errors before there is a log",
     ("daemon/run/run_inspect.c", "printf"): "the login of --inspect is standard output",

@@ -10,6 +10,7 @@
 #include <pando/queue.h>
 #include <pando/service.h>
 
+#include "common/services/service_record.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
@@ -399,9 +400,8 @@ static int service_register(struct app *a, const struct call *c)
 	return r;
 }
 
-static void show_service(const struct pando_service *s, void *arg)
+static void show_service(struct out *o, const struct service_record *s)
 {
-	struct out *o = arg;
 	if (!o->json) {
 		out_shown(o, s->name, strlen(s->name));
 		out_char(o, ' ');
@@ -422,58 +422,36 @@ static void show_service(const struct pando_service *s, void *arg)
 	js_end(o);
 }
 
-static void warn_unreadable(int result, const char *path, void *arg)
-{
-	if (result != PANDO_OK)
-		app_warn(arg, "%s is left out: %s", path, pando_text(result));
-}
-
-/* Frees `s`, which may be NULL. */
-static int list_one(struct app *a, struct pando_services *s, const char *base)
-{
-	int rc = s == NULL ? PANDO_INVALID : pando_services_wait(s, (int)a->timeout_ms);
-	if (rc == PANDO_OK) {
-		pando_services_each(s, show_service, &a->out);
-		/* Last, since it prints from the client's thread. */
-		pando_services_on_failure(s, warn_unreadable, a);
-	}
-	pando_services_free(s);
-	return rc == PANDO_OK ? OK : app_refused(a, rc, base);
-}
-
-static int list_all(struct app *a, struct pando *t, const char *base, const struct pando_reply *names)
-{
-	enum { WINDOW = 256 }; /* services that load at once */
-	struct pando_services *loading[WINDOW];
-	size_t begun = 0, shown = 0;
-	int r = OK;
-	while (r == OK && shown < names->names_count) {
-		for (; begun < names->names_count && begun < shown + WINDOW; begun++)
-			loading[begun % WINDOW] = pando_services_new(t, base, names->names[begun], NULL, NULL);
-		r = list_one(a, loading[shown++ % WINDOW], base);
-	}
-	while (shown < begun)
-		pando_services_free(loading[shown++ % WINDOW]);
-	return r;
-}
-
+/* Unlike pando_services_new, a walk needs no watches, of which a role may have few. */
 static int service_list(struct app *a, const struct call *c)
 {
-	struct pando *t;
-	int r = threaded_open(a, &t);
+	const char *base = c->args[0], *name = call_arg(c, 1, NULL);
+	if (name != NULL && (name[0] == 0 || strchr(name, '/') != NULL))
+		return app_refused(a, PANDO_INVALID, base);
+	int r = app_open(a, &a->main, a->servers);
 	if (r != OK)
 		return r;
-	struct pando_reply *names = NULL;
-	if (c->n > 1) {
-		r = list_one(a, pando_services_new(t, c->args[0], c->args[1], NULL, NULL), c->args[0]);
-	} else {
-		int rc = pando_children(t, c->args[0], NULL, (int)a->timeout_ms, &names);
-		r = rc == PANDO_OK ? OK : app_refused_listing(a, rc, c->args[0]);
+	struct rt_buf top;
+	rt_buf_init(&top, SIZE_MAX);
+	rt_buf_fmt(&top, "%s%s%s%c", base, name != NULL && base[1] != 0 ? "/" : "", name ?: "", 0);
+	unsigned depth = name != NULL ? 1 : 2;
+	struct walk *w = walk_new(a, &a->main, (const char *)top.p, WALK_DATA, depth);
+	if (name != NULL)
+		walk_may_miss(w);
+
+	const struct walk_node *n;
+	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
+		struct service_record s = { 0 };
+		if (n->depth < depth)
+			r = n->result == PANDO_OK ? OK : app_refused(a, n->result, n->path);
+		else if (n->result != PANDO_OK)
+			app_warn(a, "%s is left out: %s", n->path, pando_text(n->result));
+		else if (service_record_read(n->data, &s) && !s.disabled)
+			show_service(&a->out, &s);
+		service_record_done(&s);
 	}
-	if (r == OK && names != NULL)
-		r = list_all(a, t, c->args[0], names);
-	pando_reply_free(names);
-	pando_close(t);
+	walk_free(w);
+	rt_buf_done(&top);
 	return r;
 }
 
