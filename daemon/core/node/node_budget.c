@@ -1,5 +1,6 @@
 #include "daemon/core/node/node_budget.h"
 
+#include "common/memory/node_cost.h"
 #include "daemon/base/limits.h"
 #include "daemon/base/minmax.h"
 #include "schema/disk_gen.h"
@@ -21,9 +22,7 @@
 #define WORK_MIN_BYTES ((uint64_t)LIMIT_REPLY_BYTES)
 #define WORK_MAX_BYTES (2 * (uint64_t)LIMIT_PENDING_LOG_BYTES)
 
-/* Memory beside the path and data, with the allocator's overhead. */
-#define NODE_BYTES 128u
-#define EPHEMERAL_BYTES 48u
+/* These include the allocator's overhead. */
 #define SESSION_BYTES 512u
 #define ENTRY_BYTES 256u     /* of an entry that is replayed, beside its payload */
 #define DELETION_BYTES 2048u /* of a deletion that the history records, in all its copies */
@@ -196,9 +195,13 @@ uint64_t budget_withheld_bytes(
 
 uint64_t budget_tree_bytes(const struct state_counts *counts)
 {
-	return counts->data_bytes + counts->acl_bytes + counts->result_bytes + counts->index_bytes +
-	       counts->keyspace_bytes + counts->nodes * NODE_BYTES +
-	       counts->ephemerals * EPHEMERAL_BYTES +
+	struct node_sums sums = { .nodes = counts->nodes,
+		.ephemerals = counts->ephemerals,
+		.directories = counts->directories,
+		.bytes = counts->data_bytes,
+		.shared_bytes = counts->shared_bytes };
+	return node_cost_bytes(sums) + counts->acl_bytes + counts->result_bytes + counts->keyspace_bytes +
+	       counts->index_bytes +
 	       (counts->sessions + counts->ended + counts->keys) * SESSION_BYTES;
 }
 

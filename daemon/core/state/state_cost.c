@@ -176,7 +176,7 @@ static void expand_acl(struct txn_expansion *sum, struct rt_vec acl, uint64_t ti
 		exceed(sum, COST_AUTH_BYTES);
 }
 
-/* The memory budget counts each node's whole path. */
+/* The memory budget counts at most each node's whole path. */
 static uint64_t parents_bytes(const struct wire_create_parents_request *q)
 {
 	uint64_t each = LIMIT_TXN_NODE_WEIGHT + (uint64_t)q->parent_data.len + q->parent_acl.bytes;

@@ -388,6 +388,8 @@ struct rt_blob *tree_write(
 	struct state *s, uint32_t handle, struct rt_slice data, const struct written *written);
 /* Takes the reference to a block that was written over, of a node with so long a path, and lets it go now or later. */
 void tree_retire(struct state *s, struct rt_blob *block, size_t path_bytes);
+/* The node's part of counts.shared_bytes, given the length of its path. */
+uint64_t tree_shared_bytes(const struct state *s, const struct znode *n, size_t path_bytes);
 /* Out of the tree but not freed: tree_relink or tree_free must follow. */
 void tree_unlink(struct state *s, uint32_t handle);
 void tree_relink(struct state *s, uint32_t handle);

@@ -5,6 +5,7 @@
  * T3  an ephemeral node has no kids and is in its session's list of them; a key has no kids either
  * T4  kids->below and below_bytes sum up all live nodes under the node
  * T5  a handle is free (id 0), or live, or unlinked by an operation that is not finished */
+#include "common/memory/node_cost.h"
 #include "daemon/core/state/keys/keyspace_hooks.h"
 #include "daemon/core/state/state_int.h"
 #include "schema/runtime/rt_hash.h"
@@ -242,6 +243,7 @@ struct kids *tree_kids(struct state *s, uint32_t handle)
 		*k = (struct kids){ .block = n->u.block, .pzxid = n->czxid };
 		n->shape = ZNODE_KIDS;
 		n->u.kids = k;
+		s->counts.directories++;
 	}
 	return n->u.kids;
 }
@@ -288,6 +290,14 @@ static void weigh(struct state *s, uint32_t handle, int32_t nodes, int64_t bytes
 	}
 }
 
+/* A new node has no part in a keyspace yet, so its parent decides. */
+uint64_t tree_shared_bytes(const struct state *s, const struct znode *n, size_t path_bytes)
+{
+	if (n->parent == 0 || znode_is_ephemeral(n) || part_holds_keys(znode_part(tree_at(s, n->parent))))
+		return 0;
+	return node_shared_bytes(path_bytes, znode_name(n).len);
+}
+
 /* A node that is counted, and among nobody's children yet. */
 static uint32_t node_new(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block)
 {
@@ -298,6 +308,7 @@ static uint32_t node_new(struct state *s, uint32_t parent, struct rt_slice path,
 		(void)tree_kids(s, parent);
 	s->counts.nodes++;
 	s->counts.data_bytes += path.len + block->len;
+	s->counts.shared_bytes += tree_shared_bytes(s, tree_at(s, handle), path.len);
 	weigh(s, parent, 1, block->len);
 	return handle;
 }
@@ -411,7 +422,9 @@ void tree_set_owner(struct state *s, uint32_t handle, struct session *owner)
 	*e = (struct ephemeral){ .block = n->u.block, .session = owner, .node = handle };
 	rt_list_append(&owner->ephemerals, &e->link);
 	owner->ephemeral_count++;
-	owner->ephemeral_bytes += tree_path_len(s, n);
+	size_t path_bytes = tree_path_len(s, n);
+	owner->ephemeral_bytes += path_bytes;
+	s->counts.shared_bytes -= tree_shared_bytes(s, n, path_bytes);
 	s->counts.ephemerals++;
 	n->shape = ZNODE_EPHEMERAL;
 	n->u.owned = e;
@@ -436,6 +449,7 @@ void tree_unlink(struct state *s, uint32_t handle)
 		keyspace_unlink(s, handle);
 	struct rt_slice path = path_of(s, n);
 	s->counts.data_bytes -= path.len + znode_block(n)->len;
+	s->counts.shared_bytes -= tree_shared_bytes(s, n, path.len);
 	table_remove(&s->paths, handle, tree_hash(s, path));
 	sibling_unlink(s, handle);
 	weigh(s, n->parent, -1, -(int64_t)znode_block(n)->len);
@@ -460,6 +474,7 @@ void tree_relink(struct state *s, uint32_t handle)
 		keyspace_link(s, handle);
 	s->counts.nodes++;
 	s->counts.data_bytes += path.len + znode_block(n)->len;
+	s->counts.shared_bytes += tree_shared_bytes(s, n, path.len);
 	if (znode_is_ephemeral(n)) {
 		rt_list_append(&n->u.owned->session->ephemerals, &n->u.owned->link);
 		n->u.owned->session->ephemeral_count++;
@@ -481,6 +496,7 @@ void tree_free(struct state *s, uint32_t handle)
 		ttl_free(s, n->u.kids->ttl);
 		indexes_drop(s, n->u.kids);
 		rt_free(n->u.kids);
+		s->counts.directories--;
 	}
 	*n = (struct znode){ .next = s->free_handle };
 	s->free_handle = handle;

@@ -241,13 +241,15 @@ static void check_node(const struct state *s, uint32_t handle, uint64_t *data_by
 
 void state_check(const struct state *s)
 {
-	uint64_t nodes = 0, ephemerals = 0, data_bytes = 0, owned = 0;
+	uint64_t nodes = 0, ephemerals = 0, data_bytes = 0, owned = 0, shared_bytes = 0, directories = 0;
 	for (uint32_t handle = ROOT; handle < s->next_unused; handle++) {
 		const struct znode *n = tree_at(s, handle);
 		if (n->id == 0)
 			continue;
 		nodes++;
 		ephemerals += znode_is_ephemeral(n);
+		directories += znode_kids(n) != NULL;
+		shared_bytes += tree_shared_bytes(s, n, tree_path_len(s, n));
 		check_node(s, handle, &data_bytes);
 	}
 	quota_check(s);
@@ -257,6 +259,7 @@ void state_check(const struct state *s)
 	ASSERT(nodes == s->paths.count);
 	ASSERT(ephemerals == s->counts.ephemerals);
 	ASSERT(data_bytes == s->counts.data_bytes);
+	ASSERT(shared_bytes == s->counts.shared_bytes && directories == s->counts.directories);
 	uint32_t at = 0;
 	for (struct session *x = rt_set_each(&s->sessions, &at); x != NULL;
 		x = rt_set_each(&s->sessions, &at)) {

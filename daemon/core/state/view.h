@@ -205,6 +205,8 @@ struct state_counts {
 	uint64_t ephemerals;
 	uint64_t sessions;
 	uint64_t data_bytes;   /* of all data and paths: ZooKeeper's approximate data size */
+	uint64_t shared_bytes; /* the part of those paths that only ancestors store (node_cost.h) */
+	uint64_t directories;  /* nodes with a struct kids; may differ a little between members */
 	uint64_t acl_bytes;    /* memory of the distinct ACLs */
 	uint64_t index_bytes;  /* memory of the indexes of children; differs between members */
 	uint64_t result_bytes; /* of numbered writes, remembered */
