@@ -129,6 +129,10 @@
  * for far more, or busy writers would keep it from being finished. */
 #define LIMIT_INDEX_IDLE_CHANGES 1024u
 #define LIMIT_INDEX_BUILD_CHANGES (1u << 20)
+/* It also goes once it has been unread for a whole period, and for one more for so many children. Building it takes
+ * about a hundredth of that time, which is all that readers can gain by waiting for it to go. */
+#define LIMIT_INDEX_PERIOD_MS 60000
+#define LIMIT_INDEX_PERIOD_CHILDREN 500000u
 /* Once all indexes take so much, small directories and lists of marks get no new ones. */
 #define LIMIT_INDEX_BYTES (1u << 20)
 #define LIMIT_INDEX_BYTES_PER_NODE 16u

@@ -150,6 +150,15 @@ static void warn_of_roles(struct core *c)
 			"changed through it; configure one (see pando-access(1))");
 }
 
+static void write_lock(void *arg, bool locked)
+{
+	struct run *r = arg;
+	if (locked)
+		run_lock_tree(r, true, &r->core->slow_lock);
+	else
+		os_rwlock_unlock(&r->tree);
+}
+
 static void begin_batch(void *arg, struct feed_batch *b, bool is_snapshot)
 {
 	struct run *r = arg;
@@ -328,6 +337,7 @@ void core_init(struct run *r)
 		.effects = do_effects,
 		.begin_batch = begin_batch,
 		.end_batch = end_batch,
+		.write_lock = write_lock,
 		.store_batch = store_batch,
 		.to_core = to_core,
 		.to_shard = relay_answer,

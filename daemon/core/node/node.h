@@ -243,6 +243,8 @@ struct state *node_install(
  * the stub for the reloaded state. Nothing is applied in between. Otherwise like node_install. */
 struct state *node_swap_state(struct node *n, struct state *state, struct feed_batch *fb);
 
+/* state_age_indexes, under the write lock. */
+void node_age_indexes(struct node *n);
 /* While apply is paused, node_ready is 0. */
 void node_pause_apply(struct node *n, bool is_paused);
 /* Lowers this member's limit for the tree below its budget's; 0 lifts that. */
@@ -333,6 +335,7 @@ struct node_handover {
 
 struct memory_status {
 	uint64_t tree_bytes;   /* see budget_tree_bytes */
+	uint64_t occupied_bytes; /* see budget_occupied_bytes */
 	uint64_t limit_bytes;  /* that the smallest member can hold; 0: there is no limit */
 	uint32_t limit_server; /* that member */
 	bool leader_backlogged;

@@ -201,8 +201,12 @@ uint64_t budget_tree_bytes(const struct state_counts *counts)
 		.bytes = counts->data_bytes,
 		.shared_bytes = counts->shared_bytes };
 	return node_cost_bytes(sums) + counts->acl_bytes + counts->result_bytes + counts->keyspace_bytes +
-	       counts->index_bytes +
 	       (counts->sessions + counts->ended + counts->keys) * SESSION_BYTES;
+}
+
+uint64_t budget_occupied_bytes(const struct state_counts *counts)
+{
+	return budget_tree_bytes(counts) + counts->index_bytes;
 }
 
 bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes)

@@ -66,8 +66,11 @@ uint64_t budget_withheld_bytes(
 	const struct budget *b, uint64_t watch_bytes, uint64_t tls_connections);
 
 /* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
- * side, and is the same on every member. */
+ * side, and is about the same on every member. */
 uint64_t budget_tree_bytes(const struct state_counts *counts);
+/* The same with the indexes that this member's readers have built. The working space, the caches and the pool give way
+ * to this size. Writes are judged without the indexes, or a read could make the server full. */
+uint64_t budget_occupied_bytes(const struct state_counts *counts);
 
 /* Whether replaying this much log after a restart would take more memory than this server has for it. */
 bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes);

@@ -40,8 +40,10 @@ void memory_judge(struct node *n)
 	struct state_counts counts;
 	state_counts(n->state, &counts);
 	/* What a stub leaves free is for the snapshot, and must not be lent. */
-	if (!state_is_stub(n->state))
+	if (!state_is_stub(n->state)) {
 		st->tree_bytes = budget_tree_bytes(&counts);
+		st->occupied_bytes = budget_occupied_bytes(&counts);
+	}
 	st->limit_bytes = own_limit_bytes(n);
 	st->limit_server = n->config.server_id;
 	st->leader_backlogged = false;
@@ -85,10 +87,12 @@ void memory_tick(struct node *n)
 	const struct budget *b = &n->config.budget;
 	if (b->lent_bytes != 0)
 		raft_resize_cache(n->raft,
-			budget_cache_bytes(b, b->cache_bytes, n->memory.status.tree_bytes));
+			budget_cache_bytes(b, b->cache_bytes, n->memory.status.occupied_bytes));
 	if (n->now_ms >= n->memory.tell_ms)
 		tell_all(n);
 }
+
+void node_age_indexes(struct node *n) { state_age_indexes(n->state); }
 
 void node_pause_apply(struct node *n, bool is_paused) { n->memory.pauses_apply = is_paused; }
 

@@ -41,6 +41,7 @@ struct replica_hooks {
 	/* Takes the write lock, and fills the batch by replacing the state, or else by node_apply. */
 	void (*begin_batch)(void *arg, struct feed_batch *b, bool is_snapshot);
 	void (*end_batch)(void *arg, const struct feed_batch *b); /* releases the lock */
+	void (*write_lock)(void *arg, bool locked);               /* for work without a batch */
 	void (*store_batch)(void *arg, const struct feed_batch *b);
 	void (*to_shard)(void *arg, struct srv_message *m);
 	void (*wake_shard)(struct replica_shard *sh, bool may_inline);
@@ -77,6 +78,7 @@ struct replica {
 	uint32_t spare_count;
 	uint64_t cleared;
 	int64_t contact_check_ms;
+	int64_t age_indexes_ms; /* when that is next due; 0 while there are none */
 	atomic_ullong tail;
 	atomic_ullong feed_bytes; /* of the ring */
 	atomic_bool is_full;      /* apply waits for a shard */

@@ -53,7 +53,7 @@ static void add_to_caches(struct replica *r, const struct feed_batch *b)
 	const struct budget *budget = r->budget;
 	if (budget->lent_bytes != 0) {
 		struct state_counts counts = counts_of(r);
-		uint64_t tree_bytes = budget_tree_bytes(&counts);
+		uint64_t tree_bytes = budget_occupied_bytes(&counts);
 		srv_ring_resize(r->ring,
 			budget_cache_bytes(budget, budget->watch_history_bytes, tree_bytes));
 		r->key_history->max_bytes =
@@ -111,6 +111,18 @@ static void apply_ready(struct replica *r, bool has_snapshot)
 	}
 }
 
+static void age_indexes(struct replica *r)
+{
+	if (counts_of(r).index_bytes == 0) {
+		r->age_indexes_ms = 0;
+	} else if (now_ms(r) >= r->age_indexes_ms) {
+		r->hooks.write_lock(r->arg, true);
+		node_age_indexes(r->node);
+		r->hooks.write_lock(r->arg, false);
+		r->age_indexes_ms = now_ms(r) + LIMIT_INDEX_PERIOD_MS;
+	}
+}
+
 void replica_run(struct replica *r, bool is_inline)
 {
 	bool has_snapshot = r->hooks.begin_iteration(r->arg);
@@ -130,6 +142,7 @@ void replica_run(struct replica *r, bool is_inline)
 	/* Inline only a few entries, or the thread's own work would wait. */
 	if (!is_inline || (!has_snapshot && node_ready(r->node) <= LIMIT_STAND_IN_ENTRIES))
 		apply_ready(r, has_snapshot);
+	age_indexes(r);
 	route_from_node(r);
 	(void)reclaim_batches(r);
 	struct node_status st;
@@ -170,5 +183,7 @@ int64_t replica_wake_at_ms(const struct replica *r)
 	if (node_ready(r->node) > 0 && !atomic_load(&r->is_full))
 		return 0;
 	int64_t node_ms = node_wake_at_ms(r->node), check_ms = contact_check_at_ms(r, now_ms(r));
+	if (r->age_indexes_ms != 0 && r->age_indexes_ms < check_ms)
+		check_ms = r->age_indexes_ms;
 	return node_ms < check_ms ? node_ms : check_ms;
 }

@@ -81,6 +81,10 @@ int64_t state_elapsed_ms(const struct state *s, int64_t time_ms);
 /* The timestamp that a state file must keep for state_load_clock. False before the first clock step. */
 bool state_clock_time(const struct state *s, int64_t *ret_time_ms);
 
+/* Drops the indexes of children that have long been unread. Call it every LIMIT_INDEX_PERIOD_MS, with no reader beside
+ * it. Nothing replicated changes. */
+void state_age_indexes(struct state *s);
+
 /* Ends a batch: adds the changes that only the state file needs, and the mark (but for the term). */
 void state_seal(struct state *s, struct feed_batch *fb);
 

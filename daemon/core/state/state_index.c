@@ -7,7 +7,7 @@
  * with a compare-and-swap, and take turns at building it with a try-lock. Apply excludes all readers, and keeps every
  * index current, complete or not. Only apply frees one: when few children are left, or when it has gone unread for so
  * many changes that a rebuild costs no more than they did. So one listing does not slow writers for good, and readers
- * cannot force rebuilds.
+ * cannot force rebuilds. Where nothing changes, state_age_indexes does the same by the time.
  *
  * It is a sorted array of sorted chunks of handles. A lookup is two binary searches. A change moves part of a chunk,
  * and once in dozens of changes part of the array, which has about a hundredth as many elements as there are children.
@@ -16,6 +16,7 @@
  * X2  every such child is in the index, or in the sibling list at or after `pending`
  * X3  no chunk is empty, and two neighbours together are more than half full
  * X4  readers look at the chunks only when `pending` is 0, or while they own `building`
+ * X5  an index that a znode has is also in the list of all indexes, which readers only add to
  *
  * A znode with more than 16 children gets an index, unless it has at most 256 and one page holds them all. It has one
  * for each order in use, and for up to four lists of marks. Each takes at least 600 bytes. It is dropped when 8
@@ -37,12 +38,15 @@ struct chunk {
 
 struct child_index {
 	struct child_index *next; /* of the same znode */
+	struct kids *owner;
+	struct child_index *older, **place; /* X5: the next in that list, and the pointer to this one */
 	struct chunk *chunks;
 	uint32_t chunk_count;
 	uint32_t chunk_cap;
 	uint32_t count;   /* of handles */
 	uint32_t pending; /* the next child to be added by the build; 0 once complete */
 	uint32_t credit;  /* changes until it is dropped; each reader renews it */
+	uint32_t age;     /* calls of state_age_indexes since it was last read */
 	bool building;
 	bool by_sequence;
 	struct rt_vec marks;
@@ -70,13 +74,14 @@ static size_t memory_of(const struct child_index *x)
 
 static void account(const struct state *s, size_t before, size_t after)
 {
-	__atomic_fetch_add(s->index_bytes, (uint64_t)after - before, __ATOMIC_RELAXED);
+	__atomic_fetch_add(&s->indexes->bytes, (uint64_t)after - before, __ATOMIC_RELAXED);
 }
 
 static struct child_index *index_new(
-	const struct state *s, const struct kids *k, bool by_sequence, struct rt_vec marks)
+	const struct state *s, struct kids *k, bool by_sequence, struct rt_vec marks)
 {
 	struct child_index *x = rt_calloc(1, sizeof *x + marks.bytes);
+	x->owner = k;
 	x->pending = k->first;
 	x->credit = LIMIT_INDEX_BUILD_CHANGES;
 	x->by_sequence = by_sequence;
@@ -97,12 +102,45 @@ static void index_free(const struct state *s, struct child_index *x)
 	rt_free(x);
 }
 
+/* X5. Only the reader that displaces the newest index writes to its `place`, so readers do not race for that. */
+static void index_register(const struct state *s, struct child_index *x)
+{
+	struct child_index **newest = &s->indexes->newest;
+	x->place = newest;
+	while (!__atomic_compare_exchange_n(newest, &x->older, x, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
+		continue;
+	if (x->older != NULL)
+		x->older->place = &x->older;
+}
+
+static void index_drop(struct state *s, struct child_index *x)
+{
+	struct child_index **link = &x->owner->indexes;
+	while (*link != x)
+		link = &(*link)->next;
+	*link = x->next;
+	ASSERT(*x->place == x); /* X5 */
+	*x->place = x->older;
+	if (x->older != NULL)
+		x->older->place = x->place;
+	index_free(s, x);
+}
+
 void indexes_drop(struct state *s, struct kids *k)
 {
-	while (k->indexes != NULL) {
-		struct child_index *x = k->indexes;
-		k->indexes = x->next;
-		index_free(s, x);
+	for (struct child_index *x = k->indexes, *next; x != NULL; x = next) {
+		next = x->next;
+		index_drop(s, x);
+	}
+}
+
+void state_age_indexes(struct state *s)
+{
+	for (struct child_index *x = s->indexes->newest, *older; x != NULL; x = older) {
+		older = x->older;
+		/* The first call may come just after the read. */
+		if (x->age++ > x->owner->count / LIMIT_INDEX_PERIOD_CHILDREN)
+			index_drop(s, x);
 	}
 }
 
@@ -270,14 +308,11 @@ static void index_remove(const struct state *s, struct child_index *x, uint32_t 
 /* Charges each index for one change, and drops those that have run out of credit. */
 static void charge(struct state *s, struct kids *k)
 {
-	for (struct child_index **link = &k->indexes, *x; (x = *link) != NULL;) {
+	for (struct child_index *x = k->indexes, *next; x != NULL; x = next) {
 		ASSERT(x->credit > 0 && !x->building); /* X4: apply excludes readers */
-		if (--x->credit > 0) {
-			link = &x->next;
-			continue;
-		}
-		*link = x->next;
-		index_free(s, x);
+		next = x->next;
+		if (--x->credit == 0)
+			index_drop(s, x);
 	}
 }
 
@@ -322,7 +357,7 @@ static uint32_t count_filtered(const struct child_index *x)
 /* Beyond this, only indexes that have no bounded substitute are made, so readers cannot use up the memory budget. */
 static bool has_spare_memory(const struct state *s)
 {
-	return __atomic_load_n(s->index_bytes, __ATOMIC_RELAXED) <
+	return __atomic_load_n(&s->indexes->bytes, __ATOMIC_RELAXED) <
 	       LIMIT_INDEX_BYTES + s->counts.nodes * LIMIT_INDEX_BYTES_PER_NODE;
 }
 
@@ -350,8 +385,10 @@ static struct child_index *index_for(
 		x = index_new(s, k, range->by_sequence, marks);
 		x->next = head;
 		if (__atomic_compare_exchange_n(
-			    &k->indexes, &head, x, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
+			    &k->indexes, &head, x, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE)) {
+			index_register(s, x);
 			return x;
+		}
 		index_free(s, x);
 	}
 }
@@ -464,6 +501,7 @@ bool state_children_open(const struct state *s, const struct znode *parent,
 	if (!is_complete(x))
 		it->examined = build_slice(s, x);
 	bool complete = is_complete(x);
+	__atomic_store_n(&x->age, 0, __ATOMIC_RELAXED);
 	__atomic_store_n(&x->credit,
 		complete ? k->count + LIMIT_INDEX_IDLE_CHANGES : LIMIT_INDEX_BUILD_CHANGES,
 		__ATOMIC_RELAXED);
@@ -556,5 +594,10 @@ void indexes_check(const struct state *s)
 			bytes += memory_of(x);
 		}
 	}
-	ASSERT(bytes == *s->index_bytes);
+	ASSERT(bytes == s->indexes->bytes);
+	for (const struct child_index *x = s->indexes->newest; x != NULL; x = x->older) {
+		ASSERT(*x->place == x); /* X5 */
+		bytes -= memory_of(x);
+	}
+	ASSERT(bytes == 0);
 }

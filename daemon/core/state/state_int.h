@@ -220,6 +220,12 @@ struct state_clock {
 	uint64_t digest; /* its term in the state's digest */
 };
 
+/* See state_index.c. */
+struct all_indexes {
+	struct child_index *newest;
+	uint64_t bytes;
+};
+
 struct state {
 	int64_t zxid;
 	uint64_t digest; /* see state_digest.c */
@@ -241,7 +247,7 @@ struct state {
 	struct key_share key_shares[DISK_KEYED_SHARES];
 	uint64_t key_cost; /* of all shares */
 	struct state_counts counts;
-	uint64_t *index_bytes; /* atomic, and allocated apart: readers change it too */
+	struct all_indexes *indexes; /* atomic, and allocated apart: readers change it too */
 	struct rt_heap due; /* containers and nodes with a time to live: see state_ttl.c */
 	struct rt_set quotas;          /* by path */
 	struct rt_set quota_targets;   /* those whose path has a node, by its handle */

@@ -547,7 +547,7 @@ void tree_init(struct state *s)
 	s->slabs = rt_alloc(sizeof *s->slabs);
 	s->slabs[0] = slab_new();
 	s->slab_count = 1;
-	s->index_bytes = rt_calloc(1, sizeof *s->index_bytes);
+	s->indexes = rt_calloc(1, sizeof *s->indexes);
 	rt_buf_init(&s->path, SIZE_MAX);
 }
 
@@ -583,7 +583,7 @@ void tree_done(struct state *s)
 	for (uint32_t i = 0; i < s->slab_count; i++)
 		rt_free(s->slabs[i]);
 	rt_free(s->slabs);
-	rt_free(s->index_bytes);
+	rt_free(s->indexes);
 	for (uint32_t i = 0; i < RETIRED_BLOCKS; i++)
 		rt_blob_unref(s->retired[i]);
 	rt_buf_done(&s->path);

@@ -112,7 +112,7 @@ int64_t state_node_ttl_ms(const struct znode *n) { return ttl_of(n); }
 void state_counts(const struct state *s, struct state_counts *ret)
 {
 	*ret = s->counts;
-	ret->index_bytes = __atomic_load_n(s->index_bytes, __ATOMIC_RELAXED);
+	ret->index_bytes = __atomic_load_n(&s->indexes->bytes, __ATOMIC_RELAXED);
 }
 
 static int by_id(const void *a, const void *b)

@@ -71,7 +71,7 @@ struct data_gauges {
 	atomic_bool hold_writes, stop_writes; /* flow_verdict.hold and .stop */
 	atomic_bool refuse_growth; /* in an ensemble: what the leader says of all disks */
 	atomic_bool memory_full;   /* these three: see data_shard_conditions */
-	atomic_ullong tree_bytes;  /* as the memory budget counts it */
+	atomic_ullong tree_bytes;  /* see budget_occupied_bytes */
 	atomic_ullong request_bytes_max, in_flight_bytes_max;
 	atomic_ullong cut_bytes;    /* of the cut that is being written */
 	atomic_ullong store_slices; /* of work that the store thread has done */

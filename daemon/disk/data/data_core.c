@@ -595,7 +595,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	atomic_store(&r->gauges.fold_rows, dirty.rows + r->recovered.rows);
 	atomic_store(&r->gauges.fold_bytes, dirty.bytes + r->recovered.bytes);
 	watch_room(c, st);
-	limit_backlog(c, st->memory.tree_bytes);
+	limit_backlog(c, st->memory.occupied_bytes);
 	pin_log(r);
 	struct flow_verdict v = flow_judge(&c->flow, &dirty, st, now_ms);
 	watch_backlog(c, &v, st);

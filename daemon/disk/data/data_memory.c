@@ -34,7 +34,7 @@ void memory_publish(struct data *r, const struct memory_status *now, struct budg
 	const struct budget_verdict *v = &now->verdict;
 	uint64_t in_flight = 2 * r->budget.pending_bytes, on_disk = space_in_flight_bytes(r);
 	in_flight = on_disk < in_flight ? on_disk : in_flight;
-	atomic_store_explicit(&r->gauges.tree_bytes, now->tree_bytes, memory_order_relaxed);
+	atomic_store_explicit(&r->gauges.tree_bytes, now->occupied_bytes, memory_order_relaxed);
 	atomic_store(&r->gauges.memory_full, v->full);
 	atomic_store_explicit(&r->gauges.request_bytes_max, v->request_bytes, memory_order_relaxed);
 	atomic_store_explicit(&r->gauges.in_flight_bytes_max,
@@ -76,5 +76,5 @@ uint64_t data_spare_memory_bytes(const struct data *r, const struct state *view)
 	state_counts(view, &counts);
 	return r->budget.tree_bytes == 0
 		       ? UINT64_MAX
-		       : budget_unused_bytes(&r->budget, budget_tree_bytes(&counts));
+		       : budget_unused_bytes(&r->budget, budget_occupied_bytes(&counts));
 }

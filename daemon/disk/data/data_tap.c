@@ -22,7 +22,7 @@ void data_taps_prepare(struct data *r, struct feed_batch *fb)
 		return;
 	struct state_counts counts;
 	state_counts(node_state(r->node), &counts);
-	fb->max_pasts = budget_recorded_deletions(&r->budget, budget_tree_bytes(&counts));
+	fb->max_pasts = budget_recorded_deletions(&r->budget, budget_occupied_bytes(&counts));
 }
 
 void taps_consume(struct data *r, const struct feed_batch *fb)

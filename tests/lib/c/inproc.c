@@ -629,6 +629,9 @@ static void hook_begin_batch(void *arg, struct feed_batch *b, bool is_snapshot)
 		p->config.applies(p->config.arg, node_entry(p->node, next));
 }
 
+/* All loops run on one thread. */
+static void hook_write_lock(void *arg, bool locked) {}
+
 static void hook_end_batch(void *arg, const struct feed_batch *b)
 {
 	((struct inproc *)arg)->did = true;
@@ -692,6 +695,7 @@ static const struct replica_hooks hooks = { .now_us = hook_now_us,
 	.effects = hook_effects,
 	.begin_batch = hook_begin_batch,
 	.end_batch = hook_end_batch,
+	.write_lock = hook_write_lock,
 	.store_batch = hook_store_batch,
 	.to_shard = hook_to_shard,
 	.wake_shard = hook_wake_shard,

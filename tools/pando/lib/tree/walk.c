@@ -32,7 +32,7 @@ enum {
 };
 
 enum { NAMES_PER_ANSWER = 32 };
-/* Pages leave an index in the server, which counts against a tree that may be nearly full. */
+/* Pages leave an index in the server, and in releases up to 0.10.0 that can make the tree full. */
 enum { UNPAGED_CHILDREN_MAX = 1000000 };
 
 struct entry {
