@@ -69,12 +69,6 @@ void pool_resize(struct pool *pool, struct pool_size size)
 
 void pool_protect(struct pool *pool, struct pool_process process) { pool->process = process; }
 
-void pool_expect_surge(struct pool *pool, uint64_t bytes)
-{
-	if (LOAD(pool->surge_bytes) != rounded(bytes))
-		STORE(pool->surge_bytes, rounded(bytes));
-}
-
 /* The default budget leaves this eighth to the kernel. */
 uint64_t pool_receive_buffer_bytes(const struct pool *pool)
 {
@@ -460,42 +454,59 @@ static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
 }
 
 /* A thread can close only its own connections, so a branch that has nothing but bystanders must leave that to others.
- * Some branch always has more than half of the average. What fits into the last quarter is not to blame. */
+ * Some branch always has more than half of the average. */
 static bool has_large_part(const struct pool_branch *branch)
 {
 	const struct pool *pool = branch->pool;
-	uint64_t held = LOAD(pool->bytes[POOL_HELD]);
-	return held > pool_limit_bytes(pool) / 4 &&
-	       branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) > held;
+	return branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) > LOAD(pool->bytes[POOL_HELD]);
 }
 
-/* A surge is no longer expected once it has begun, but it still needs its room. */
-static uint64_t recent_surge_bytes(struct pool_branch *branch, int64_t now_ms)
+/* Whether M8 applies. What fits into the last quarter is not to blame. */
+static bool holds_back_much(const struct pool *pool)
 {
-	uint64_t bytes = LOAD(branch->pool->surge_bytes);
-	if (bytes >= branch->surge_bytes || now_ms - branch->surge_ms > SURGE_MS) {
-		branch->surge_bytes = bytes;
-		branch->surge_ms = now_ms;
-	}
-	return branch->surge_bytes;
+	return pool->process.measure != NULL && pool_level(pool) >= POOL_FULL &&
+	       LOAD(pool->bytes[POOL_HELD]) > pool_limit_bytes(pool) / 4;
+}
+
+static uint64_t lasting_bytes(const struct pool_surge *surge, int64_t now_ms)
+{
+	return now_ms < LOAD(surge->until_ms) ? LOAD(surge->bytes) : 0;
+}
+
+uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
+{
+	uint64_t bytes = 0;
+	for (unsigned i = 0; i < POOL_SURGE_PERIODS; i++)
+		bytes = max_u64(bytes, lasting_bytes(&pool->surges[i], now_ms));
+	return bytes;
+}
+
+static uint64_t excess_bytes(const struct pool *pool, int64_t now_ms)
+{
+	/* The size of a surge is a worst case, and the budget has a working space for a part of it. */
+	uint64_t surge = min_u64(pool_surge_bytes(pool, now_ms), pool->process.limit_bytes / 4);
+	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, max_u64(MARGIN_BYTES, surge));
+	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
+}
+
+bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
+{
+	const int64_t period_ms = SURGE_MS / (POOL_SURGE_PERIODS - 1), period = now_ms / period_ms;
+	struct pool_surge *surge = &pool->surges[(uint64_t)period % POOL_SURGE_PERIODS];
+	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
+	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
+	return !holds_back_much(pool) || excess_bytes(pool, now_ms) == 0;
 }
 
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
 static void protect_process(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
-	if (pool->process.measure == NULL || now_ms - branch->measured_ms < MEASURE_MS ||
-		pool_level(pool) < POOL_FULL)
+	if (now_ms - branch->measured_ms < MEASURE_MS || !holds_back_much(pool))
 		return;
 	branch->measured_ms = now_ms;
-	/* A surge is rare, and its size a worst case. More room for it would cost healthy clients every day. */
-	uint64_t surge = min_u64(recent_surge_bytes(branch, now_ms), pool->process.limit_bytes / 4);
-	uint64_t margin = max_u64(MARGIN_BYTES, surge);
-	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, margin);
-	uint64_t excess = less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
-	uint64_t kept = less(branch->bytes[POOL_HELD], excess / 2);
-	while (branch->bytes[POOL_HELD] > kept && pool_level(pool) >= POOL_FULL &&
-		has_large_part(branch))
+	uint64_t kept = less(branch->bytes[POOL_HELD], (excess_bytes(pool, now_ms) + 1) / 2);
+	while (branch->bytes[POOL_HELD] > kept && holds_back_much(pool) && has_large_part(branch))
 		evict_largest(branch, POOL_MOST_BUFFERS);
 }
 

@@ -22,6 +22,7 @@
 #define POOL_POLL_MS 2
 /* The receive window of a socket that carries large requests. */
 #define POOL_WINDOW_BYTES (1u << 20)
+#define POOL_SURGE_PERIODS 4
 #define POOL_BRANCHES (2 * LIMIT_IO_THREADS + 1)
 
 enum pool_use {
@@ -79,8 +80,6 @@ struct pool_branch {
 	void *arg;
 	struct rt_list claims, queues[POOL_CLASSES];
 	int64_t checked_ms, measured_ms;
-	uint64_t surge_bytes; /* the largest that was expected lately, */
-	int64_t surge_ms;     /* and when */
 	uint64_t bytes[POOL_USES];
 	/* Keeps the branches on different cache lines. */
 	char padding[64];
@@ -104,7 +103,12 @@ struct pool {
 	struct pool_size size;
 	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
 	uint64_t holders; /* claims whose work is not small */
-	uint64_t modest_bytes[POOL_USES], socket_bytes, surge_bytes;
+	uint64_t modest_bytes[POOL_USES], socket_bytes;
+	/* The largest surge in each of the last periods, so that small ones neither end nor prolong a large one. */
+	struct pool_surge {
+		uint64_t bytes;
+		int64_t until_ms;
+	} surges[POOL_SURGE_PERIODS];
 	struct pool_process process;
 	/* A bit for each branch whose first waiter competes for memory, and that waiter's rank. */
 	uint32_t waiting[POOL_CLASSES];
@@ -119,8 +123,11 @@ struct pool {
 void pool_resize(struct pool *pool, struct pool_size size);
 /* Has the pool keep the process alive. Call it before any other thread uses the pool. */
 void pool_protect(struct pool *pool, struct pool_process process);
-/* Has it leave room for the process to grow by so much, while the shards wait for apply and cannot evict. */
-void pool_expect_surge(struct pool *pool, uint64_t bytes);
+/* Has it leave room, for the next seconds, for the process to grow by so much. Returns false while the branches have
+ * yet to evict claims for that; call it again until then. Only one thread may call it at a time. */
+bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms);
+/* The room that it leaves at that time. */
+uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms);
 /* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */
 uint64_t pool_receive_buffer_bytes(const struct pool *pool);
 /* What buffers and watches may take, and what they take. */

@@ -226,6 +226,9 @@ const struct raft_entry *node_entry(const struct node *n, uint64_t index);
 
 /* Committed entries that wait for apply; not 0 either when node_apply has an error to tell. */
 uint64_t node_ready(const struct node *n);
+/* The memory that the first of them needs if it is a mass deletion, and otherwise 0. node_apply ends a batch before
+ * such an entry, so a caller that asks before each batch misses none. */
+uint64_t node_next_surge_bytes(const struct node *n);
 /* Applies up to max entries and fills fb (cleared by the caller). The caller holds the tree's lock on the
  * write side. PANDO_EFORMAT or PANDO_ECORRUPT: this server must stop; what was applied before stands in fb. */
 int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_err *ret_err);

@@ -3,7 +3,6 @@
 #include "common/memory/node_cost.h"
 #include "daemon/base/limits.h"
 #include "daemon/base/minmax.h"
-#include "schema/disk_gen.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define BASE_BYTES (24 * MIB)      /* code, SQLite, the log's buffers */
@@ -136,10 +135,9 @@ uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
 }
 
 /* The history gives up on ephemeral nodes where memory is short, so they have fewer copies. */
-uint64_t budget_deletion_bytes(const struct state_counts *counts)
+uint64_t budget_deletion_bytes(struct state_deletions deletions)
 {
-	return max_u64(min_u64(counts->keyspace_keys, state_deleted_keys_max()) * DELETION_BYTES,
-		min_u64(counts->ephemerals, DISK_EPHEMERAL_NODES) * (DELETION_BYTES / 4));
+	return deletions.keys * DELETION_BYTES + deletions.ephemerals * (DELETION_BYTES / 4);
 }
 
 uint32_t budget_recorded_deletions(const struct budget *b, uint64_t tree_bytes)

@@ -47,8 +47,8 @@ uint64_t budget_cache_bytes(const struct budget *b, uint64_t share_bytes, uint64
 uint64_t budget_work_bytes(const struct budget *b, uint64_t tree_bytes);
 /* What neither such a tree, nor the working space, nor the caches may use. */
 uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes);
-/* About the most that one entry takes while it deletes keys, or a session's ephemeral nodes. */
-uint64_t budget_deletion_bytes(const struct state_counts *counts);
+/* About the most that one entry takes while it deletes so much. */
+uint64_t budget_deletion_bytes(struct state_deletions deletions);
 /* How many of a session's ephemeral nodes there is memory to record, beside such a tree. */
 uint32_t budget_recorded_deletions(const struct budget *b, uint64_t tree_bytes);
 /* For flow control only: the budget with that working space, and with the limits on the backlog that fit it. */

@@ -7,7 +7,9 @@
  *     every change in the tree.
  * R2  A batch is reused only when every shard has passed it. Apply waits for that.
  * R3  No shard sleeps on a batch that concerns it. The core stores `tail` and then loads `watching`, and a shard stores
- *     `watching` and then loads `tail`, so at least one sees the other. */
+ *     `watching` and then loads `tail`, so at least one sees the other.
+ * R4  A shard may wait for the read lock throughout a mass deletion, and cannot disconnect anybody meanwhile. So apply
+ *     waits before such an entry until the pool has freed the memory for it. */
 #ifndef PANDO_REPLICA_H
 #define PANDO_REPLICA_H
 
@@ -78,6 +80,7 @@ struct replica {
 	uint32_t spare_count;
 	uint64_t cleared;
 	int64_t contact_check_ms;
+	int64_t surge_deadline_ms; /* R4: when apply goes on regardless; 0 unless it waits */
 	int64_t age_indexes_ms; /* when that is next due; 0 while there are none */
 	atomic_ullong tail;
 	atomic_ullong feed_bytes; /* of the ring */

@@ -5,6 +5,8 @@
 
 #define CONTACT_OLD_MS 500
 #define CONTACT_CHECK_MS 100
+/* R4. Clients that return as fast as they are disconnected must not stop apply for good. */
+#define SURGE_WAIT_MS 1000
 
 static int64_t now_ms(const struct replica *r) { return r->hooks.now_us(r->arg) / 1000; }
 
@@ -94,6 +96,19 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 		node_applied_many(r->node, now_ms(r));
 }
 
+/* R4 */
+static bool has_memory_for_batch(struct replica *r)
+{
+	uint64_t bytes = node_next_surge_bytes(r->node);
+	if (bytes == 0 || pool_prepare_surge(&r->pool, bytes, now_ms(r)))
+		return true;
+	if (r->surge_deadline_ms == 0)
+		r->surge_deadline_ms = now_ms(r) + SURGE_WAIT_MS;
+	for (uint32_t i = 0; i < r->shard_count; i++)
+		r->hooks.wake_shard(r->shards[i], false);
+	return now_ms(r) >= r->surge_deadline_ms;
+}
+
 /* Bounded, since a start may leave very many entries, and the other members must hear from this one meanwhile. */
 static void apply_ready(struct replica *r, bool has_snapshot)
 {
@@ -106,6 +121,9 @@ static void apply_ready(struct replica *r, bool has_snapshot)
 				return;
 		}
 		atomic_store(&r->is_full, false);
+		if (!has_snapshot && !has_memory_for_batch(r))
+			return;
+		r->surge_deadline_ms = 0;
 		apply_batch(r, has_snapshot);
 		has_snapshot = false;
 	}
@@ -161,9 +179,7 @@ static int64_t contact_check_at_ms(const struct replica *r, int64_t at_ms)
 
 void replica_publish(struct replica *r, const struct node_status *st, bool has_eased)
 {
-	struct state_counts counts = counts_of(r);
-	pool_expect_surge(&r->pool, budget_deletion_bytes(&counts));
-	atomic_store_explicit(&r->sessions, counts.sessions, memory_order_relaxed);
+	atomic_store_explicit(&r->sessions, counts_of(r).sessions, memory_order_relaxed);
 	atomic_store_explicit(&r->election_ms, st->election_ms, memory_order_relaxed);
 	atomic_store_explicit(&r->session_floor_ms, st->session_floor_ms, memory_order_relaxed);
 	atomic_store(&r->contact_ms, st->contact_ms);
@@ -181,7 +197,7 @@ void replica_publish(struct replica *r, const struct node_status *st, bool has_e
 int64_t replica_wake_at_ms(const struct replica *r)
 {
 	if (node_ready(r->node) > 0 && !atomic_load(&r->is_full))
-		return 0;
+		return r->surge_deadline_ms != 0 ? now_ms(r) + POOL_POLL_MS : 0;
 	int64_t node_ms = node_wake_at_ms(r->node), check_ms = contact_check_at_ms(r, now_ms(r));
 	if (r->age_indexes_ms != 0 && r->age_indexes_ms < check_ms)
 		check_ms = r->age_indexes_ms;

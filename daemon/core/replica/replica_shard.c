@@ -106,6 +106,9 @@ bool shard_run(struct replica_shard *sh)
 	answer_probes(sh);
 	srv_work(sh->srv, NULL);
 	if (srv_wants_view(sh->srv)) {
+		/* R4. The pool counts evicted connections as freed, but only a flush closes them. */
+		if (pool_surge_bytes(&r->pool, sh->given.now_us / 1000) > 0)
+			(void)r->hooks.flush(sh, false);
 		r->hooks.read_lock(sh, true);
 		drain_feed(sh); /* R1 */
 		srv_work(sh->srv, node_state(r->node));

@@ -358,5 +358,3 @@ void state_dump(const struct state *s, struct rt_buf *out)
 		rt_buf_char(out, '\n');
 	}
 }
-
-uint64_t state_deleted_keys_max(void) { return KEYS_TXN_KEYS; }

@@ -218,8 +218,12 @@ struct state_counts {
 };
 void state_counts(const struct state *s, struct state_counts *ret);
 
-/* The most keys that one entry deletes. */
-uint64_t state_deleted_keys_max(void);
+struct state_deletions {
+	uint64_t keys, ephemerals;
+};
+/* The most that the entry would delete if it were applied next; zeros unless that is more than `few`. The payload may
+ * be malformed. */
+struct state_deletions state_forecast_deletions(const struct state *s, struct rt_slice payload, uint64_t few);
 
 /* Whether there is such a session, with this password, and the super user has not terminated it. */
 bool state_has_session(const struct state *s, int64_t id, struct rt_slice passwd);

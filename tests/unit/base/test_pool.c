@@ -213,7 +213,7 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 	const uint64_t limit_mib[] = { 1024, 256, 320 };
 	begin();
 	pool_protect(&pool, (struct pool_process){ limit_mib[_i] * MIB, measure_process });
-	pool_expect_surge(&pool, _i == 1 ? 0 : 730 * MIB);
+	ck_assert(pool_prepare_surge(&pool, _i == 1 ? 0 : 730 * MIB, now_ms));
 	const uint64_t mib[] = { [A] = 60, [B] = 90, [C] = 0, [D] = 1 };
 	for (int who = A; who <= D; who++)
 		pool_set(&claims[who], &(struct pool_usage){ .bytes[POOL_HELD] = mib[who] * MIB,
@@ -229,17 +229,32 @@ TEST(test_room_for_a_surge_is_kept_while_it_lasts, .to = 2)
 {
 	begin();
 	pool_protect(&pool, (struct pool_process){ 320 * MIB, measure_process });
-	pool_expect_surge(&pool, 80 * MIB);
+	ck_assert(pool_prepare_surge(&pool, 80 * MIB, now_ms));
 	hold(B, POOL_HELD, 150);
 	run(1000);
 	ck_assert_str_eq(calls, "");
 
-	pool_expect_surge(&pool, 0);
-	now_ms += _i ? 60000 : 0;
+	for (int seconds = _i ? 60 : 3; seconds > 0; seconds--)
+		ck_assert(pool_prepare_surge(&pool, MIB, now_ms += 1000));
 	pool_set(&claims[B],
 		&(struct pool_usage){ .bytes[POOL_HELD] = 150 * MIB, .socket_bytes = 150 * MIB });
 	run(1000);
 	ck_assert_str_eq(calls, _i ? "" : "B");
+}
+
+TEST(test_a_surge_waits_for_the_evictions_that_only_it_needs)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ 320 * MIB, measure_process });
+	pool_set(&claims[E],
+		&(struct pool_usage){ .bytes[POOL_HELD] = 150 * MIB, .socket_bytes = 150 * MIB });
+	ck_assert(pool_prepare_surge(&pool, 40 * MIB, now_ms));
+	run(1000);
+	ck_assert_str_eq(calls, "");
+	ck_assert(!pool_prepare_surge(&pool, 80 * MIB, now_ms));
+	run(1);
+	ck_assert_str_eq(calls, "E");
+	ck_assert(pool_prepare_surge(&pool, 80 * MIB, now_ms));
 }
 
 TEST(test_admitted_work_is_not_evicted_to_save_the_process)

@@ -57,6 +57,13 @@ bool keyspace_expand_write(struct txn_expansion *sum, const struct keys_txn_requ
 /* state_entry_path for the body of a KEYS_WRITE, which may be malformed. */
 struct rt_slice keyspace_first_put_path(struct rt_reader *body, struct path_scratch *scratch);
 
+/* --- keyspace_forecast.c */
+
+/* The keys that end with that lease; 0 if it does not exist, or ks is NULL. */
+uint64_t keyspace_lease_keys(const struct keyspace *ks, int64_t id);
+/* The most keys that any write may delete; 0 for one that is marked as small. Its body may be malformed. */
+uint64_t keyspace_forecast_write(const struct state *s, int32_t op, struct rt_reader *body);
+
 /* --- keyspace_list.c */
 
 /* A new ensemble begins: moves every revision up to this zxid, and compacts all before it. */
