@@ -136,6 +136,17 @@ bool pool_take_window(struct pool *pool)
 
 void pool_return_window(struct pool *pool) { ADD(pool->windows, UINT64_MAX); }
 
+void pool_add_socket_growth(struct pool *pool, uint64_t bytes)
+{
+	if (bytes != 0)
+		ADD(pool->socket_growth_bytes, bytes);
+}
+
+bool pool_lets_sockets_grow(const struct pool *pool)
+{
+	return LOAD(pool->socket_growth_bytes) < pool_receive_buffer_bytes(pool) / 2;
+}
+
 /* ---- Counting ---- */
 
 struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks, void *arg)

@@ -103,7 +103,7 @@ struct pool {
 	struct pool_size size;
 	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
 	uint64_t holders; /* claims whose work is not small */
-	uint64_t modest_bytes[POOL_USES], socket_bytes;
+	uint64_t modest_bytes[POOL_USES], socket_bytes, socket_growth_bytes;
 	/* The largest surge in each of the last periods, so that small ones neither end nor prolong a large one. */
 	struct pool_surge {
 		uint64_t bytes;
@@ -163,6 +163,9 @@ uint64_t pool_state_limit_bytes(const struct pool *pool, bool for_new);
  * when the socket is closed. */
 bool pool_take_window(struct pool *pool);
 void pool_return_window(struct pool *pool);
+/* Counts what the kernel has added to the receive buffers of distant clients, and says whether it may add more. */
+void pool_add_socket_growth(struct pool *pool, uint64_t bytes);
+bool pool_lets_sockets_grow(const struct pool *pool);
 
 /* ---- Branches ---- */
 

@@ -7,7 +7,7 @@
 
 /* Output that waits for the client's window. Unlike SO_SNDBUF, this leaves the bytes in flight unlimited. */
 #define UNSENT_BYTES (32 << 10)
-/* Input has no such option, so only a near client gets a fixed window. */
+/* Input has no such option, so only a near client gets a fixed window from the start. */
 #define NEAR_RTT_US 1000
 /* TCP's handshake has promised 64 KiB. That size exactly would be mistaken for the kernel's default, which grows. */
 #define CROWDED_WINDOW_BYTES (65u << 10)
@@ -33,14 +33,8 @@ static void set_option(int fd, int level, int name, int value)
 	(void)setsockopt(fd, level, name, &value, sizeof value);
 }
 
-void os_socket_limit_buffers(int fd, uint64_t all_bytes)
+static void narrow(int fd, uint64_t all_bytes)
 {
-	set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES);
-	struct tcp_info info = { 0 };
-	socklen_t len = sizeof info;
-	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0 || info.tcpi_rtt == 0 ||
-		info.tcpi_rtt > NEAR_RTT_US)
-		return;
 	/* A new descriptor is the lowest free one, so it counts the sockets of all ports and threads. */
 	bool is_crowded = (uint64_t)fd * 2 * OS_SOCKET_WINDOW_BYTES > all_bytes;
 	set_option(fd, SOL_SOCKET, SO_RCVBUF,
@@ -49,13 +43,32 @@ void os_socket_limit_buffers(int fd, uint64_t all_bytes)
 	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, OS_SOCKET_WINDOW_BYTES);
 }
 
-bool os_socket_is_narrow(int fd)
+void os_socket_limit_buffers(int fd, uint64_t all_bytes)
 {
-	int bytes = 0;
+	set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES);
+	struct tcp_info info = { 0 };
+	socklen_t len = sizeof info;
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_rtt != 0 &&
+		info.tcpi_rtt <= NEAR_RTT_US)
+		narrow(fd, all_bytes);
+}
+
+struct os_socket_buffer os_socket_buffer(int fd)
+{
+	uint32_t bytes = 0, least = 2 * CROWDED_WINDOW_BYTES; /* the kernel doubles what was set */
 	socklen_t len = sizeof bytes;
-	/* The kernel doubles what was set. */
-	return getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len) == 0 &&
-	       (bytes == 2 * OS_SOCKET_WINDOW_BYTES || bytes == 2 * CROWDED_WINDOW_BYTES);
+	(void)getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len);
+	bool is_narrow = bytes == least || bytes == 2 * OS_SOCKET_WINDOW_BYTES;
+	return (struct os_socket_buffer){ is_narrow, is_narrow || bytes < least ? 0 : bytes - least };
+}
+
+/* Without SO_BUF_LOCK, a buffer that has grown is left alone, because SO_RCVBUF might shrink it. */
+void os_socket_fix_buffer(int fd, uint64_t all_bytes)
+{
+	if (os_socket_buffer(fd).grown_bytes == 0)
+		narrow(fd, all_bytes);
+	else
+		set_option(fd, SOL_SOCKET, SO_BUF_LOCK, RCVBUF_LOCK);
 }
 
 /* SO_RCVBUF stops at net.core.rmem_max, which is often 208 KiB. But a buffer that is not fixed grows to hold

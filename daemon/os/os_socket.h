@@ -12,9 +12,14 @@ void os_socket_limit_buffers(int fd, uint64_t all_bytes);
 
 /* The window that a near client gets at first. A larger request takes several round trips. */
 #define OS_SOCKET_WINDOW_BYTES (128u << 10)
-/* Whether the socket still has the window of a near client. */
-bool os_socket_is_narrow(int fd);
-/* Gives such a socket a larger one, which is fixed too. */
+/* Keeps the receive buffer from growing. One that has not grown yet becomes that of a near client. */
+void os_socket_fix_buffer(int fd, uint64_t all_bytes);
+struct os_socket_buffer {
+	bool is_narrow;       /* it is that of a near client */
+	uint32_t grown_bytes; /* if not: by how much it exceeds the smallest of those */
+};
+struct os_socket_buffer os_socket_buffer(int fd);
+/* Gives a socket with a fixed buffer a larger window, which is fixed too. */
 void os_socket_widen(int fd, int window_bytes);
 
 /* The memory that its queues take; zeros if the kernel does not tell. */

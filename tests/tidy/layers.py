@@ -55,6 +55,7 @@ LAYERS = {
     "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", "schema/keys_gen.h"], ANY_SYSTEM),
     "daemon/net/auth/": (FLOOR, ANY_SYSTEM),
     "daemon/net/auth/srv_throttle.": (FLOOR, PURE_HEADERS),
+    "daemon/net/socket/": (["daemon/base/pool.h", "daemon/os/os_socket.h"], PURE_HEADERS),
     "daemon/net/tls/": (FLOOR + ["daemon/base/", "daemon/os/"], ANY_SYSTEM),
     "daemon/disk/store/": (FLOOR, ANY_SYSTEM),
     "daemon/disk/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
@@ -79,7 +80,7 @@ LAYERS = {
         ANY_SYSTEM,
     ),
     "daemon/net/transport/": (FLOOR + ["daemon/base/", "daemon/os/os_clock.h", "daemon/os/os_socket.h",
-                                       "daemon/net/tls/", "daemon/core/server/srv.h"],
+                                       "daemon/net/socket/", "daemon/net/tls/", "daemon/core/server/srv.h"],
                           ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/core/node/node.h",
@@ -91,7 +92,7 @@ LAYERS = {
     ),
     "daemon/net/http/": (
         FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/base/srv_gate.h",
-                 "daemon/base/minmax.h", "daemon/base/pool.h", "daemon/net/tls/"], ANY_SYSTEM),
+                 "daemon/base/minmax.h", "daemon/base/pool.h", "daemon/net/socket/", "daemon/net/tls/"], ANY_SYSTEM),
     "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h", LOAN], ANY_SYSTEM),
     "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h", "daemon/os/os_json.h",
                                     "daemon/os/os_clock.h", "daemon/os/os_say.h",

@@ -118,8 +118,7 @@ void http_conn_destroy(struct http_conn *conn)
 	else
 		retire(conn);
 	http_conn_detach(conn);
-	if (conn->is_wide)
-		pool_return_window(conn->server->options.pool);
+	receive_buffer_done(&conn->receive_buffer, conn->server->options.pool);
 	close(conn->fd);
 	conn->server->shared->sockets--;
 	rt_free(conn);

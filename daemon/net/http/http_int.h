@@ -26,6 +26,7 @@
 #include "daemon/net/http/http_parse.h"
 #include "daemon/net/http/http_server.h"
 #include "daemon/net/http/http_service.h"
+#include "daemon/net/socket/receive_buffer.h"
 #include "daemon/net/tls/tls_handshaker.h"
 #include "daemon/os/os_say.h"
 #include "schema/runtime/rt_list.h"
@@ -133,10 +134,10 @@ struct http_conn {
 	struct http_caller caller;    /* without identities */
 	struct http_request *request; /* from CONN_HEAD to CONN_SERVING */
 	void *session;                /* of the protocol that has taken it over, or NULL */
+	struct receive_buffer receive_buffer;
 	struct pool_claim claim;
 	uint64_t state_bytes; /* see http_memory_set_state */
 	struct http_kept kept;
-	bool is_wide;       /* it has one of the pool's windows */
 	bool is_monitoring; /* its last request was */
 	bool admitted;      /* by the port's gate */
 	bool close_pending; /* to be closed by its server's `work` */

@@ -92,12 +92,14 @@ static void receive(struct http_conn *conn)
 {
 	const struct http_options *options = &conn->server->options;
 	uint8_t bytes[HTTP_PIECE_BYTES];
+	receive_buffer_before_read(&conn->receive_buffer, options->pool, conn->fd);
 	ssize_t got = tls_recv(conn->tls, conn->fd, bytes, sizeof bytes);
 	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
 		http_conn_close_later(conn);
 	if (got <= 0)
 		return;
 	size_t len = (size_t)got;
+	receive_buffer_after_read(&conn->receive_buffer, options->pool, conn->fd, len);
 	http_memory_progress(conn, len);
 	if (conn->state != CONN_TAKEN_OVER)
 		conn->request_bytes += len;

@@ -241,11 +241,7 @@ bool http_conn_admit(struct http_conn *conn, size_t bytes)
 		start_timer(&conn->server->poll, POOL_POLL_MS);
 		return false;
 	}
-	if (!conn->is_wide && bytes > OS_SOCKET_WINDOW_BYTES && os_socket_is_narrow(conn->fd) &&
-		pool_take_window(pool_of(conn))) {
-		conn->is_wide = true;
-		os_socket_widen(conn->fd, POOL_WINDOW_BYTES);
-	}
+	receive_buffer_expect(&conn->receive_buffer, pool_of(conn), conn->fd, bytes);
 	return true;
 }
 

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "daemon/base/minmax.h"
+#include "daemon/net/socket/receive_buffer.h"
 #include "daemon/net/tls/tls_handshaker.h"
 #include "daemon/net/tls/tls_identity.h"
 #include "daemon/os/os_clock.h"
@@ -54,7 +55,7 @@ struct tr_conn {
 	int fd;
 	int send_error; /* met by tr_flush_inline; the kernel reports an error only once */
 	size_t kernel_bytes; /* what its socket held when last asked, and what was sent since */
-	bool is_wide;        /* it has one of the pool's windows */
+	struct receive_buffer receive_buffer;
 	bool reading;
 	bool writing;
 	bool owes_close_notify;
@@ -128,8 +129,7 @@ static void conn_close(struct tr_conn *c)
 	tls_stream_free(c->tls);
 	if (c->writing || is_shed) /* its output is cut short anyway */
 		os_socket_set_reset(c->fd, true);
-	if (c->is_wide)
-		pool_return_window(srv_pool(l->shard));
+	receive_buffer_done(&c->receive_buffer, srv_pool(l->shard));
 	close(c->fd);
 	l->hooks.gone(l->hooks.arg, c->address);
 	rt_free(c);
@@ -196,7 +196,11 @@ static void conn_read(struct tr_conn *c)
 		want_read(c, false); /* X1; the flush after its work looks again */
 		return;
 	}
+	struct pool *pool = srv_pool(c->loop->shard);
+	receive_buffer_before_read(&c->receive_buffer, pool, c->fd);
 	ssize_t n = tls_recv(c->tls, c->fd, p, room);
+	if (n > 0)
+		receive_buffer_after_read(&c->receive_buffer, pool, c->fd, (size_t)n);
 	if (tls_stream_buffered(c->tls))
 		rt_list_append(&c->loop->buffered, &c->readable); /* X5 */
 	if (n > 0)
@@ -256,17 +260,6 @@ static void measure_socket(struct tr_conn *c)
 	srv_set_kernel_bytes(c->loop->shard, c->srv, usage.input_bytes, usage.output_bytes);
 }
 
-/* Lets a large request arrive in one round trip, once it has been admitted. */
-static void widen_window(struct tr_conn *c)
-{
-	if (c->is_wide || srv_partial_frame_bytes(c->srv) <= OS_SOCKET_WINDOW_BYTES ||
-		!srv_reading(c->srv))
-		return;
-	c->is_wide = os_socket_is_narrow(c->fd) && pool_take_window(srv_pool(c->loop->shard));
-	if (c->is_wide)
-		os_socket_widen(c->fd, POOL_WINDOW_BYTES);
-}
-
 /* What follows from a write: the connection ends, or waits for what it needs next. */
 static void conn_sent(const struct sending *w)
 {
@@ -291,7 +284,9 @@ static void conn_sent(const struct sending *w)
 	}
 	if ((out.len > 0) != c->writing || (c->reading && !srv_reading(c->srv)))
 		measure_socket(c);
-	widen_window(c);
+	size_t frame_bytes = srv_partial_frame_bytes(c->srv);
+	if (frame_bytes > 0 && srv_reading(c->srv))
+		receive_buffer_expect(&c->receive_buffer, srv_pool(c->loop->shard), c->fd, frame_bytes);
 	/* one that is to be closed and does not read its last replies is not waited for without an end */
 	if (srv_finished(c->srv) && !c->finishing) {
 		c->finishing = true;
