@@ -32,6 +32,8 @@
 /* How often M8 measures the process, and what that may grow by meanwhile. */
 #define MEASURE_MS 10
 #define MARGIN_BYTES (16u << 20)
+/* Clients that reconnect together bring full sockets faster than that, so it also measures when those have grown. */
+#define MEASURE_SOCKET_BYTES (1u << 20)
 #define SURGE_MS 15000 /* until the history and the state file have taken a mass deletion */
 /* TCP backs off for many seconds on a congested path, which then looks like a broken one. After so long, only a buffer
  * up to that size gets the benefit of the doubt. */
@@ -513,12 +515,15 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 static void protect_process(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
-	if (now_ms - branch->measured_ms < MEASURE_MS || !holds_back_much(pool))
+	bool is_due = now_ms - branch->measured_ms >= MEASURE_MS ||
+		      LOAD(pool->socket_bytes) > branch->measured_socket_bytes + MEASURE_SOCKET_BYTES;
+	if (!is_due || !holds_back_much(pool))
 		return;
 	branch->measured_ms = now_ms;
 	uint64_t kept = less(branch->bytes[POOL_HELD], (excess_bytes(pool, now_ms) + 1) / 2);
 	while (branch->bytes[POOL_HELD] > kept && holds_back_much(pool) && has_large_part(branch))
 		evict_largest(branch, POOL_MOST_BUFFERS);
+	branch->measured_socket_bytes = LOAD(pool->socket_bytes);
 }
 
 void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)

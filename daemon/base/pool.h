@@ -80,6 +80,7 @@ struct pool_branch {
 	void *arg;
 	struct rt_list claims, queues[POOL_CLASSES];
 	int64_t checked_ms, measured_ms;
+	uint64_t measured_socket_bytes; /* the pool's, after that measurement and its evictions */
 	uint64_t bytes[POOL_USES];
 	/* Keeps the branches on different cache lines. */
 	char padding[64];

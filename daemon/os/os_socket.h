@@ -15,6 +15,7 @@ void os_socket_limit_buffers(int fd, uint64_t all_bytes);
 /* Keeps the receive buffer from growing. One that has not grown yet becomes that of a near client. */
 void os_socket_fix_buffer(int fd, uint64_t all_bytes);
 struct os_socket_buffer {
+	uint32_t bytes;
 	bool is_narrow;       /* it is that of a near client */
 	uint32_t grown_bytes; /* if not: by how much it exceeds the smallest of those */
 };

@@ -55,7 +55,7 @@ LAYERS = {
     "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", "schema/keys_gen.h"], ANY_SYSTEM),
     "daemon/net/auth/": (FLOOR, ANY_SYSTEM),
     "daemon/net/auth/srv_throttle.": (FLOOR, PURE_HEADERS),
-    "daemon/net/socket/": (["daemon/base/pool.h", "daemon/os/os_socket.h"], PURE_HEADERS),
+    "daemon/net/socket/": (["daemon/base/", "daemon/os/os_socket.h"], PURE_HEADERS),
     "daemon/net/tls/": (FLOOR + ["daemon/base/", "daemon/os/"], ANY_SYSTEM),
     "daemon/disk/store/": (FLOOR, ANY_SYSTEM),
     "daemon/disk/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),

@@ -110,7 +110,7 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 		usage->bytes[POOL_HELD] += conn->in.len;
 	} else if (pool_is_waiting(&conn->claim)) {
 		uint64_t unread =
-			min_u64(http_message_body_max(&req->message), OS_SOCKET_WINDOW_BYTES);
+			receive_buffer_holds(&conn->receive_buffer, http_message_body_max(&req->message));
 		usage->bytes[POOL_HELD] += bytes + unread;
 		usage->socket_bytes += unread;
 	} else if (conn->state == CONN_HEAD && bytes > POOL_SMALL_BYTES) {

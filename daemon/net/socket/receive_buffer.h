@@ -15,9 +15,9 @@
 
 /* Part of a connection. Starts as zeros. */
 struct receive_buffer {
+	uint32_t bytes; /* its size; 0 until enough has been read to measure it */
 	uint32_t grown_bytes;      /* what it has of the allowance */
 	uint32_t unmeasured_bytes; /* read since that was measured */
-	bool is_busy; /* it has read enough to be measured */
 	bool is_fixed;             /* known to be */
 	bool is_wide;              /* it has one of the pool's windows */
 };
@@ -28,6 +28,8 @@ void receive_buffer_before_read(struct receive_buffer *b, struct pool *pool, int
 void receive_buffer_after_read(struct receive_buffer *b, struct pool *pool, int fd, size_t bytes);
 /* A request of that size has been admitted. Lets it arrive in one round trip, if the pool has a window left. */
 void receive_buffer_expect(struct receive_buffer *b, struct pool *pool, int fd, size_t bytes);
+/* How much of a request of that size the socket will hold, if nobody reads it. */
+uint64_t receive_buffer_holds(const struct receive_buffer *b, uint64_t bytes);
 /* Gives back what it has of the pool, when its socket is closed. */
 void receive_buffer_done(const struct receive_buffer *b, struct pool *pool);
 
