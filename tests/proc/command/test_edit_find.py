@@ -102,19 +102,42 @@ def du_lists_the_largest_first(t, tool, client):
     def line(top):
         paths = [path for path in sizes if (path + "/").startswith(top + "/")]
         data = sum(map(sizes.get, paths))
+        parents = {path.rpartition("/")[0] for path in sizes}
+        names = sum(len(path.rpartition("/")[2]) + 96 * (path in parents) for path in paths)
         return {"path": top, "nodes": len(paths), "bytes": data + len("".join(paths)), "dataBytes": data,
-                "unreadable": 0}
+                "unreadable": 0, "memoryBytes": data + 128 * len(paths) + min(names, len("".join(paths)))}
 
     for depth, count in (0, 9), (1, 7), (2, 1000), (9, 1):
         lines = sorted((line(path) for path in sizes if path.count("/") <= depth + 1),
-                       key=lambda one: (-one["bytes"], one["path"]))
+                       key=lambda one: (-one["memoryBytes"], one["path"]))
         found = tool.must("-o", "json", "du", "/du", f"-d{depth}", f"-n{count}")
         t.eq(list(map(json.loads, found.splitlines())), lines[:count], f"depth {depth}")
+    for option in "-s", "-sh", "-hs":
+        t.eq(tool.must("du", option, "/du"), tool.must("du", "-d0", "/du"), option)
+    t.eq(tool.must("du", "-h"), tool.must("du", "--help"), "-h alone")
+    tool.fails(2, "-s means", "du", "-sd1")
     t.ok(b"largest of 103 subtrees" in tool.run("du", "/du")[2], "what is left out")
     tool.must("acl", "set", "/du/a/x", "world:anyone:a")
     t.ok(b"/du/a  (incomplete)" in tool.fails(7, "/du/a/x", "du", "/du/a"), "what it could not read")
     tool.fails(3, "/nothing", "du", "/nothing")
     tool.fails(2, "-d x", "du", "-d", "x")
+
+
+def du_agrees_with_the_server(t):
+    def charged():
+        client.must("sync", "/")
+        return pandotest.metric(server, "zk_pando_memory_tree_bytes")
+
+    charges, stem = {}, "/" + "p" * 100
+    with t.server() as server, server.client() as client:
+        for top, count, size, flags in ("/locks", 3000, 0, 0), ("/config", 10, 36000, 0), ("/members", 1000, 9, 1):
+            before = charged()
+            bulk.write(client, "create", [top, top + stem])
+            bulk.write(client, "create", (f"{top}{stem}/{n}" for n in range(count)), bytes(size), flags=flags)
+            charges[top] = charged() - before
+        lines = subprocess.check_output([TOOL, "-o", "json", "du"], env=environment(server)).splitlines()[1:4]
+    for line, (top, charge) in zip(map(json.loads, lines), charges.items(), strict=True):
+        t.ok(line["path"] == top and abs(line["memoryBytes"] - charge) < charge / 100, f"{line}: {top} takes {charge}")
 
 
 def du_holds_few_listings(t, directories):
@@ -155,6 +178,7 @@ def main():
         for test in (edit_saves_the_text, edit_loses_nobodys_text, find_applies_every_test,
                      du_lists_the_largest_first, help_leads_to_every_command):
             runner.run(test.__name__, test, Tool(runner, server), client)
+    runner.run("du_agrees_with_the_server", du_agrees_with_the_server)
     for directories in 1, 200:
         runner.run(f"du_holds_few_listings of {directories}", du_holds_few_listings, directories)
     runner.finish()

@@ -45,6 +45,21 @@ def confinement(t, more):
         s.run("log /consul/a/k", "user:a", who=teams["a"])
 
 
+def du_shows_a_team_its_own(t):
+    s = TeamServer(t)
+    with s.server:
+        app, other = s.team("app"), s.team("other")
+        s.run("access close", "closed")
+        s.writes(other, "other")
+        s.run("du /consul", status=7, who=app)  # where it has nothing yet
+        s.writes(app, "app")
+        client(s.server, app).must("create", "/app/large", bytes(100000))
+        out = s.run("du", "/  (incomplete)", "  /app\n", "  /etcd/app\n", status=7, who=app)
+        t.ok("other" not in out, out)
+        s.run("-o json du -s", '"dataBytes":100000,', status=7, who=app)
+        s.run("-o json du /app", '"dataBytes":100000,"unreadable":0', who=app)
+
+
 def closing(t):
     s = TeamServer(t)
     with s.server:
@@ -278,7 +293,7 @@ def main():
                {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "etcdRoot": "/kv"})
     for case in (closing, true_answers, first_keys_and_their_undo, a_key_before_the_switch, half_a_move,
                  the_guide_twice, http_sessions, monitoring_without_a_login, words_in_a_session, the_thousandth,
-                 listing_and_deleting):
+                 listing_and_deleting, du_shows_a_team_its_own):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

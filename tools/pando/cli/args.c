@@ -193,6 +193,9 @@ static int long_option(struct call *c, struct source *s, const char *word, bool 
 static int letters(struct call *c, struct source *s, const char *word, bool globals_only)
 {
 	for (const char *p = word + 1; *p != 0; p++) {
+		/* As in du(1)'s -sh. Sizes always have units, and -h alone is the help. */
+		if (*p == 'h' && word[2] != 0 && !globals_only && strcmp(c->cmd->name, "du") == 0)
+			continue;
 		const struct opt *o = globals_only ? find_opt(cmd_globals, NULL, 0, *p)
 						   : find_own(c->cmd, NULL, 0, *p);
 		bool global = o == NULL || globals_only;

@@ -4,23 +4,28 @@
 
 #include <stdlib.h>
 
+#include "common/memory/node_cost.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/cli/progress.h"
+#include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
 
 enum { LINES_DEFAULT = 40, LINES_MAX = 1000000, UNREADABLE_NAMED = 10 };
+/* About what a key takes beyond a node, for its revisions and its place in the index. No Stat shows that. */
+enum { KEY_BYTES = 96 };
 
 const struct opt du_opts[] = {
 	{ 'd', "depth", "N", "list the subtrees down to this depth (default 1)" },
 	{ 'n', "count", "N", "list only so many of the largest (default 40)" },
+	{ 's', "summarize", NULL, "list only the total, like -d 0" },
 	{ 0 },
 };
 
 struct subtree {
 	char *path;
-	uint64_t nodes, data_bytes;
-	uint64_t bytes; /* with the paths, so that a flood of empty nodes shows too */
-	uint64_t unreadable;
+	struct node_sums sums;
+	uint64_t keys, data_bytes, unreadable;
 };
 
 struct subtrees {
@@ -41,11 +46,16 @@ static void push(struct subtrees *list, struct subtree subtree)
 	list->v[list->count++] = subtree;
 }
 
+static uint64_t memory_bytes(const struct subtree *s)
+{
+	return node_cost_bytes(s->sums) + s->keys * KEY_BYTES;
+}
+
 static int largest_first(const void *a, const void *b)
 {
 	const struct subtree *x = a, *y = b;
-	if (x->bytes != y->bytes)
-		return x->bytes < y->bytes ? 1 : -1;
+	if (memory_bytes(x) != memory_bytes(y))
+		return memory_bytes(x) < memory_bytes(y) ? 1 : -1;
 	return strcmp(x->path, y->path);
 }
 
@@ -62,8 +72,12 @@ static void add_to_innermost(struct usage *u, const struct subtree *part)
 	if (u->open.count == 0)
 		return;
 	struct subtree *sum = &u->open.v[u->open.count - 1];
-	sum->nodes += part->nodes;
-	sum->bytes += part->bytes;
+	sum->sums.nodes += part->sums.nodes;
+	sum->sums.ephemerals += part->sums.ephemerals;
+	sum->sums.directories += part->sums.directories;
+	sum->sums.bytes += part->sums.bytes;
+	sum->sums.shared_bytes += part->sums.shared_bytes;
+	sum->keys += part->keys;
 	sum->data_bytes += part->data_bytes;
 	sum->unreadable += part->unreadable;
 }
@@ -79,33 +93,75 @@ static void close_from(struct usage *u, size_t depth)
 	}
 }
 
-static void add_node(struct app *a, struct usage *u, const struct walk_node *n)
+static struct subtree cost_of(const struct app *a, const struct walk_node *n)
 {
-	struct subtree node = { .nodes = 1,
-		.data_bytes = (uint64_t)n->stat->data_length,
-		.bytes = (uint64_t)n->stat->data_length + n->path_len,
-		.unreadable = n->result != PANDO_OK && n->stat->num_children != 0 };
+	const struct pando_stat *stat = n->stat;
+	bool is_key = keyspace_of(&a->main, n->path) != NULL;
+	bool is_ephemeral = !is_key && stat->ephemeral_owner != 0;
+	struct node_sums sums = { .nodes = 1,
+		.ephemerals = is_ephemeral,
+		.directories = stat->num_children > 0 || stat->cversion != 0,
+		.bytes = (uint64_t)stat->data_length + n->path_len };
+	if (!is_key && !is_ephemeral)
+		sums.shared_bytes = node_shared_bytes(n->path_len, strlen(n->name));
+	return (struct subtree){ .sums = sums,
+		.keys = is_key,
+		.data_bytes = (uint64_t)stat->data_length,
+		.unreadable = n->result != PANDO_OK && stat->num_children != 0 };
+}
+
+static void add_node(struct app *a, struct usage *u, const struct walk_node *n, unsigned depth)
+{
+	struct subtree node = cost_of(a, n);
 	if (node.unreadable > 0 && u->unreadable++ < UNREADABLE_NAMED)
 		(void)tree_whole(a, n);
-	close_from(u, n->depth);
-	if (n->depth <= u->depth)
+	close_from(u, depth);
+	if (depth <= u->depth)
 		push(&u->open, (struct subtree){ .path = rt_strdup(n->path) });
 	add_to_innermost(u, &node);
 }
 
-static int measure(struct app *a, const char *path, struct usage *u)
+/* depth: at which the subtree is listed. */
+static int add_subtree(struct app *a, struct usage *u, const char *path, unsigned depth)
 {
 	struct progress progress;
 	struct walk *w = walk_new(a, &a->main, path, WALK_BOUNDED, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r;
+	if (depth > 0)
+		walk_may_miss(w);
 	progress_begin(&progress, a, "measured", 0);
 	for (uint64_t count = 1; (r = walk_next(w, &n)) == OK && n != NULL; count++) {
-		add_node(a, u, n);
+		add_node(a, u, n, depth + n->depth);
 		progress_show(&progress, count);
 	}
 	progress_end(&progress);
 	walk_free(w);
+	return r;
+}
+
+/* Roles hide the path, so the subtrees that they allow stand in for its children, however deep they lie. */
+static int add_own_subtrees(
+	struct app *a, struct usage *u, const char *path, const struct path_list *own)
+{
+	app_warn(a, "%s: counting only the subtrees that your roles may read", path);
+	push(&u->open, (struct subtree){ .path = rt_strdup(path), .unreadable = 1 });
+	u->unreadable++;
+	for (size_t i = 0; i < own->count; i++) {
+		int r = add_subtree(a, u, own->paths[i], 1);
+		if (r != OK && r != NOT_ALLOWED)
+			return r;
+		u->open.v[0].unreadable += r == NOT_ALLOWED;
+		u->unreadable += r == NOT_ALLOWED;
+	}
+	return OK;
+}
+
+static int measure(struct app *a, const char *path, struct usage *u)
+{
+	struct path_list own = subtrees_below(a, path);
+	int r = own.count > 0 ? add_own_subtrees(a, u, path, &own) : add_subtree(a, u, path, 0);
+	path_list_done(&own);
 	close_from(u, 0);
 	keep_largest(u, (size_t)u->lines);
 	return r;
@@ -116,18 +172,20 @@ static void show_subtree(struct out *o, const struct subtree *s)
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "path", s->path);
-		js_put_i64(o, "nodes", (int64_t)s->nodes);
-		js_put_i64(o, "bytes", (int64_t)s->bytes);
+		js_put_i64(o, "nodes", (int64_t)s->sums.nodes);
+		js_put_i64(o, "bytes", (int64_t)s->sums.bytes);
 		js_put_i64(o, "dataBytes", (int64_t)s->data_bytes);
 		js_put_i64(o, "unreadable", (int64_t)s->unreadable);
+		js_put_i64(o, "memoryBytes", (int64_t)memory_bytes(s));
 		js_close(o, '}');
 		js_end(o);
 		return;
 	}
-	char bytes[32], nodes[32];
-	text_bytes(bytes, s->bytes);
-	text_count(nodes, s->nodes);
-	out_fmt(o, "%10s  %11s  ", bytes, nodes);
+	char bytes[32], nodes[32], memory[32];
+	text_bytes(bytes, s->sums.bytes);
+	text_bytes(memory, memory_bytes(s));
+	text_count(nodes, s->sums.nodes);
+	out_fmt(o, "%10s  %11s  %10s  ", bytes, nodes, memory);
 	out_name(o, s->path);
 	out_str(o, s->unreadable > 0 ? "  (incomplete)\n" : "\n");
 }
@@ -135,7 +193,7 @@ static void show_subtree(struct out *o, const struct subtree *s)
 static int show(struct app *a, const struct call *c, const struct usage *u)
 {
 	if (!a->out.json)
-		out_fmt(&a->out, "%10s  %11s  PATH\n", "SIZE", "NODES");
+		out_fmt(&a->out, "%10s  %11s  %10s  PATH\n", "SIZE", "NODES", "MEMORY");
 	for (size_t i = 0; i < u->largest.count && out_pace(&a->out) == 0; i++)
 		show_subtree(&a->out, &u->largest.v[i]);
 	if (u->omitted > 0 && !call_has(c, 'n'))
@@ -149,14 +207,16 @@ static int show(struct app *a, const struct call *c, const struct usage *u)
 
 int du_run(struct app *a, const struct call *c)
 {
-	struct usage u = { .depth = 1, .lines = LINES_DEFAULT };
+	struct usage u = { .depth = call_has(c, 's') ? 0 : 1, .lines = LINES_DEFAULT };
 	const char *depth = call_value(c, 'd'), *lines = call_value(c, 'n');
 	if (depth != NULL && !text_number(depth, 0, INT32_MAX, &u.depth))
 		return app_fail(a, USAGE, "-d %s: expected a depth of 0 or more", depth);
+	if (call_has(c, 's') && u.depth != 0)
+		return app_fail(a, USAGE, "-s means -d 0; leave out one of -s and -d");
 	if (lines != NULL && !text_number(lines, 1, LINES_MAX, &u.lines))
 		return app_fail(
 			a, USAGE, "-n %s: expected a number from 1 to %d", lines, LINES_MAX);
-	int r = measure(a, call_arg(c, 0, "/"), &u) ?: show(a, c, &u);
+	int r = keyspaces_load(a, &a->main) ?: measure(a, call_arg(c, 0, "/"), &u) ?: show(a, c, &u);
 	keep_largest(&u, 0);
 	rt_free(u.largest.v);
 	rt_free(u.open.v);

@@ -322,11 +322,13 @@ static void keep_stat(struct got *g, const struct pando_stat *stat)
 {
 	const struct dir *d = g->dir;
 	g->stat = *stat;
-	if (g->walk->what != WALK_BOUNDED || d->width > 0 || stat->num_children <= 0 ||
+	/* Roles give zeros for an ancestor of the caller's subtrees. Only a listing tells that from a leaf. */
+	bool is_blank = d->depth == 0 && stat->czxid == 0 && stat->num_children == 0;
+	if (g->walk->what != WALK_BOUNDED || d->width > 0 || (stat->num_children <= 0 && !is_blank) ||
 		d->depth >= g->walk->deepest)
 		return;
 	set_siblings(g, &d->entries[g->at].name, 1);
-	g->kids->width = (size_t)stat->num_children;
+	g->kids->width = is_blank ? 1 : (size_t)stat->num_children;
 }
 
 static pando_done_fn on_acl;
