@@ -37,6 +37,7 @@ void feed_clear(struct feed_batch *b)
 	b->change_count = 0;
 	b->provenance = false;
 	b->entry_count = b->max_pasts = 0;
+	b->captured_bytes = 0;
 	b->last_zxid = 0;
 	b->last_time_ms = 0;
 	b->mark = (struct feed_mark){ 0 };

@@ -110,6 +110,8 @@
 /* Reads that a shard serves, and bytes of replies that it makes, before it lets the tree go (some 200 us). */
 #define LIMIT_TURN_READS 1024u
 #define LIMIT_TURN_REPLY_BYTES (256u << 10)
+/* Connections that take more of that queue among themselves, so a light reader waits for one of them, not for all. */
+#define LIMIT_LIGHT_TURN_BYTES (16u << 10)
 
 /* Children of a node that a listing passes under one hold of the tree's lock (some 200 us). */
 #define LIMIT_SLICE_CHILDREN 2048u

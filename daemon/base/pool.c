@@ -471,7 +471,8 @@ static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
 static bool has_large_part(const struct pool_branch *branch)
 {
 	const struct pool *pool = branch->pool;
-	return branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) > LOAD(pool->bytes[POOL_HELD]);
+	return branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) >
+	       LOAD(pool->bytes[POOL_HELD]);
 }
 
 /* Whether M8 applies. What fits into the last quarter is not to blame. */
@@ -516,7 +517,8 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
 	bool is_due = now_ms - branch->measured_ms >= MEASURE_MS ||
-		      LOAD(pool->socket_bytes) > branch->measured_socket_bytes + MEASURE_SOCKET_BYTES;
+		      LOAD(pool->socket_bytes) >
+			      branch->measured_socket_bytes + MEASURE_SOCKET_BYTES;
 	if (!is_due || !holds_back_much(pool))
 		return;
 	branch->measured_ms = now_ms;

@@ -59,7 +59,8 @@ struct os_socket_buffer os_socket_buffer(int fd)
 	socklen_t len = sizeof bytes;
 	(void)getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len);
 	bool is_narrow = bytes == least || bytes == 2 * OS_SOCKET_WINDOW_BYTES;
-	return (struct os_socket_buffer){ bytes, is_narrow, is_narrow || bytes < least ? 0 : bytes - least };
+	return (struct os_socket_buffer){ bytes, is_narrow,
+		is_narrow || bytes < least ? 0 : bytes - least };
 }
 
 /* Without SO_BUF_LOCK, a buffer that has grown is left alone, because SO_RCVBUF might shrink it. */

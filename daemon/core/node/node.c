@@ -783,17 +783,6 @@ uint64_t node_ready(const struct node *n)
 	return n->applied < committed ? committed - n->applied : n->corrupt;
 }
 
-static uint64_t surge_bytes(const struct node *n, const struct raft_entry *e)
-{
-	return budget_deletion_bytes(state_forecast_deletions(n->state, e->payload, LIMIT_APPLY_CHANGES));
-}
-
-uint64_t node_next_surge_bytes(const struct node *n)
-{
-	bool has_next = !n->corrupt && n->applied < raft_committed(n->raft);
-	return has_next ? surge_bytes(n, raft_entry_at(n->raft, n->applied + 1)) : 0;
-}
-
 /* The next writes' nodes are on their way from memory before the first is applied; how many entries that are. */
 static uint32_t look_ahead(const struct node *n, uint64_t committed)
 {
@@ -823,8 +812,8 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 			"report this as a bug");
 	for (; rc == 0 && max > 0 && n->applied < committed; max--) {
 		const struct raft_entry *e = raft_entry_at(n->raft, n->applied + 1);
-		if (bytes + fb->expanded_bytes > LIMIT_APPLY_BYTES ||
-			fb->change_count > LIMIT_APPLY_CHANGES || (bytes > 0 && surge_bytes(n, e) > 0))
+		if (bytes + fb->expanded_bytes > LIMIT_APPLY_BYTES || fb->captured_bytes > LIMIT_TURN_REPLY_BYTES ||
+			fb->change_count > LIMIT_APPLY_CHANGES || (bytes > 0 && node_next_surge_bytes(n) > 0))
 			break;
 		if (known == 0)
 			known = look_ahead(n, committed);

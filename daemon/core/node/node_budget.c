@@ -198,7 +198,8 @@ uint64_t budget_tree_bytes(const struct state_counts *counts)
 		.directories = counts->directories,
 		.bytes = counts->data_bytes,
 		.shared_bytes = counts->shared_bytes };
-	return node_cost_bytes(sums) + counts->acl_bytes + counts->result_bytes + counts->keyspace_bytes +
+	return node_cost_bytes(sums) + counts->acl_bytes + counts->result_bytes +
+	       counts->keyspace_bytes +
 	       (counts->sessions + counts->ended + counts->keys) * SESSION_BYTES;
 }
 

@@ -92,6 +92,15 @@ void memory_tick(struct node *n)
 		tell_all(n);
 }
 
+uint64_t node_next_surge_bytes(const struct node *n)
+{
+	if (n->corrupt || n->applied >= raft_committed(n->raft))
+		return 0;
+	struct rt_slice payload = raft_entry_at(n->raft, n->applied + 1)->payload;
+	return budget_deletion_bytes(
+		state_forecast_deletions(n->state, payload, LIMIT_APPLY_CHANGES));
+}
+
 void node_age_indexes(struct node *n) { state_age_indexes(n->state); }
 
 void node_pause_apply(struct node *n, bool is_paused) { n->memory.pauses_apply = is_paused; }

@@ -9,7 +9,9 @@
  * R3  No shard sleeps on a batch that concerns it. The core stores `tail` and then loads `watching`, and a shard stores
  *     `watching` and then loads `tail`, so at least one sees the other.
  * R4  A shard may wait for the read lock throughout a mass deletion, and cannot disconnect anybody meanwhile. So apply
- *     waits before such an entry until the pool has freed the memory for it. */
+ *     waits before such an entry until the pool has freed the memory for it.
+ * R5  By R1, every read waits until its shard has answered the captured reads in the feed (srv_defer.c). So apply waits
+ *     while those exceed one turn's replies, and other readers get a turn in between. It waits for no client. */
 #ifndef PANDO_REPLICA_H
 #define PANDO_REPLICA_H
 
@@ -79,9 +81,10 @@ struct replica {
 	struct feed_batch spares[LIMIT_FEED_BATCHES];
 	uint32_t spare_count;
 	uint64_t cleared;
+	uint64_t captured_bytes; /* of the ring */
 	int64_t contact_check_ms;
 	int64_t surge_deadline_ms; /* R4: when apply goes on regardless; 0 unless it waits */
-	int64_t age_indexes_ms; /* when that is next due; 0 while there are none */
+	int64_t age_indexes_ms;    /* when that is next due; 0 while there are none */
 	atomic_ullong tail;
 	atomic_ullong feed_bytes; /* of the ring */
 	atomic_bool is_full;      /* apply waits for a shard */

@@ -10,6 +10,12 @@
 
 static int64_t now_ms(const struct replica *r) { return r->hooks.now_us(r->arg) / 1000; }
 
+/* R5 */
+static bool has_many_captures(const struct replica *r)
+{
+	return r->captured_bytes > LIMIT_TURN_REPLY_BYTES;
+}
+
 /* Clears the batches that all shards have seen, which hold on to old values. Returns whether the feed has room. */
 static bool reclaim_batches(struct replica *r)
 {
@@ -20,16 +26,19 @@ static bool reclaim_batches(struct replica *r)
 	for (; r->cleared < seen; r->cleared++) {
 		struct feed_batch *b = &r->batches[r->cleared % LIMIT_FEED_BATCHES];
 		atomic_fetch_sub(&r->feed_bytes, feed_bytes(b));
+		r->captured_bytes -= b->captured_bytes;
 		feed_clear(b);
 		r->spares[r->spare_count++] = *b;
 	}
-	return tail - seen < LIMIT_FEED_BATCHES && atomic_load(&r->feed_bytes) < LIMIT_FEED_BYTES;
+	return tail - seen < LIMIT_FEED_BATCHES && atomic_load(&r->feed_bytes) < LIMIT_FEED_BYTES &&
+	       !has_many_captures(r);
 }
 
 /* R3. The other shards see the batch when they next run, but none may sleep until the feed is full. */
 static void wake_concerned(struct replica *r, const struct feed_batch *b, uint64_t tail)
 {
-	bool concerns_all = atomic_load(&r->feed_bytes) > LIMIT_FEED_BYTES / 2;
+	bool concerns_all = atomic_load(&r->feed_bytes) > LIMIT_FEED_BYTES / 2 ||
+			    has_many_captures(r);
 	for (uint32_t i = 0; i < b->change_count && !concerns_all; i++)
 		concerns_all = b->changes[i].kind == CHANGE_SESSION_ATTACHED ||
 			       b->changes[i].kind == CHANGE_SESSION_CLOSED ||
@@ -85,6 +94,7 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 	/* Before any shard sees the batch, so that whoever comes after the last allowed session is refused. */
 	atomic_store(&r->sessions, counts_of(r).sessions);
 	atomic_fetch_add(&r->feed_bytes, feed_bytes(b));
+	r->captured_bytes += b->captured_bytes;
 	atomic_store(&r->tail, tail + 1); /* R1 */
 	r->hooks.end_batch(r->arg, b);
 	wake_concerned(r, b, tail + 1);

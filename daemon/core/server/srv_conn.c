@@ -29,6 +29,7 @@ struct srv *srv_new(const struct srv_config *config)
 	s->given = SRV_UNRESTRICTED;
 	rt_list_init(&s->ready);
 	rt_list_init(&s->want_view);
+	rt_list_init(&s->want_bulk);
 	rt_list_init(&s->want_slice);
 	rt_list_init(&s->want_leader);
 	rt_list_init(&s->want_growth);
@@ -610,17 +611,23 @@ bool conn_must_drain(struct srv *s, struct srv_conn *c)
 	return conn_awaits_reader(s, c);
 }
 
+static struct rt_list *view_queue(struct srv *s, const struct srv_conn *c)
+{
+	return c->reads_in_bulk ? &s->want_bulk : &s->want_view;
+}
+
 /* Serves what can be served of one connection. */
 static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view)
 {
 	struct rt_slice frame;
 	uint32_t known = view != NULL && state_is_large(view) ? 0 : UINT32_MAX;
+	uint64_t began_bytes = s->turn_bytes;
 	/* The shard's conditions may be older than the stub. */
 	if (view != NULL && state_is_stub(view))
 		conn_cut(s, c);
 	while (c->phase != CONN_FINISHED && !pool_is_waiting(&c->memory.claim) && !c->deferred.is_stalled) {
 		if (view != NULL && turn_is_full(s)) {
-			rt_list_append(&s->want_view, &c->ready);
+			rt_list_append(view_queue(s, c), &c->ready);
 			return;
 		}
 		if (conn_must_drain(s, c))
@@ -644,6 +651,8 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		}
 		if (!shaking)
 			served = request_serve(s, c, frame, view);
+		if (view != NULL)
+			c->reads_in_bulk = s->turn_bytes > began_bytes + LIMIT_LIGHT_TURN_BYTES;
 		if (served == WAIT_VIEW && s->fair.served == c && c->fair.deficit > 0 && conn_owes_replies(c)) {
 			s->fair.wants_view = true; /* or each read would end its turn */
 			served = WAIT_SHARE;
@@ -651,7 +660,7 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		if (served == WAIT_VIEW) {
 			bool sliced = c->listing != NULL || c->awaits_index ||
 				      (c->keys != NULL && srv_keys_is_reading(c));
-			rt_list_append(sliced ? &s->want_slice : &s->want_view, &c->ready);
+			rt_list_append(sliced ? &s->want_slice : view_queue(s, c), &c->ready);
 			return;
 		}
 		if (served == WAIT_ROOM || served == WAIT_SHARE)
@@ -682,6 +691,7 @@ void srv_work(struct srv *s, const struct state *view)
 {
 	ASSERT(view == NULL || state_zxid(view) == s->zxid);
 	struct rt_list *from = view != NULL ? &s->want_view : &s->ready;
+	bool bulk = view != NULL && !rt_list_empty(&s->want_bulk);
 	bool slice = view != NULL && !rt_list_empty(&s->want_slice);
 	if (view != NULL && !s->policy_known)
 		access_load(s, view);
@@ -699,6 +709,9 @@ void srv_work(struct srv *s, const struct state *view)
 	s->turn_bytes = s->turn_reads = 0; /* each kind has its own budget, so that none starves */
 	while (!rt_list_empty(from) && (view == NULL || !turn_is_full(s)))
 		conn_run_first(s, from, view);
+	s->turn_bytes = s->turn_reads = 0;
+	while (bulk && !rt_list_empty(&s->want_bulk) && !turn_is_full(s))
+		conn_run_first(s, &s->want_bulk, view);
 	if (slice && !rt_list_empty(&s->want_slice)) {
 		/* one slice a turn, however many wait, and after those who want little */
 		s->turn_reads = 0;
@@ -734,7 +747,7 @@ bool srv_has_work(const struct srv *s)
 bool srv_wants_view(const struct srv *s)
 {
 	/* Limits also bind clients that never read. */
-	return !rt_list_empty(&s->want_view) || !rt_list_empty(&s->want_slice) ||
+	return !rt_list_empty(&s->want_view) || !rt_list_empty(&s->want_bulk) || !rt_list_empty(&s->want_slice) ||
 	       !rt_list_empty(&s->deferred.due) || !rt_list_empty(&s->deferred.sliced) || s->fair.wants_view ||
 	       (!s->policy_known && s->config.tenants != NULL) ||
 	       (s->keys != NULL && srv_keys_wants_view(s));

@@ -160,6 +160,7 @@ struct srv_conn {
 	uint64_t audited; /* the request, counted as in `received`, whose refusal the audit log has */
 
 	struct listing *listing; /* of its request, when that is a long one; or NULL */
+	bool reads_in_bulk; /* its last turn at the tree took more than LIMIT_LIGHT_TURN_BYTES */
 	bool awaits_index;       /* its request is for a page, and the index is still being built */
 	int64_t waits_since_ms; /* its handshake, or its newest barrier */
 
@@ -335,6 +336,7 @@ struct srv {
 	int64_t zxid;           /* of the last batch fed */
 	struct rt_list ready;
 	struct rt_list want_view;
+	struct rt_list want_bulk; /* the same for connections with reads_in_bulk */
 	struct rt_list want_slice;   /* long listings, after all others */
 	struct rt_list want_leader;  /* handshakes that wait for one */
 	struct rt_list want_growth;  /* writes that wait for the audit log */

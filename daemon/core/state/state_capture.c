@@ -148,15 +148,17 @@ static uint32_t hash_of_listed(const struct znode *n)
 }
 
 /* The threads of a service often list the same directory. False if no earlier request has. */
-static bool share_names(const struct walk *w, const struct znode *n, struct node_image *image)
+static bool share_names(struct walk *w, const struct znode *n, struct node_image *image)
 {
 	uint32_t hash = hash_of_listed(n), at;
 	const struct listed *earlier = rt_set_first(&w->listed, hash, &at);
 	while (earlier != NULL && earlier->node != n)
 		earlier = rt_set_next(&w->listed, hash, &at);
-	if (earlier != NULL)
-		image->names = earlier->names;
-	return earlier != NULL;
+	if (earlier == NULL)
+		return false;
+	image->names = earlier->names;
+	w->cost.shared_bytes += earlier->names.len;
+	return true;
 }
 
 static void remember_names(struct walk *w, const struct znode *n, const struct node_image *image)
@@ -294,6 +296,7 @@ void state_capture(const struct state *s, struct rt_slice requests, struct feed_
 	if (w.has_failed)
 		result->captures = NULL;
 
+	fb->captured_bytes += w.cost.copied_bytes + w.cost.shared_bytes;
 	fb->expanded_bytes += w.cost.copied_bytes;
 	rt_buf_done(&w.nodes);
 	rt_buf_done(&w.names);

@@ -14,22 +14,26 @@ static struct state_deletions of_session(const struct state *s, int64_t session_
 	return (struct state_deletions){ .ephemerals = x != NULL ? x->ephemeral_count : 0 };
 }
 
-static struct state_deletions of_write(const struct state *s, int64_t session_id, int32_t op, struct rt_reader *body)
+static struct state_deletions of_write(
+	const struct state *s, int64_t session_id, int32_t op, struct rt_reader *body)
 {
 	struct wire_terminate_request terminate;
 	if (op == WIRE_OP_CLOSE_SESSION)
 		return of_session(s, session_id);
-	if (op == WIRE_OP_PANDO_TERMINATE_SESSION && wire_terminate_request_decode(body, &terminate) == 0 && terminate.now)
+	if (op == WIRE_OP_PANDO_TERMINATE_SESSION &&
+		wire_terminate_request_decode(body, &terminate) == 0 && terminate.now)
 		return of_session(s, terminate.session_id);
 	return (struct state_deletions){ .keys = keyspace_forecast_write(s, op, body) };
 }
 
-static struct state_deletions of_request(const struct state *s, struct rt_reader *r, bool is_numbered)
+static struct state_deletions of_request(
+	const struct state *s, struct rt_reader *r, bool is_numbered)
 {
 	struct disk_entry_request request;
 	struct wire_write_number number;
 	struct wire_delegation delegation;
-	if (disk_entry_request_decode(r, &request) != 0 || (is_numbered && wire_write_number_decode(r, &number) != 0))
+	if (disk_entry_request_decode(r, &request) != 0 ||
+		(is_numbered && wire_write_number_decode(r, &number) != 0))
 		return (struct state_deletions){ 0 };
 	if (request.op == WIRE_OP_PANDO_DELEGATED && wire_delegation_decode(r, &delegation) == 0)
 		return of_write(s, delegation.session_id, delegation.op, r);
@@ -46,14 +50,19 @@ static struct state_deletions of_entry(const struct state *s, struct rt_slice pa
 		return (struct state_deletions){ 0 };
 	if (h.kind == DISK_ENTRY_KIND_REQUEST || h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST)
 		return of_request(s, &r, h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST);
-	if (h.kind == DISK_ENTRY_KIND_SESSION_EXPIRE && disk_entry_session_expire_decode(&r, &session) == 0)
+	if (h.kind == DISK_ENTRY_KIND_SESSION_EXPIRE &&
+		disk_entry_session_expire_decode(&r, &session) == 0)
 		return of_session(s, session.session_id);
-	if (h.kind == DISK_ENTRY_KIND_LEASE_EXPIRE && disk_entry_lease_expire_decode(&r, &lease) == 0)
-		return (struct state_deletions){ .keys = keyspace_lease_keys(keyspace_at(s, lease.keyspace), lease.lease_id) };
+	if (h.kind == DISK_ENTRY_KIND_LEASE_EXPIRE &&
+		disk_entry_lease_expire_decode(&r, &lease) == 0)
+		return (struct state_deletions){
+			.keys = keyspace_lease_keys(keyspace_at(s, lease.keyspace), lease.lease_id)
+		};
 	return (struct state_deletions){ 0 };
 }
 
-struct state_deletions state_forecast_deletions(const struct state *s, struct rt_slice payload, uint64_t few)
+struct state_deletions state_forecast_deletions(
+	const struct state *s, struct rt_slice payload, uint64_t few)
 {
 	const struct state_deletions none = { 0 };
 	if (s->counts.keyspace_keys <= few && s->counts.ephemerals <= few)

@@ -39,7 +39,8 @@ struct chunk {
 struct child_index {
 	struct child_index *next; /* of the same znode */
 	struct kids *owner;
-	struct child_index *older, **place; /* X5: the next in that list, and the pointer to this one */
+	struct child_index *older,
+		**place; /* X5: the next in that list, and the pointer to this one */
 	struct chunk *chunks;
 	uint32_t chunk_count;
 	uint32_t chunk_cap;
@@ -107,7 +108,8 @@ static void index_register(const struct state *s, struct child_index *x)
 {
 	struct child_index **newest = &s->indexes->newest;
 	x->place = newest;
-	while (!__atomic_compare_exchange_n(newest, &x->older, x, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
+	while (!__atomic_compare_exchange_n(
+		newest, &x->older, x, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
 		continue;
 	if (x->older != NULL)
 		x->older->place = &x->older;

@@ -109,8 +109,8 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 	} else if (req == NULL) {
 		usage->bytes[POOL_HELD] += conn->in.len;
 	} else if (pool_is_waiting(&conn->claim)) {
-		uint64_t unread =
-			receive_buffer_holds(&conn->receive_buffer, http_message_body_max(&req->message));
+		uint64_t unread = receive_buffer_holds(
+			&conn->receive_buffer, http_message_body_max(&req->message));
 		usage->bytes[POOL_HELD] += bytes + unread;
 		usage->socket_bytes += unread;
 	} else if (conn->state == CONN_HEAD && bytes > POOL_SMALL_BYTES) {

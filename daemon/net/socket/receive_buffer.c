@@ -49,7 +49,8 @@ void receive_buffer_expect(struct receive_buffer *b, struct pool *pool, int fd, 
 
 uint64_t receive_buffer_holds(const struct receive_buffer *b, uint64_t bytes)
 {
-	return min_u64(bytes, max_u64(b->bytes, b->is_wide ? POOL_WINDOW_BYTES : OS_SOCKET_WINDOW_BYTES));
+	return min_u64(
+		bytes, max_u64(b->bytes, b->is_wide ? POOL_WINDOW_BYTES : OS_SOCKET_WINDOW_BYTES));
 }
 
 void receive_buffer_done(const struct receive_buffer *b, struct pool *pool)

@@ -15,7 +15,7 @@
 
 /* Part of a connection. Starts as zeros. */
 struct receive_buffer {
-	uint32_t bytes; /* its size; 0 until enough has been read to measure it */
+	uint32_t bytes;            /* its size; 0 until enough has been read to measure it */
 	uint32_t grown_bytes;      /* what it has of the allowance */
 	uint32_t unmeasured_bytes; /* read since that was measured */
 	bool is_fixed;             /* known to be */

@@ -252,8 +252,8 @@ static void measure_socket(struct tr_conn *c)
 	struct os_socket_usage usage = os_socket_usage(c->fd);
 	/* The rest of a request that waits will arrive long before the next sweep. */
 	if (!srv_reading(c->srv) && !srv_is_for_word(c->srv))
-		usage.input_bytes =
-			max_u64(usage.input_bytes, receive_buffer_holds(&c->receive_buffer, srv_partial_frame_bytes(c->srv)));
+		usage.input_bytes = max_u64(usage.input_bytes,
+			receive_buffer_holds(&c->receive_buffer, srv_partial_frame_bytes(c->srv)));
 	if (usage.input_bytes + usage.output_bytes <= MEASURE_BYTES)
 		usage = (struct os_socket_usage){ 0 };
 	c->kernel_bytes = usage.input_bytes + usage.output_bytes;

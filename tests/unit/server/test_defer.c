@@ -279,3 +279,47 @@ TEST(test_many_heavy_readers_do_not_all_go_ahead_of_the_others)
 		zk_free(readers[i]);
 	finish();
 }
+
+static uint64_t replies_sent(void)
+{
+	struct srv_stats stats;
+	srv_stats(p->shards[0], &stats);
+	return stats.sent;
+}
+
+/* The others list or get 20 kB. Their requests are still in the input, or have all been passed by their writes. */
+TEST(test_a_small_read_waits_for_few_large_ones, .to = 4)
+{
+	enum { CLIENTS = 10, READS = 32, READ_BYTES = 20000 };
+	struct zk_client *readers[CLIENTS];
+	begin_with_node();
+	zk_set(b, "/n", big(READ_BYTES));
+	for (int i = 0; i < READ_BYTES / 14; i++)
+		zk_create(b, "/n/", "", 2);
+	for (int i = 0; i < CLIENTS; i++)
+		readers[i] = zk_session(p, 0);
+	bool has_writes = _i >= 2;
+	for (int i = 0; i < CLIENTS * READS; i++) {
+		if (has_writes && i % 4 == 0)
+			zk_set(readers[i / READS], "/", "");
+		(_i % 2 ? zk_get : zk_children)(readers[i / READS], "/n", false);
+	}
+	if (has_writes) {
+		ck_assert_uint_eq(writes_in_flight(), CLIENTS * READS / 4); /* which share a sync */
+		ck_assert(inproc_sync(p));
+		inproc_core(p);
+	}
+	for (int i = 0; !has_writes && i < CLIENTS; i++)
+		inproc_io(p, 0);
+
+	uint64_t before = replies_sent();
+	zk_get(a, "/", false);
+	for (struct zk_reply reply; !zk_next(a, &reply); inproc_core(p))
+		ck_assert(inproc_io(p, 0));
+	ck_assert_uint_le(replies_sent() - before, 4 * LIMIT_TURN_REPLY_BYTES / READ_BYTES);
+	inproc_settle(p);
+	ck_assert_uint_eq(writes_in_flight(), 0);
+	for (int i = 0; i < CLIENTS; i++)
+		zk_free(readers[i]);
+	finish();
+}

@@ -9,7 +9,8 @@ uint64_t keyspace_lease_keys(const struct keyspace *ks, int64_t id)
 }
 
 /* NULL if the request cannot delete many keys: there are none, or apply holds it to the limits of a small one. */
-static const struct keyspace *keyspace_at_risk(const struct state *s, const struct keys_space *space)
+static const struct keyspace *keyspace_at_risk(
+	const struct state *s, const struct keys_space *space)
 {
 	const struct keyspace *ks = NULL;
 	if (!(space->flags & KEYS_SPACE_FLAG_SMALL) && keyspace_is_valid(space))
