@@ -23,7 +23,7 @@ executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directori
 executable('churn', 'churn.c', dependencies: [rt_dep], include_directories: root_inc)
 
 # The delays of the links and disks in surroundings.py.
-executable('delay_line', 'delay_line.c')
+delay_line_exe = executable('delay_line', 'delay_line.c')
 executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)
 
 test('bad-days-verdict', find_program('/usr/bin/python3', 'python3'), args: files('test_bad_days.py'), suite: 'tidy',

@@ -61,31 +61,12 @@ class Volume:
 
 
 @contextlib.contextmanager
-def delay(delay_line: str, network: wires.Wires, ends: tuple[int, int], round_trip_us: int,
-          rate: str = "") -> Iterator[None]:
-    """Routes the packets between two hosts through a delay line."""
-    devices = {f"line{own}to{other}": (own, other) for own, other in (ends, ends[::-1])}
-    with subprocess.Popen([delay_line, *devices, str(round_trip_us // 2)], stdin=subprocess.PIPE,
-                          stdout=subprocess.PIPE) as line:
-        assert line.stdout is not None
-        line.stdout.readline()
-        for device, (own, other) in devices.items():
-            if own != wires.HERE:
-                subprocess.run(["ip", "link", "set", device, "netns", str(network.holders[own].pid)], check=True)
-            limit = [f"tc qdisc add dev {device} root tbf rate {rate} burst 256k latency 500ms"] if rate else []
-            for words in (f"ip link set {device} txqueuelen 10000 up",
-                          f"ip address add {wires.host(own)} peer {wires.host(other)} dev {device}", *limit):
-                subprocess.run((network.prefix(own) if own != wires.HERE else []) + words.split(), check=True)
-        yield
-
-
-@contextlib.contextmanager
 def link(delay_line: str, rate: str, round_trip_us: int) -> Iterator[list[str]]:
     """Yields the words before a command that is to run at wires.host(FAR), behind such a link. `delay_line` is that
     program's path, and `rate` is as tc(8) spells it. Only after wires.enter()."""
     with contextlib.closing(wires.Wires()) as network:
         network.join(FAR)
-        with delay(delay_line, network, (wires.HERE, FAR), round_trip_us, rate):
+        with network.delay(delay_line, (wires.HERE, FAR), round_trip_us, rate):
             yield network.prefix(FAR)
 
 
@@ -101,8 +82,8 @@ class Zones:
         for number in self.NUMBERS:
             self.network.join(number)
         for ends in itertools.combinations((wires.HERE, *self.NUMBERS), 2):
-            stack.enter_context(delay(run.built("tests/bench/delay_line"), self.network, ends,
-                                      client_us if wires.HERE in ends else members_us))
+            stack.enter_context(self.network.delay(run.built("tests/bench/delay_line"), ends,
+                                                   client_us if wires.HERE in ends else members_us))
 
         tempfile.tempdir = stack.enter_context(tempfile.TemporaryDirectory())
         subprocess.run(["mount", "-t", "tmpfs", "none", tempfile.tempdir], check=True)

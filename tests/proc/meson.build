@@ -7,7 +7,8 @@ proc_env = {'PANDO_PANDOD': pandod_exe.full_path()}
 tool_env = proc_env + {'PANDO_TOOL': pando_exe.full_path()}
 
 # Faults that are loaded before everything else, and so without a sanitizer of their own.
-faults = {'no_random': executable('no_random', 'no_random.c', override_options: ['b_sanitize=none'])}
+faults = {'no_random': executable('no_random', 'no_random.c', override_options: ['b_sanitize=none']),
+  'delay_line': delay_line_exe}
 foreach name : ['detour', 'faulty_disk', 'full_socket', 'heap_counter', 'power_cut', 'shifted_clock']
   faults += {name: shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'],
     dependencies: cc.find_library('dl', required: false),

@@ -98,6 +98,7 @@ unit_tests = {
   'server/test_watch_random': [[node_dep, server_dep]],
   'state/test_acls': [[state_dep]],
   'state/test_delegated': [[state_dep]],
+  'state/test_estimates': [[node_dep, store_dep]],
   'state/test_keyspace': [[state_dep, store_dep], 'quick'],
   'state/test_keyspace_random': [[state_dep, store_dep]],
   'state/test_state': [[state_dep]],

@@ -16,6 +16,7 @@ struct keyspace_rig {
 	struct keys_space space;     /* of the requests that follow */
 	struct make_list identities; /* likewise */
 	uint8_t level;               /* likewise */
+	uint64_t forecast_keys;      /* by state_forecast_deletions, for the last entry */
 	int64_t zxid;
 	int64_t time_ms;
 	int64_t session_id;

@@ -1,5 +1,6 @@
 """Writes millions of nodes quickly: in multis, whose replies are hardly decoded."""
 
+import itertools
 import struct
 from collections.abc import Iterable, Iterator
 
@@ -7,6 +8,7 @@ import zkwire
 
 SYSTEMERROR = -1
 BATCH_BYTES = 400000
+CLICKHOUSE_VALUE_BYTES = 46
 END = struct.pack(">i?i", -1, True, -1)
 
 
@@ -39,5 +41,25 @@ def fill(client: zkwire.Client, value: bytes, first: int = 0, name_bytes: int = 
     """Creates numbered nodes until the server is full. Yields the next number after each batch."""
     for batch in batches(range(first, 10**8), len(value) + name_bytes):
         if not write(client, "create", (path_of(n, name_bytes) for n in batch), value):
+            return
+        yield batch.stop
+
+
+def clickhouse_paths() -> Iterator[str]:
+    """An endless tree like a large ClickHouse's, parents first: paths of 115 bytes, names of 24, 100 to a directory."""
+    top = "/" + "t" * 39
+    yield top
+    for table in itertools.count():
+        yield f"{top}/{table:024}"
+        for directory in range(100):
+            parent = f"{top}/{table:024}/{directory:024}"
+            yield parent
+            yield from (f"{parent}/{part:024}" for part in range(100))
+
+
+def fill_paths(client: zkwire.Client, value: bytes, paths: Iterator[str]) -> Iterator[int]:
+    """Like fill, with the next of those paths."""
+    for batch in batches(range(10**8), len(value) + 100):
+        if not write(client, "create", itertools.islice(paths, len(batch)), value):
             return
         yield batch.stop

@@ -3,7 +3,7 @@
     traffic.py HOST CROWDS
 
 CROWDS is a JSON list with the fields of each Crowd. The program prints a line once all have connected. When its input
-ends, it prints how many replies came and how many connections were lost.
+ends, it prints how many replies came and how many connections were lost, by healthy clients and by stalled ones.
 """
 
 import asyncio
@@ -35,6 +35,7 @@ class Crowd(typing.NamedTuple):
     pipeline: int = 1  # requests that each sends before it reads; only on ZooKeeper's port
     arrival_s: float = 0  # over which they begin
     stalled: int = 0  # of the clients, which never read
+    watches: int = 0  # that each sets first, and that never fire; only on ZooKeeper's port
 
 
 async def skip(reader, count):
@@ -148,15 +149,20 @@ REQUESTS = {
     "the gateway's ranges": gateway("range", key=b"half"),
     "the gateway's puts": gateway("put", key=b"half", value=bytes(HALF)),
 }
+# For particular situations. Seeds draw from those above.
+SIZED_SETS = {f"sets of {kb} kB": ZooKeeper(("set", "/", bytes(kb * 1000))) for kb in (12, 500)}
 
 
 async def client(host, crowd, number, start, counts):
-    request, has_begun = REQUESTS[crowd.request], False
+    request, has_begun = (REQUESTS | SIZED_SETS)[crowd.request], False
     while True:
         writer = None
         try:
             reader, writer = await asyncio.open_connection(host, PORTS[request.port])
             state = await request.greet(reader, writer)
+            if crowd.watches:
+                watches = ZooKeeper(*(("exists", f"/absent/{n}", True) for n in range(crowd.watches)))
+                await watches.exchange(reader, writer, state, 1)
             if not has_begun:
                 has_begun = True
                 await start.wait()
@@ -167,7 +173,7 @@ async def client(host, crowd, number, start, counts):
                 await request.exchange(reader, writer, state, crowd.pipeline)
                 counts["replies"] += 1
         except (OSError, EOFError):
-            counts["lost connections"] += 1
+            counts["stalled and lost" if number < crowd.stalled else "lost"] += 1
             if writer:
                 writer.transport.abort()
             await asyncio.sleep(1)

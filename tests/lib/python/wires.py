@@ -160,6 +160,22 @@ class Wires:
             finally:
                 setns(here.fileno(), NEW_NET)
 
+    @contextlib.contextmanager
+    def delay(self, delay_line, ends, round_trip_us, rate=""):
+        """Routes the packets between two hosts through tests/bench/delay_line, which has that path."""
+        devices = {f"line{own}to{other}": (own, other) for own, other in (ends, ends[::-1])}
+        with subprocess.Popen([delay_line, *devices, str(round_trip_us // 2)], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as line:
+            line.stdout.readline()
+            for device, (own, other) in devices.items():
+                if own != HERE:
+                    subprocess.run(["ip", "link", "set", device, "netns", str(self.holders[own].pid)], check=True)
+                limit = [f"tc qdisc add dev {device} root tbf rate {rate} burst 256k latency 500ms"] if rate else []
+                for words in (f"ip link set {device} txqueuelen 10000 up",
+                              f"ip address add {host(own)} peer {host(other)} dev {device}", *limit):
+                    subprocess.run((self.prefix(own) if own != HERE else []) + words.split(), check=True)
+            yield
+
     def _within(self, number, *lines):
         if number == HERE:
             _ip(*lines)

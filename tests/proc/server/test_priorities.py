@@ -6,11 +6,17 @@ their link, the tree and a fault. Whatever it draws:
    that, it is a failure if the heap has memory that no gauge explains, or the entry cache exceeds its share.
 2. Keys that were deleted can be brought back.
 3. On every port, a bystander with values of 50 kB keeps its lock or its connection, and does not queue behind a crowd.
+
+A member could meet all that by refusing everything, so memory that is free must also get used:
+
+4. A member disconnects clients that read and write normally only if its container is nearly full.
+5. A tree that refuses writes takes about as much memory as it is charged, and no reader makes it refuse them.
 """
 
 import collections
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -47,8 +53,15 @@ TICK_S, LOAD_TICKS, WAIT_TICKS_MAX = 0.1, 100, 50
 # Gauges and heap are not read at one instant, so a difference counts only if it lasts.
 LASTING_TICKS = 5
 BASE_BYTES = 24 * MIB
+# No gauge has the state of a connection on ZooKeeper's port. The base covers that of so many.
+BASE_CLIENTS, CONNECTION_BYTES = 1500, 4096
 ACCOUNTS = ("memory_tree", "client", "feed", "dirty_set", "entry_cache", "unapplied", "watch_history", "key_history",
-            "history_queued", "http_state")
+            "history_queued", "http_state", "child_index")
+# Of the container. A member means to evict at 7/8 of 256 MiB, and up to a quarter lower for a mass deletion.
+EVICTION_PEAK_MIN, DELETION_SHARE = 0.8, 0.25
+# The tree's charge over its heap after a restart. It must allow for the allocator's headers, and for rewritten nodes.
+OVERCHARGE_MAX = 1.5
+PAUSE_S = 2
 DOOMED_KEYS, TXN_OPS = 40000, 125
 SETTINGS = {"electionTimeoutMs": 5000, "logSegmentBytes": "16m", "ioThreads": 2, "httpMaxConnectionsPerAddress": 0,
             **{name + "Address": f"0.0.0.0:{traffic.PORTS[name]}" for name in ("http", "etcd", "consul")}}
@@ -63,9 +76,15 @@ class Situation(typing.NamedTuple):
     filling_bytes: int = 0  # the size of the nodes that nearly fill the tree; 0 for none
     at_leader: bool = True
     fault_tick: int = 10
+    has_long_paths: bool = False  # the filling is laid out like ClickHouse's tree
+    idle: str = ""  # "keys" or "ephemerals", of which the tree has many that nobody deletes
+    round_trip_us: int = 0  # between the crowds and their member
+    all_stay: bool = False  # no client may be disconnected, whatever the peak
 
 
-# Each of these has got a member killed, or has cost a lock or an undo.
+WATCHERS = Crowd("sets of 12 kB", 5000, watches=50)
+
+# Each of these has got a member killed, has cost a lock or an undo, or has left memory unused.
 KNOWN = {
     "attached reads": Situation([Crowd("multiReads between sets", 1, 64)], "member down"),
     "listings in turn": Situation([Crowd("listings", 900, arrival_s=5)], mbit=100),
@@ -76,6 +95,12 @@ KNOWN = {
     "a deletion beside waiting sets": Situation([Crowd("large sets", 1500)], "prefix deleted", 0, 300000,
                                                 fault_tick=60),
     "floods": Situation([Crowd("small sets", 600, 64)], filling_bytes=3000),
+    "long paths": Situation([Crowd("small sets", 200)], "member restarts", 0, bulk.CLICKHOUSE_VALUE_BYTES,
+                            has_long_paths=True),
+    "watchers beside idle keys": Situation([WATCHERS], "sync pauses", 0, 3000, idle="keys"),
+    "watchers beside idle ephemerals": Situation([WATCHERS], "sync pauses", 0, 3000, idle="ephemerals"),
+    "watchers beside a deletion": Situation([WATCHERS], "prefix deleted", 0, 3000),
+    "distant writers": Situation([Crowd("sets of 500 kB", 500)], filling_bytes=3000, round_trip_us=2000, all_stay=True),
 }
 
 
@@ -86,8 +111,14 @@ def draw(seed):
                      choose((0, 0, clients // 10)))
 
     choose = random.Random(seed).choice
-    return Situation([draw_crowd(most) for most in choose(((1500,), (600, 600)))], choose(FAULTS),
-                     choose((0, 100, 200)), choose((0, 100, 3000, 300000)), choose((True, False)))
+    drawn = Situation([draw_crowd(most) for most in choose(((1500,), (600, 600)))], choose(FAULTS),
+                      choose((0, 100, 200)), choose((0, 100, 3000, 300000)), choose((True, False)))
+    # A delay line bypasses the wire that is narrowed or cut.
+    needs_wire = drawn.mbit or drawn.fault == "link lost"
+    return drawn._replace(has_long_paths=choose((False, True)), idle=choose(("", "keys", "ephemerals")),
+                          round_trip_us=0 if needs_wire else choose((0, 2000, 20000)),
+                          fault=choose(("none", "sync pauses")) if drawn.fault == "none" else drawn.fault,
+                          crowds=choose([drawn.crowds] * 5 + [[WATCHERS._replace(clients=choose((2000, 5000)))]]))
 
 
 def connect(server):
@@ -124,13 +155,18 @@ class Meter:
         modules = " ".join(os.environ[name] for name in ("PANDO_HEAP_COUNTER", "PANDO_FAULTY_DISK"))
         return self.group.prefix + preloaded(modules, PANDO_HEAP_FILE=self.heap_file, PANDO_FAULTS=self.faults_file)
 
-    def sample(self):
+    def gauges(self):
         text = self.server.words("mntr", PATIENCE)
-        gauges = collections.Counter({name: int(n) for name, n in re.findall(r"zk_pando_(\w+)_bytes\t(\d+)", text)})
+        return collections.Counter({name: int(n) for name, n in re.findall(r"zk_pando_(\w+)_bytes\t(\d+)", text)})
+
+    def heap_bytes(self):
+        return int.from_bytes(self.heap_file.read_bytes(), sys.byteorder)
+
+    def sample(self):
+        gauges = self.gauges()
         if not gauges:
             return
-        heap = int.from_bytes(self.heap_file.read_bytes(), sys.byteorder)
-        self.recent.append(heap - sum(gauges[name] for name in ACCOUNTS))
+        self.recent.append(self.heap_bytes() - sum(gauges[name] for name in ACCOUNTS))
         self.peaks |= gauges | collections.Counter(unexplained=min(self.recent))
 
     def watch_cgroup(self, has_ended):
@@ -139,13 +175,14 @@ class Meter:
             sockets = self.group.socket_bytes()
             self.charges |= collections.Counter(sockets=sockets, charged=self.group.anonymous_bytes() + sockets)
 
-    def check(self, t):
+    def check(self, t, clients):
         peaks, share = self.peaks | self.charges, self.peaks["memory_budget"] // 32
         shown = ("charged", "sockets", "unexplained", "client_limit", *ACCOUNTS)
         print(f"# server {self.server.number}, peak MiB:", ", ".join(f"{name} {peaks[name] >> 20}" for name in shown))
         t.ok(0 < peaks["charged"] < t.options.mib * MIB, "with its sockets, a member fits its container")
         # The queues to other members, and the history's queries, have a share each but no gauge.
-        t.ok(peaks["unexplained"] <= BASE_BYTES + 2 * share, "the gauges explain the heap")
+        connections = max(clients - BASE_CLIENTS, 0) * CONNECTION_BYTES
+        t.ok(peaks["unexplained"] <= BASE_BYTES + 2 * share + connections, "the gauges explain the heap")
         t.ok(peaks["entry_cache"] <= 3 * share, "the entry cache keeps to its share and that of unapplied writes")
 
 
@@ -200,7 +237,7 @@ class Bystanders:
         t.ok(may_queue or max(self.waits.values()) <= WAIT_TICKS_MAX, "no bystander waits behind larger work")
 
 
-def plant(stack, server, situation):
+def plant(stack, server, situation, paths):
     """Writes the tree. Returns the sessions that own ephemeral nodes."""
     owners = []
     with connect(server) as client, grpc_wire.Connection(port(server, "etcd")) as etcd:
@@ -214,16 +251,20 @@ def plant(stack, server, situation):
             for batch in bulk.batches([parent, *traffic.children(parent)], 200):
                 bulk.write(client, "create", batch)
 
-        for first in range(0, DOOMED_KEYS if situation.fault == "prefix deleted" else 0, TXN_OPS):
+        has_keys = situation.fault == "prefix deleted" or situation.idle == "keys"
+        for first in range(0, DOOMED_KEYS if has_keys else 0, TXN_OPS):
             etcd_call(etcd, "Txn", [(2, [(2, [(1, b"/doomed/%0200d" % n), (2, b"v" * 100)])])
                                     for n in range(first, first + TXN_OPS)])
         limit = server.metric("zk_pando_memory_tree_limit_bytes")
-        while situation.fault == "sessions end" and server.metric("zk_pando_memory_tree_bytes") < limit / 2:
+        while (situation.idle == "ephemerals" and not owners or
+               situation.fault == "sessions end" and server.metric("zk_pando_memory_tree_bytes") < limit / 2):
             owners.append(stack.enter_context(connect(server)))
             for batch in bulk.batches(range(100000), 12):
                 bulk.write(owners[-1], "create", (f"/{len(owners)}-{n}" for n in batch), flags=zkwire.EPHEMERAL)
-        for _ in bulk.fill(client, bytes(situation.filling_bytes)) if situation.filling_bytes else ():
-            if server.metric("zk_pando_memory_tree_bytes") > 0.92 * limit:
+        # Thousands of sessions add to the tree, and their watches lower its limit.
+        share = 0.87 if any(one.watches for one in situation.crowds) else 0.92
+        for _ in bulk.fill_paths(client, bytes(situation.filling_bytes), paths) if situation.filling_bytes else ():
+            if server.metric("zk_pando_memory_tree_bytes") > share * limit:
                 break
     return owners
 
@@ -238,6 +279,12 @@ def strike(fault, e, target, other, owners):
         other.start()
     elif fault == "slow disk":
         target.meter.faults_file.write_text("sync / +50\n")
+    elif fault == "sync pauses":
+        for server in e:
+            server.meter.faults_file.write_text("sync / hang\n")
+        time.sleep(PAUSE_S)
+        for server in e:
+            server.meter.faults_file.write_text("")
     elif fault == "link lost":
         e.part([target.number], [CROWD_WIRE])
     elif fault == "sessions end":
@@ -263,16 +310,60 @@ def start_members(t, stack):
 
 @contextlib.contextmanager
 def crowds(t, e, target, situation):
+    """Yields a Counter, which has the crowds' counts afterwards."""
+    counts, distance = collections.Counter(), contextlib.nullcontext()
     e.wires.join(CROWD_WIRE)
     if situation.mbit:
         crowd.narrow_wire(CROWD_WIRE, situation.mbit)
-    with subprocess.Popen([*e.wires.prefix(CROWD_WIRE), sys.executable, "-B", traffic.__file__, target.host,
-                           json.dumps(situation.crowds)], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+    if situation.round_trip_us:
+        distance = e.wires.delay(os.environ["PANDO_DELAY_LINE"], (target.number, CROWD_WIRE), situation.round_trip_us)
+    words = [sys.executable, "-B", traffic.__file__, target.host, json.dumps(situation.crowds)]
+    with distance, subprocess.Popen(e.wires.prefix(CROWD_WIRE) + words, stdin=subprocess.PIPE,
+                                    stdout=subprocess.PIPE) as process:
         process.stdout.readline()
-        yield
+        yield counts
         e.heal()
-        print("# the crowds:", process.communicate()[0].decode().strip())
+        counts.update(json.loads(process.communicate()[0] or "{}"))
+        print("# the crowds:", dict(counts))
     t.eq(process.returncode, 0, "the crowds' exit status")
+
+
+def check_disconnections(t, target, situation, lost):
+    """The log tells an eviction for lack of memory from those for slowness or unread events, and from an election."""
+    if situation.all_stay:
+        t.eq(lost, 0, "healthy clients that were disconnected")
+    if lost and "the server is running out of memory" in target.stderr():
+        least = EVICTION_PEAK_MIN - DELETION_SHARE * (situation.fault in ("prefix deleted", "sessions end"))
+        peak = target.meter.charges["charged"] / (t.options.mib * MIB)
+        t.ok(peak >= least, f"{lost} healthy clients were disconnected, at a peak of {peak:.0%} of the container")
+
+
+def check_full_tree(t, server, value, paths, empty_bytes):
+    """After a restart, the heap has little but the tree and what an empty member has."""
+    with connect(server) as client:
+        collections.deque(bulk.fill_paths(client, value, paths))
+        wait_until(lambda: server.metric("zk_pando_dirty_set_bytes") < MIB, "the state file", PATIENCE, pause=0.1)
+    server.terminate(PATIENCE)
+    server.start()
+    wait_until(server.mode, "the restart", PATIENCE, pause=0.1)
+    charged = server.meter.gauges()["memory_tree"]
+    taken = server.meter.heap_bytes() - empty_bytes
+    print(f"# the full tree is charged {charged >> 20} MiB and takes {taken >> 20}: {charged / taken:.2f}")
+    t.ok(charged <= OVERCHARGE_MAX * taken, "a tree that refuses writes takes about what it is charged")
+
+
+def page_a_full_directory(t):
+    with t.server({"memoryBudgetBytes": "128m"}) as server, connect(server) as client:
+        def gauge(name):
+            return pandotest.metric(server, f"zk_pando_{name}_bytes")
+
+        for _ in bulk.fill(client, b""):
+            if gauge("memory_tree") > 0.98 * gauge("memory_tree_limit"):
+                break
+        left = gauge("memory_tree_limit") - gauge("memory_tree")
+        expect(t, pando(server, "ls", "--limit", "3", "/"), 0)
+        t.ok(gauge("child_index") > left, "the index is larger than what the tree had left")
+        t.eq(client.err("create", "/after"), zkwire.OK, "a create after the listing")
 
 
 def endure(t, situation):
@@ -284,12 +375,14 @@ def endure(t, situation):
         leader = e.wait_whole()
         follower, other = e.others(leader)
         target = leader if situation.at_leader else follower
-        owners = plant(stack, target, situation)
+        empty_bytes = target.meter.heap_bytes()
+        paths = bulk.clickhouse_paths() if situation.has_long_paths else map(bulk.path_of, itertools.count())
+        owners = plant(stack, target, situation, paths)
 
         bystanders = Bystanders(stack, target)
         for server in e:
             threading.Thread(target=server.meter.watch_cgroup, args=[bystanders.has_ended]).start()
-        with crowds(t, e, target, situation):
+        with crowds(t, e, target, situation) as counts:
             while bystanders.ticks < t.options.ticks and not bystanders.has_ended.wait(TICK_S):
                 if bystanders.ticks == situation.fault_tick:
                     strike(situation.fault, e, target, other, owners)
@@ -299,7 +392,8 @@ def endure(t, situation):
         # Priority 3 says nothing about a crowd of the bystanders' own size.
         bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds))
         for server in e:
-            server.meter.check(t)
+            server.meter.check(t, sum(one.clients for one in situation.crowds) * (server is target))
+        check_disconnections(t, target, situation, counts["lost"])
 
         target.meter.faults_file.write_text("")
         if situation.fault == "prefix deleted":
@@ -309,6 +403,8 @@ def endure(t, situation):
         target.kill9()
         target.start()
         wait_until(lambda: target.process.poll() is not None or target.mode(), "the restart", PATIENCE, pause=0.1)
+        if situation.filling_bytes:
+            check_full_tree(t, target, bytes(situation.filling_bytes), paths, empty_bytes)
 
 
 def add_options(parser):
@@ -325,6 +421,7 @@ def main():
         pandotest.skip("a sanitizer's memory would count")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     ensemble.enter()
+    t.run("an index beside a nearly full tree", page_a_full_directory)
     for name, situation in KNOWN.items() if t.options.known else ():
         t.run(name, endure, situation)
     for seed in range(t.options.seed, t.options.seed + t.options.count):

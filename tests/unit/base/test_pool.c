@@ -242,6 +242,20 @@ TEST(test_room_for_a_surge_is_kept_while_it_lasts, .to = 2)
 	ck_assert_str_eq(calls, _i ? "" : "B");
 }
 
+TEST(test_sockets_that_fill_at_once_are_noticed_at_once)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ 256 * MIB, measure_process });
+	now_ms += 100;
+	for (uint64_t bytes = 100 * MIB; bytes <= 150 * MIB; bytes += 50 * MIB) {
+		ck_assert_str_eq(calls, "");
+		pool_set(&claims[E],
+			&(struct pool_usage){ .bytes[POOL_HELD] = bytes, .socket_bytes = bytes });
+		pool_evict_slow(branches[2], now_ms);
+	}
+	ck_assert_str_eq(calls, "E");
+}
+
 TEST(test_a_surge_waits_for_the_evictions_that_only_it_needs)
 {
 	begin();

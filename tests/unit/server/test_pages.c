@@ -454,6 +454,31 @@ TEST(test_unread_index_is_dropped)
 	end();
 }
 
+TEST(test_idle_index_is_dropped_without_a_write)
+{
+	const struct pando_page by_name = { .limit = 1 };
+	const struct pando_page by_sequence = { .limit = 1, .flags = PANDO_PAGE_BY_SEQUENCE };
+	begin(1);
+	line_up(300);
+	ask(by_sequence, true);
+	uint64_t one_index = index_bytes();
+	ask(by_name, true);
+	for (int ms = 1000; ms <= 5 * LIMIT_INDEX_PERIOD_MS + 1000; ms += 1000) {
+		zk_ping(readers[0]);
+		inproc_live(p, 1000);
+		(void)zk_told(readers[0]);
+		if (ms % LIMIT_INDEX_PERIOD_MS != 0 || ms > 3 * LIMIT_INDEX_PERIOD_MS)
+			continue;
+		uint64_t before = examined();
+		check_page(&by_sequence, ask(by_sequence, true));
+		ck_assert_uint_eq(examined() - before, 2); /* no rebuild */
+		ck_assert(ms == LIMIT_INDEX_PERIOD_MS || index_bytes() == one_index);
+		state_check(node_state(p->node));
+	}
+	ck_assert_uint_eq(index_bytes(), 0);
+	end();
+}
+
 TEST(test_writers_cannot_starve_a_build)
 {
 	begin(1);

@@ -83,3 +83,45 @@ TEST(test_apply_waits_for_a_shard_that_lags_by_a_large_removal)
 	zk_free(owner);
 	zk_free(writer);
 }
+
+static uint64_t process_bytes;
+static uint64_t measure_process(void) { return process_bytes; }
+
+static uint64_t ephemerals(void)
+{
+	struct state_counts counts;
+	state_counts(node_state(p->node), &counts);
+	return counts.ephemerals;
+}
+
+/* The session is closed or expires. Then the memory becomes free, or never does. */
+TEST(test_a_mass_deletion_waits_for_its_memory_but_not_for_ever, .to = 4)
+{
+	enum { NODES = LIMIT_APPLY_CHANGES + 1, GIB = 1 << 30 };
+	struct pool *pool = &p->replica.pool;
+	struct zk_client *owner = zk_session(p, 0), *writer = zk_session(p, 0);
+	for (int i = 0; i < NODES; i++)
+		zk_create(owner, "/e", "", 3);
+	inproc_settle(p);
+	process_bytes = GIB;
+	p->budget.client_bytes = GIB / 8;
+	pool_protect(pool, (struct pool_process){ GIB, measure_process });
+	pool_add(pool, POOL_HELD, GIB / 2);
+	write_root(writer);
+	ck_told(writer, "1 OK\n");
+	ck_assert_uint_eq(pool_surge_bytes(pool, p->now_ms), 0);
+
+	zk_set(owner, "/", ""); /* which would share a batch with the close */
+	if (_i % 2 == 0)
+		zk_close(owner);
+	while (ephemerals() > 0 && pool_surge_bytes(pool, p->now_ms) == 0)
+		inproc_live(p, 100);
+	inproc_live(p, 500);
+	ck_assert_uint_eq(ephemerals(), NODES);
+	ck_assert_int_eq(replica_wake_at_ms(&p->replica), p->now_ms + POOL_POLL_MS);
+	process_bytes = _i < 2 ? GIB / 2 : GIB;
+	inproc_live(p, _i < 2 ? POOL_POLL_MS : 500);
+	ck_assert_uint_eq(ephemerals(), 0);
+	zk_free(owner);
+	zk_free(writer);
+}

@@ -1,0 +1,82 @@
+/* What the memory budget expects a node to take, and an entry to delete. */
+#include "daemon/core/node/node_budget.h"
+#include "tests/lib/c/keyspace_rig.h"
+#include "tests/unit/unit.h"
+
+enum { LEASE = 7, LEASED_KEYS = 10, KEYS = 30 };
+
+static struct keyspace_rig rig;
+static int64_t granted_zxid;
+
+static struct rig_reply run(struct keys_op op)
+{
+	return rig_txn(&rig, (struct keys_txn){ .success = RIG_OPS(op) });
+}
+
+static void set_up(void)
+{
+	rig_init(&rig, KEYS_DIALECT_ETCD);
+	rig_grant(&rig, (struct keys_lease){ .id = LEASE, .ttl_ms = 60000 });
+	granted_zxid = rig.zxid;
+	for (int i = 0; i < KEYS; i++)
+		run(rig_put((struct keys_put){
+			.key = rig_text("/k/%d", 10 + i), .lease = i < LEASED_KEYS ? LEASE : 0 }));
+}
+
+static void tear_down(void) { rig_done(&rig); }
+
+TEST_CASE("estimates", .setup = set_up, .teardown = tear_down);
+
+static struct state_counts counts(void)
+{
+	struct state_counts all;
+	state_counts(rig.state, &all);
+	return all;
+}
+
+static uint64_t charge_for(const char *parent, const char *name, int32_t flags)
+{
+	struct state_counts before = counts();
+	ck_assert_int_eq(
+		rig_create(&rig, (const char *)rig_text("%s/%s", parent, name).p, "", flags).err,
+		ZK_OK);
+	struct state_counts after = counts();
+	return budget_tree_bytes(&after) - budget_tree_bytes(&before);
+}
+
+TEST(test_only_a_bounded_part_of_a_persistent_path_is_free, .to = 2)
+{
+	char parent[300] = "/";
+	memset(parent + 1, 'p', _i ? 298 : 198);
+	rig_create(&rig, parent, "", 0);
+	for (int i = 0; i < 20; i++) /* whose paths pay for the directories */
+		(void)charge_for(parent, "", WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
+	ck_assert_uint_eq(charge_for(parent, "a", 0), 128 + 1 + (_i ? 300 - 256 : 0));
+	ck_assert_uint_eq(
+		charge_for(parent, "b", WIRE_CREATE_MODE_EPHEMERAL), 128 + 48 + strlen(parent) + 2);
+
+	uint64_t shared_bytes = counts().shared_bytes;
+	run(rig_put((struct keys_put){ .key = rig_text("%s/key", parent) }));
+	rig_reload(&rig);
+	ck_assert_uint_eq(counts().keyspace_keys, KEYS + 1);
+	ck_assert_uint_eq(counts().shared_bytes, shared_bytes);
+}
+
+TEST(test_every_way_to_delete_many_keys_is_foreseen, .to = 4)
+{
+	struct keys_op range =
+		rig_remove((struct keys_delete){ .span = { rig_text("/k/1"), rig_text("/k/2") } });
+	ck_assert_uint_eq(rig.forecast_keys, 0);
+	if (_i == 0)
+		run(range);
+	else if (_i == 1)
+		run(rig_nest(
+			(struct keys_txn){ .success = RIG_OPS(range), .failure = RIG_OPS(range) }));
+	else if (_i == 2)
+		rig_lease(&rig, WIRE_OP_PANDO_KEYS_REVOKE, LEASE);
+	else
+		rig_expire(&rig, &(struct disk_entry_lease_expire){
+					 .lease_id = LEASE, .renewed_zxid = granted_zxid });
+	ck_assert_uint_eq(counts().keyspace_keys, KEYS - LEASED_KEYS);
+	ck_assert_uint_eq(rig.forecast_keys, LEASED_KEYS);
+}
