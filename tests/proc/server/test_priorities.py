@@ -229,10 +229,11 @@ class Bystanders:
                 function(*args)
                 self.waits[name, number] = max(self.waits[name, number], self.ticks - begun)
 
-    def check(self, t, may_queue):
+    def check(self, t, may_queue, may_go):
         self.has_ended.set()
         for name, result in self.results.items():
-            t.eq(result.exception(), None, f"what befell the bystander on {name}")
+            if not (may_go and isinstance(result.exception(), (zkwire.Closed, ConnectionError))):
+                t.eq(result.exception(), None, f"what befell the bystander on {name}")
         print("# the bystanders' longest waits, in ticks:", self.waits.most_common(3))
         t.ok(may_queue or max(self.waits.values()) <= WAIT_TICKS_MAX, "no bystander waits behind larger work")
 
@@ -328,11 +329,15 @@ def crowds(t, e, target, situation):
     t.eq(process.returncode, 0, "the crowds' exit status")
 
 
-def check_disconnections(t, target, situation, lost):
+def has_run_out(server):
     """The log tells an eviction for lack of memory from those for slowness or unread events, and from an election."""
+    return "the server is running out of memory" in server.stderr()
+
+
+def check_disconnections(t, target, situation, lost):
     if situation.all_stay:
         t.eq(lost, 0, "healthy clients that were disconnected")
-    if lost and "the server is running out of memory" in target.stderr():
+    if lost and has_run_out(target):
         least = EVICTION_PEAK_MIN - DELETION_SHARE * (situation.fault in ("prefix deleted", "sessions end"))
         peak = target.meter.charges["charged"] / (t.options.mib * MIB)
         t.ok(peak >= least, f"{lost} healthy clients were disconnected, at a peak of {peak:.0%} of the container")
@@ -389,8 +394,10 @@ def endure(t, situation):
                 for server in e.running():
                     server.meter.sample()
                 bystanders.ticks += 1
-        # Priority 3 says nothing about a crowd of the bystanders' own size.
-        bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds))
+        # Priority 3 says nothing about a crowd of the bystanders' own size. Beside the watchers' smaller requests, the
+        # bystanders hold the most, so by priority 5 they go first if anybody must.
+        bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds),
+                         situation.crowds[0].request == WATCHERS.request and has_run_out(target))
         for server in e:
             server.meter.check(t, sum(one.clients for one in situation.crowds) * (server is target))
         check_disconnections(t, target, situation, counts["lost"])
