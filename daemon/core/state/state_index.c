@@ -39,8 +39,8 @@ struct chunk {
 struct child_index {
 	struct child_index *next; /* of the same znode */
 	struct kids *owner;
-	struct child_index *older,
-		**place; /* X5: the next in that list, and the pointer to this one */
+	/* X5: the next in that list, and the pointer to this one. */
+	struct child_index *older, **place;
 	struct chunk *chunks;
 	uint32_t chunk_count;
 	uint32_t chunk_cap;
