@@ -179,6 +179,7 @@ static void take_own(struct past_extent *e, const struct pando_change *change)
 		if (e->elsewhere_count < PAST_ELSEWHERE_NAMED)
 			e->elsewhere[e->elsewhere_count] = rt_strdup(change->path);
 		e->elsewhere_count++;
+		e->deletes_elsewhere |= change->after == NULL;
 	}
 }
 

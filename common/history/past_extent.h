@@ -48,6 +48,7 @@ struct past_extent {
 	size_t system_count;    /* changes in /zookeeper, which no undo writes */
 	size_t elsewhere_count; /* lasting changes that are not selected */
 	char *elsewhere[PAST_ELSEWHERE_NAMED];
+	bool deletes_elsewhere;
 	/* Regions that regain nodes come first, so that an interrupted undo of a move loses no value. */
 	struct past_region {
 		char *path;

@@ -129,7 +129,7 @@ static size_t pair_by(struct past_half **singles, size_t count, unsigned traits)
 
 /* Without its data, as after a purge, a single may be the partner of any other. A guess by length must not clear a
  * selected half whose real partner is left out, so such halves count as not fully seen instead. */
-static void pair_without_data(struct past_half **singles, size_t count)
+static void pair_by_length(struct past_half **singles, size_t count, bool may_guess)
 {
 	bool lacks_data[2] = { false }, is_left_out[2] = { false }; /* by is_creation */
 	for (size_t i = 0; i < count; i++) {
@@ -144,18 +144,24 @@ static void pair_without_data(struct past_half **singles, size_t count)
 			half->coverage = PAST_SOME_MISSING;
 		is_seen &= half->coverage == PAST_SEEN_ALL;
 	}
-	if (is_seen && (lacks_data[0] || lacks_data[1]))
+	if (is_seen && (may_guess || lacks_data[0] || lacks_data[1]))
 		(void)pair_by(singles, count, LENGTH);
+}
+
+static size_t count_creations(struct past_half *const *singles, size_t count)
+{
+	size_t creations = 0;
+	for (size_t i = 0; i < count; i++)
+		creations += singles[i]->is_creation;
+	return creations;
 }
 
 /* The best evidence goes first, so that a transaction with several moves gives each node its own partner. Among equals,
  * a selected half prefers a selected one: if two equal nodes were deleted, the return of either keeps the value. */
-static void pair_group(struct past_half **singles, size_t count)
+static void pair_group(struct past_half **singles, size_t count, bool may_guess)
 {
-	bool is_mv = singles[0]->is_of_mv;
-	size_t creations = 0;
-	for (size_t i = 0; i < count; i++)
-		creations += singles[i]->is_creation;
+	bool is_mv = singles[0]->is_of_mv, is_couple = count == 2;
+	size_t creations = count_creations(singles, count);
 	if (creations == 0 || creations == count)
 		return;
 
@@ -163,6 +169,10 @@ static void pair_group(struct past_half **singles, size_t count)
 	/* The transactions of a split mv end anywhere, so they say nothing about partners. */
 	for (int is_atomic = !is_mv; is_atomic >= 0; is_atomic--) {
 		for (size_t i = 0; i < sizeof evidence / sizeof *evidence; i++) {
+			/* Any two empty nodes have the same data, which means little unless all else fits. */
+			if (evidence[i] == DATA &&
+				(!is_atomic || 2 * count_creations(singles, count) != count))
+				continue;
 			unsigned traits = evidence[i] | KIND | (is_atomic ? ZXID : 0U);
 			count = pair_by(singles, count, traits | SELECTION);
 			count = pair_by(singles, count, traits);
@@ -172,10 +182,10 @@ static void pair_group(struct past_half **singles, size_t count)
 	if (is_mv)
 		(void)pair_by(singles, pair_by(singles, count, SELECTION), 0);
 	else
-		pair_without_data(singles, count);
+		pair_by_length(singles, count, may_guess && is_couple);
 }
 
-void past_halves_pair(struct past_halves *halves)
+void past_halves_pair(struct past_halves *halves, bool may_guess)
 {
 	if (halves->count == 0)
 		return;
@@ -188,7 +198,7 @@ void past_halves_pair(struct past_halves *halves)
 	for (size_t first = 0, end = 1; first < halves->count; first = end++) {
 		while (end < halves->count && by_group(sorted[first], sorted[end]) == 0)
 			end++;
-		pair_group(sorted + first, end - first);
+		pair_group(sorted + first, end - first, may_guess);
 	}
 	rt_free(sorted);
 }

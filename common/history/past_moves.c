@@ -9,8 +9,9 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* One query reads several transactions of a session, if at most about a page of others can lie between two of them. */
-enum { BATCH_DISTANCE = 1000 };
+/* One query reads several transactions of a session if they are this close. It also gets the values of all that the
+ * session has written in between, so a larger distance would trade round trips for megabytes. */
+enum { BATCH_DISTANCE = 16 };
 
 /* What a plan does at a path, as a key in a past_places. */
 enum { LEAVES_DELETION, LEAVES_CREATION, REMOVES_NODE };
@@ -72,8 +73,22 @@ void past_moves_survey(
 	m->surveyed_count++;
 }
 
+/* Only the newest change of a path counts, since an undo may have brought its node back. */
+static void take_at_destination(struct past_moves *m, const struct pando_change *change)
+{
+	struct rt_slice path = rt_slice_str(change->path);
+	bool is_newest = past_places_add(&m->discarded, 0, path);
+	if (is_newest && change->kind == PANDO_CHANGE_DELETED && change->fold == NULL &&
+		(is_of_one_way_command(change) || (!change->multi && change->command == NULL)))
+		(void)past_places_add(&m->discarded, change->before->stat->czxid, path);
+}
+
 void past_moves_take(struct past_moves *m, const struct pando_change *change, bool is_undone)
 {
+	if (m->destinations != NULL) {
+		take_at_destination(m, change);
+		return;
+	}
 	struct past_lookup *l = &m->lookup;
 	l->seen_in_root++;
 	l->has_folded_nodes |= change->fold != NULL && change->fold->of_siblings &&
@@ -115,9 +130,7 @@ static bool needs_lookups(const struct past_moves *m, const struct past_plan *pl
 
 static bool begin_lookup(struct past_moves *m, size_t first)
 {
-	for (; m->lookups_left == 0 && first < m->surveyed_count; first++)
-		m->halves.all[first].coverage = PAST_SOME_HIDDEN;
-	if (first == m->surveyed_count || is_full(m))
+	if (first == m->surveyed_count || m->lookups_left == 0 || is_full(m))
 		return false;
 	m->lookups_left--;
 
@@ -167,7 +180,7 @@ static bool count_answer(struct past_lookup *l, const struct past_move_query *q)
 	return q->hidden_count == 0 || l->seen_count >= l->total_count;
 }
 
-bool past_moves_next(struct past_moves *m, const struct past_plan *plan)
+static bool next_lookup(struct past_moves *m, const struct past_plan *plan)
 {
 	struct past_move_query *q = &m->query;
 	struct past_lookup *l = &m->lookup;
@@ -191,6 +204,44 @@ bool past_moves_next(struct past_moves *m, const struct past_plan *plan)
 	}
 	q->path = m->roots[l->root];
 	return true;
+}
+
+/* A node that was moved away and then deleted has no second copy, so an undo by id may bring it back. This asks for
+ * what has happened since in the subtree that holds all such destinations. */
+static bool look_at_destinations(struct past_moves *m)
+{
+	struct rt_slice top = { 0 };
+	for (size_t i = 0; m->extent != NULL && i < m->halves.count; i++) {
+		const struct past_half *to = &m->halves.all[i];
+		if (!to->is_creation || to->is_undone || to->partner == NULL ||
+			!to->partner->is_undone)
+			continue;
+		top = top.len > 0 ? top : rt_slice_str(to->path);
+		while (!path_is_within(rt_slice_str(to->path), top))
+			top = path_parent(top);
+	}
+	if (top.len == 0)
+		return false;
+	m->destinations = memcpy(rt_calloc(1, top.len + 1), top.p, top.len);
+	m->query = (struct past_move_query){ m->destinations, .is_of_anybody = true,
+		.after_zxid = m->extent->id.after_zxid, .last_zxid = m->base };
+	return true;
+}
+
+bool past_moves_next(struct past_moves *m, const struct past_plan *plan)
+{
+	if (m->destinations != NULL) {
+		if (m->query.is_incomplete || m->query.hidden_count > 0) {
+			past_places_done(&m->discarded);
+			m->discarded = (struct past_places){ 0 };
+		}
+		return false;
+	}
+	if (next_lookup(m, plan))
+		return true;
+	/* A mere guess does not overrule somebody who has picked one part of the very transaction. */
+	past_halves_pair(&m->halves, m->extent == NULL || m->extent->elsewhere_count == 0);
+	return look_at_destinations(m);
 }
 
 /* ---- The verdict ---- */
@@ -245,6 +296,9 @@ static enum past_risk follow(const struct past_moves *m, const struct past_place
 		const struct past_half *half = *inout, *other = half->partner;
 		if (other == NULL)
 			return risk_without_partner(half);
+		if (other->is_creation &&
+			past_places_has(&m->discarded, other->czxid, rt_slice_str(other->path)))
+			return PAST_NO_RISK;
 		const struct past_half *next =
 			half_of(m, other->path, other->czxid, half->is_creation);
 		if (!other->is_undone && (next == NULL || next->partner == NULL))
@@ -334,7 +388,6 @@ struct past_verdict past_moves_verdict(struct past_moves *m, const struct past_p
 	struct past_verdict worst = { 0 };
 	if (is_full(m) && reverses_all(m, plan))
 		return worst;
-	past_halves_pair(&m->halves);
 	struct past_places effects = effects_of(plan);
 	for (size_t i = 0; i < 2 * plan->write_count; i++) {
 		struct past_verdict v = verdict_on(m, &effects, &plan->steps[i / 2], i % 2 == 0);
@@ -385,5 +438,7 @@ void past_moves_done(struct past_moves *m)
 {
 	past_halves_done(&m->halves);
 	past_places_done(&m->taken);
+	past_places_done(&m->discarded);
+	rt_free(m->destinations);
 	*m = (struct past_moves){ 0 };
 }

@@ -42,7 +42,7 @@ struct past_moves {
 	const struct past_extent *extent; /* of an undo by id, or NULL */
 	int64_t base;                     /* the newest zxid */
 	size_t bytes_max;                 /* beyond it, moves count as unseen */
-	size_t lookups_left;              /* likewise */
+	size_t lookups_left;              /* beyond it, moves are not looked for */
 	bool is_survey_partial;
 
 	/* The query to run: newest first, with data and folds. Its scope is COMMAND or WRITER. */
@@ -51,6 +51,7 @@ struct past_moves {
 		bool is_command;
 		int64_t key; /* its session_id */
 		int64_t after_zxid, last_zxid;
+		bool is_of_anybody; /* the scope is SUBTREE instead, and no data is needed */
 		/* The caller's answers. */
 		bool is_denied, is_incomplete;
 		size_t hidden_count;
@@ -61,6 +62,9 @@ struct past_moves {
 	struct past_halves halves; /* the surveyed ones are first */
 	/* By czxid: the nodes that transactions outside the selection have deleted. */
 	struct past_places taken;
+	/* The subtree outside the selection to which nodes were moved, and by czxid those that were then deleted. */
+	char *destinations;
+	struct past_places discarded;
 	size_t surveyed_count;
 	size_t unbatched_end; /* the groups before this half are looked up one by one */
 	bool has_hint;        /* the survey has met a mv, or the deletion of a purged value */

@@ -13,8 +13,8 @@
 #include "schema/runtime/rt_mem.h"
 
 enum { ATTEMPTS_MAX = 8 };
-/* A restore looks for moves only to warn of them, which is not worth a long wait. */
-enum { RESTORE_LOOKUPS_MAX = 200 };
+/* A restore looks for moves only to warn, and each lookup gives writers a round trip more to spoil its plan. */
+enum { RESTORE_LOOKUPS_MAX = 10 };
 
 struct past_subtree {
 	struct past_state then, now;
@@ -460,9 +460,10 @@ static void look_up_moves(struct past_restore *x)
 		read_records(x);
 		return;
 	}
+	enum past_scope scope = q->is_command ? PAST_OF_COMMAND : PAST_OF_WRITER;
 	x->read = (struct past_read){ q->path, q->after_zxid, q->last_zxid,
-		q->is_command ? PAST_OF_COMMAND : PAST_OF_WRITER, q->key, .with_values = true,
-		.is_survey = true };
+		q->is_of_anybody ? PAST_OF_SUBTREE : scope, q->key,
+		.with_values = !q->is_of_anybody, .is_survey = true };
 	x->take = take_looked_up;
 	need(x, PAST_NEED_CHANGES, on_looked_up);
 }

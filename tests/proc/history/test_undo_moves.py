@@ -51,7 +51,7 @@ class History:
 
     def fresh(self):
         self.serial += 1
-        return f"n{self.serial:03}"
+        return "n" * self.serial  # two values of one length could be an edited move
 
     def draw(self, kind, busy):
         free = [path for path, value in self.tree.items() if path not in busy]
@@ -244,6 +244,44 @@ def a_moved_node_that_was_brought_back(t):
             expect(t, pando(server, "undo", "-y", *words, "/a"), 5, "from /b/x")
 
 
+def a_move_that_edits_its_node(t):
+    with serve(t, "nothing") as server, server.client() as client:
+        start = hex(client.call("create", "/b/7", b"open job").zxid)
+        move = hex(client.call("multi", [("create", "/a/0", b"done job"), ("delete", "/b/7")]).zxid)
+        expect(t, pando(server, "undo", "-y", "--since", start, "/a"), 5, "from /b/7")
+        expect(t, pando(server, "undo", "-n", move, "/a"), 0)
+        client.must("create", "/b/7", b"other")
+        expect(t, pando(server, "undo", "-y", "--skip-conflicts", move), 5, "only copy")
+
+        start = hex(client.call("create", "/far/x", b"v").zxid)
+        for line in "mv /far/x /far/y", "set /far/y edited", f"restore -f --at {start} /far":
+            expect(t, pando(server, *line.split()), 0)
+        expect(t, pando(server, "undo", "-y", "/far/x"), 2, "may have moved them")
+
+
+def unrelated_empty_nodes(t):
+    with serve(t, "nothing") as server, server.client() as client:
+        zxid = client.call("multi", [("create", "/a/d", b""), ("create", "/a/d/k", b"v"), ("delete", "/b")]).zxid
+        expect(t, pando(server, "undo", "-y", hex(zxid), "/a"), 0)
+        rename = client.call("multi", [("create", "/a/e", b""), ("delete", "/far")]).zxid
+        expect(t, pando(server, "undo", "-y", hex(rename), "/a"), 5, "from /far")
+
+
+def a_moved_node_that_was_deleted(t):
+    with serve(t, "nothing") as server, server.client() as client:
+        for name, status in ("deleted", 0), ("revived", 5), ("moved", 5):
+            client.must("create", "/a/" + name, b"v")
+            move = client.call("multi", [("create", "/b/" + name, b"v"), ("delete", "/a/" + name)]).zxid
+            if name == "moved":
+                client.must("multi", [("create", "/far/moved", b"v"), ("delete", "/b/moved")])
+            else:
+                deletion = client.call("delete", "/b/" + name).zxid
+            if name == "revived":
+                expect(t, pando(server, "undo", "-y", hex(deletion)), 0)
+            expect(t, pando(server, "undo", "-y", hex(move), "/a"), status)
+        t.eq(client.must("children", "/a"), ["deleted"], "only a node without a copy returns")
+
+
 def main():
     def more(parser):
         parser.add_argument("--seed", type=int, default=1)
@@ -253,7 +291,8 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, more))
     for obstacle in CHEAP + (COSTLY if t.options.gaps else ()):
         t.run("generated histories: " + obstacle, generated, obstacle)
-    for case in beside_an_exclusion, a_moved_node_that_was_brought_back:
+    for case in (beside_an_exclusion, a_moved_node_that_was_brought_back, a_move_that_edits_its_node,
+                 unrelated_empty_nodes, a_moved_node_that_was_deleted):
         t.run(case.__name__.replace("_", " "), case)
     t.finish()
 

@@ -261,7 +261,7 @@ static void put_move_remedy(struct rt_buf *out, const struct past_verdict *v)
 	else if (v->risk == PAST_UNRESTORABLE)
 		rt_buf_fmt(out, "see `log -r`, then restore smaller subtrees");
 	else
-		rt_buf_fmt(out, "move it back with `mv`");
+		rt_buf_fmt(out, "if it was moved, move it back with `mv`");
 	if (!v->is_final)
 		rt_buf_fmt(out, ", or go on anyway with --skip-conflicts");
 	else if (v->risk != PAST_UNRESTORABLE)

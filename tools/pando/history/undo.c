@@ -448,6 +448,8 @@ static const char *why_id_is_needed(const struct undo *u)
 		return NULL;
 	if (u->extent.changeset.verb == NULL)
 		return "no command is recorded for them";
+	if (u->extent.deletes_elsewhere && u->run.x.verdict.risk == PAST_NO_RISK)
+		return "the command may have moved them here";
 	return u->run.x.verdict.risk == PAST_UNFINISHED ? "the rest of their move is not recorded"
 							: NULL;
 }
