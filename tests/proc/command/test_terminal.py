@@ -96,7 +96,7 @@ def what_is_cut_is_marked(t, server):
     with server.client() as client:
         start = client.call("multi", [("create", path, b"") for path in ("/t", "/t/a", "/t/a/b", "/t/c")]).zxid
         middle = client.call("set", "/t/a", b"x" * 130000 + b"old" + b"x" * 130000).zxid
-        client.must("set", "/t/a", b"x" * 130000 + b"new" + b"x" * 130000)
+        client.must("set", "/t/a", b"above\n" + b"x" * 130000 + b"new" + b"x" * 130000)
         client.must("set", "/t/c", b"line\n" * 50000)
     t.ok("a (1 child not shown)\n└── c\n" in on_terminal(server, 80, "tree", "-d", "1", "/t"), "tree")
     t.eq(pando(server, "tree", "-d", "1", "/t")[1], "/t\n├── a\n└── c\n", "in a pipe")

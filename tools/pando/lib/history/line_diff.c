@@ -42,6 +42,14 @@ static size_t character_start(struct rt_slice text, size_t at)
 	return at < text.len ? at : text.len;
 }
 
+static size_t common_bytes(struct rt_slice a, struct rt_slice b)
+{
+	size_t same = 0;
+	while (same < a.len && same < b.len && a.p[same] == b.p[same])
+		same++;
+	return same;
+}
+
 /* Secrets are masked before the line is cut, since a part of one would not be recognised. */
 static bool show_excerpt(struct out *o, struct rt_slice line, struct rt_slice other)
 {
@@ -51,9 +59,7 @@ static bool show_excerpt(struct out *o, struct rt_slice line, struct rt_slice ot
 	out_masked(&own, (const char *)line.p, line.len);
 	out_masked(&theirs, (const char *)other.p, other.len);
 	struct rt_slice text = rt_buf_view(&own.buf);
-	size_t same = 0;
-	while (same < text.len && same < theirs.buf.len && text.p[same] == theirs.buf.p[same])
-		same++;
+	size_t same = common_bytes(text, rt_buf_view(&theirs.buf));
 
 	bool is_long = text.len > LINE_BYTES_SHOWN;
 	size_t from =
@@ -64,6 +70,20 @@ static bool show_excerpt(struct out *o, struct rt_slice line, struct rt_slice ot
 	out_done(&own);
 	out_done(&theirs);
 	return is_long;
+}
+
+/* The line of the other version that begins most like this one, and so is likely its counterpart. */
+static struct rt_slice closest_line(struct rt_slice line, const struct text_lines *other)
+{
+	struct rt_slice best = rt_slice_str("");
+	for (size_t i = 0, most = 0; i < other->count; i++) {
+		size_t same = common_bytes(line, other->line[i]);
+		if (same > most && !rt_slice_eq(line, other->line[i])) {
+			most = same;
+			best = other->line[i];
+		}
+	}
+	return best;
 }
 
 static void show_line(
@@ -85,8 +105,8 @@ static void show_line(
 	} else if (line.len == 0) {
 		out_str(o, "(empty)");
 	} else if (o->terminal && line.len > LINE_BYTES_SHOWN) {
-		t->is_abridged |= show_excerpt(o, rt_slice_of(line.p, line.len - ends),
-			i < other->count ? other->line[i] : rt_slice_str(""));
+		t->is_abridged |= show_excerpt(
+			o, rt_slice_of(line.p, line.len - ends), closest_line(line, other));
 	} else {
 		out_masked(o, (const char *)line.p, line.len - ends);
 	}
