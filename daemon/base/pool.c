@@ -1,4 +1,23 @@
-/* M1  Work is admitted, whatever its size, while less than three quarters of the limit is in use. So large work cannot
+/* Admission control for the memory that clients make the server hold.
+ *
+ * A tiny request can have a huge reply. If 400 clients each list a directory of 3 MB, and the server builds all the
+ * replies at once, it needs 1.2 GB and is killed. So before a connection starts large work, which means reading a large
+ * request or building a large reply, it asks the pool for the memory, and waits in a queue if there is too little.
+ *
+ * With a limit of 48 MB, the first 12 listings start at once and take 36 MB, which is three quarters (M1). The other
+ * 388 wait, and each reply that has been sent lets the next one start. Everybody is served, and memory stays bounded.
+ * The last 12 MB are for what cannot be postponed, such as watch events.
+ *
+ * A plain queue could still fail in three ways:
+ * - Deadlock: the pool is full of work that needs still more memory to finish, such as a request that has been read and
+ *   now needs its reply. M2 to M4 ensure that some work can always finish.
+ * - Head-of-line blocking: a lock holder's read of 20 kB waits behind the 388 listings. M6 and M7 let it pass.
+ * - Waiting costs memory too: each waiting connection has a full socket buffer. M8 disconnects some, as a last resort.
+ *
+ * A "claim" is one connection's account, and a "branch" is one event loop's. pool.h defines the uses of memory
+ * (POOL_ACTIVE and others) and "modest" work, which is up to about 64 KiB. A "slice" is one step of a long listing.
+ *
+ * M1  Work is admitted, whatever its size, while less than three quarters of the limit is in use. So large work cannot
  *     starve, and the last quarter is left for what cannot wait.
  * M2  Work is also admitted while POOL_ACTIVE is below an eighth of the limit. Active memory is freed without any
  *     admission, or else its client is evicted as too slow. So the first waiter always gets its turn.

@@ -1,3 +1,21 @@
+/* Keeps the history useful when changes come faster than the recorder thread can write them to disk.
+ *
+ * Apply must not wait for the recorder, or a slow history would delay every lock. The queue between them cannot grow
+ * without limit either. But if it simply dropped what does not fit, one busy client could push out the very change that
+ * somebody later needs to undo.
+ *
+ * For example, a client sets /counter 50,000 times while the recorder is behind, and in the middle of that an
+ * administrator deletes /config by mistake. The queue "folds" the flood: it keeps the first set of /counter, with the
+ * value before it, and only counts the other 49,999 (history_fold.h). That leaves space for the deletion, which is
+ * recorded in full. Only the counter's intermediate values are lost, and the history says so.
+ *
+ * In general, the queue gives up detail first, and the ability to restore last:
+ * 1. Large values are not copied. The queue keeps a reference to the tree's own block.
+ * 2. Deletions may use the memory that they have freed in the tree, so one transaction can exceed the queue's limit.
+ * 3. A flood is folded. The changes of a recorded command, such as `pando import`, are exempt, since its undo needs
+ *    them all. The server throttles that command's writes instead.
+ * 4. What still does not fit is dropped. The history records a gap for the subtrees that it was in, so a query about
+ *    them gets an error or a warning, and never a wrong answer. */
 #include "daemon/history/history_queue.h"
 
 #include "common/text/command_record.h"

@@ -1,11 +1,5 @@
-/* The queue between apply and the recorder. It turns batches of the change feed into encoded records, and accounts for
- * every zxid without ever making apply wait. Under load it gives up detail first, and the ability to restore last:
- *
- * - Large values are not copied. The queue holds on to the tree's own blocks.
- * - Deletions may use the memory that they have freed in the tree, so one transaction can exceed the queue.
- * - In a flood, changes are folded (history_fold.h), which costs far less than recording them.
- *   Those of recorded commands are not, since an undo needs them all. Their writers are slowed down instead.
- * - What does not fit even so is dropped, and becomes a gap of the subtrees that it was in.
+/* The queue between apply and the recorder, the thread that writes the history to disk. It turns batches of the
+ * change feed into encoded records, and accounts for every zxid. history_queue.c explains what it does under overload.
  *
  * It takes no lock; the driver serialises the calls. Those that say so must come from whoever runs the core, which
  * alone may count references to blocks. */

@@ -1,10 +1,9 @@
 /* The memory budget (key memoryBudgetBytes): its default, and how it is divided. Pure arithmetic.
  *
  * Queues, caches and client buffers each get a share, unless their own key asks for less. The tree and a working space
- * divide the rest. The latter holds old versions of nodes on their way to the state file, the log that a restart
- * replays, and the copies of a large write or reply. It starts with half, and gives way to the tree down to a fixed
- * amount. Then the caches give way, and last the clients' pool, which until then also borrows what is unused. A
- * snapshot needs no share, since the old tree is freed before it is loaded. */
+ * divide the rest, as node_budget.c explains. The working space holds old versions of nodes on their way to the state
+ * file, the log that a restart replays, and the copies of a large write or reply. The clients' pool borrows what is
+ * unused. A snapshot needs no share, since the old tree is freed before it is loaded. */
 #ifndef PANDO_NODE_BUDGET_H
 #define PANDO_NODE_BUDGET_H
 

@@ -1,18 +1,26 @@
-/* Deferred reads. The threads of a service share one connection, so its reads and writes alternate. A read has to wait
- * for the writes before it. If the writes behind it waited too, no two of them would share an fsync.
+/* Deferred reads: they let a connection's writes share an fsync although there are reads between them.
  *
- * So such a read leaves the input for a queue, and the next write, at zxid z, takes a copy of it along. Just before z,
- * apply captures what the read would find (state_capture.h), and puts that into the feed. When the shard gets there, it
- * has sent every event and reply up to z - 1 and none of z, and its roles are those of z - 1. Answering the read and
- * setting its watch at that moment is exactly what it would have done with the tree at z - 1.
+ * The threads of a service share one connection, so its reads and writes alternate. Suppose that it sends
  *
- * A read need not wait for z. Once the writes before it are answered, the tree will do: a shard that holds it has
- * drained the feed, and would have answered the read already if z had been applied. If its reply has grown
- * meanwhile, it stalls like a request in the input: it waits for memory, or goes on in slices. Only a capture cannot
- * wait, since apply would.
+ *     set /a 1,   get /a,   set /a 2
+ *
+ * The get must return 1. The simple way is to wait for the first set, answer the get, and only then propose the second
+ * set. That costs one fsync for each write, however many threads there are. But if both sets are proposed at once, they
+ * are applied in one batch, and the tree says 2 before the shard (the connection's I/O thread) can look at it.
+ *
+ * So the get is deferred: it moves from the input to a queue, and the second set is proposed at once, with a copy of
+ * the get attached. Say that this set gets zxid z. Just before it applies z, the core thread captures what the get
+ * finds (state_capture.h), and puts that into the change feed, which the shard reads in order. When the shard reaches
+ * the capture, it has sent every event and reply up to z - 1 and none of z, and it has the access roles of z - 1. It
+ * answers the get with 1, and sets the get's watch. The client cannot tell this from the simple way.
+ *
+ * The capture is not always needed. If the first set has been answered and z has not been applied yet, the shard
+ * answers the get from the tree. That is safe because a shard drains the feed whenever it locks the tree: had z been
+ * applied, the get would have been answered already. A large reply from the tree may have to wait for memory, or be
+ * built in slices; the connection is then "stalled". A reply from a capture never waits, since that would block apply.
  *
  * Pings, syncs and requests about watches keep their place in the same way, with an empty capture. A sync is over when
- * its barrier passes, or at z: that entry was proposed after the sync came, so all that was committed then precedes it.
+ * its ReadIndex passes, or at z: z was proposed after the sync came, so it follows all that was committed then.
  *
  * D1  the queue has the `reads` of each write in flight, in order, and then `unattached` more
  * D2  while it has any, the connection serves nothing but writes, and defers or holds back the rest
