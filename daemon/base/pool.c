@@ -14,26 +14,29 @@
  * - Head-of-line blocking: a lock holder's read of 20 kB waits behind the 388 listings. M6 and M7 let it pass.
  * - Waiting costs memory too: each waiting connection has a full socket buffer. M8 disconnects some, as a last resort.
  *
- * A "claim" is one connection's account, and a "branch" is one event loop's. pool.h defines the uses of memory
- * (POOL_ACTIVE and others) and "modest" work, which is up to about 64 KiB. A "slice" is one step of a long listing.
+ * A "claim" is one connection's account. A "branch" is the account of one event loop: either a shard, which serves
+ * requests, or an HTTP port, which translates its requests and forwards them to a shard.
  *
  * M1  Work is admitted, whatever its size, while less than three quarters of the limit is in use. So large work cannot
  *     starve, and the last quarter is left for what cannot wait.
- * M2  Work is also admitted while POOL_ACTIVE is below an eighth of the limit. Active memory is freed without any
- *     admission, or else its client is evicted as too slow. So the first waiter always gets its turn.
- * M3  Work that has invested memory goes first, the largest first. Otherwise M2 would begin ever more work that stops
- *     half way. Other work goes in the order of its arrival, which between branches is only approximate.
- * M4  For the same reason, no more is forwarded while POOL_FORWARDED takes half of the limit. Such a branch does not
- *     compete meanwhile, because the shards may need memory to answer.
+ * M2  Watches or half-done work can keep the pool above that mark for good. So work is also admitted while active
+ *     memory is below an eighth of the limit. Memory is active if its work needs nothing more, like a reply that is
+ *     being sent. It always drains, or its client is evicted as too slow, so the first waiter always gets its turn.
+ * M3  Half-done work goes first, beginning with the one that holds most. Otherwise M2 would start ever more work that
+ *     stops half way. Other work goes in the order of its arrival, which between branches is only approximate.
+ * M4  A forwarded request is half done too: its memory is freed only once a shard has had the memory to answer. So
+ *     while forwarded requests take half of the limit, HTTP ports admit no large work, and the shards go first.
  * M5  The pool's sums have each branch's bytes rounded down to GRAIN_BYTES. So small requests rarely write to shared
- *     memory, and an idle branch holds nobody up.
- * M6  A claim skips the queue as long as it stays within a fair share of the last quarter. That is at most a third of
- *     what the holders have on average, so a herd does not qualify, and its bystanders do. Nor does a slice: it
- *     would outgrow its share and wait half done, and so would any number of others.
- * M7  Modest work has a queue of its own, and is also admitted while such work holds less than a quarter of the limit.
- *     M2 ignores that quarter, and for more than that the two classes go in order. So neither can starve the other.
- * M8  No admission bounds what each connection holds before it waits, above all in its socket. So where a full pool
- *     brings the process close to its real limit, those that hold most in this way are evicted. Admitted work
+ *     memory, and the few bytes of an idle branch count as none.
+ * M6  A claim skips the queue if it needs far less than the busy claims hold: at most a third of their average, and at
+ *     most an equal share of the last quarter. In the example that is about 0.9 MB, so a read of 500 kB passes, and
+ *     another listing does not. One step ("slice") of a very long listing never skips: many such listings would begin,
+ *     outgrow their shares, and wait half done.
+ * M7  The share of M6 shrinks as more claims are busy, so it promises nothing. "Modest" work, up to about 64 KiB, gets
+ *     a promise: it has its own queue, and may always hold a quarter of the limit, even if that overfills the pool. M2
+ *     does not count this memory. For more, it competes with large work under M3, so neither starves the other.
+ * M8  A waiting connection holds memory that it never asked for, above all in its socket. If the pool is over its limit
+ *     and the container is nearly out of memory, the waiting connections that hold most are evicted. Admitted work
  *     stays, since other work would only take its place. */
 #include "daemon/base/pool.h"
 

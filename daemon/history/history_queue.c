@@ -9,11 +9,11 @@
  * value before it, and only counts the other 49,999 (history_fold.h). That leaves space for the deletion, which is
  * recorded in full. Only the counter's intermediate values are lost, and the history says so.
  *
- * In general, the queue gives up detail first, and the ability to restore last:
+ * In general, the queue first saves memory, then gives up detail, and gives up the ability to restore last:
  * 1. Large values are not copied. The queue keeps a reference to the tree's own block.
  * 2. Deletions may use the memory that they have freed in the tree, so one transaction can exceed the queue's limit.
- * 3. A flood is folded. The changes of a recorded command, such as `pando import`, are exempt, since its undo needs
- *    them all. The server throttles that command's writes instead.
+ * 3. A flood is folded. The changes of an administrator's command, such as `pando import`, are exempt, since its undo
+ *    needs them all. The server throttles that command's writes instead.
  * 4. What still does not fit is dropped. The history records a gap for the subtrees that it was in, so a query about
  *    them gets an error or a warning, and never a wrong answer. */
 #include "daemon/history/history_queue.h"

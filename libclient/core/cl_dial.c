@@ -22,15 +22,16 @@
  *
  * D1  another address is dialled every STEP_MS, or at once after a failure. Later rounds back off, except while that
  *     could cost the lease
- * D2  a handshake is a write, and one of TLS costs CPU time. So nothing is dialled while one is under way, and only one
- *     session handshake is sent, until it fails or is late. A late attempt stays open
+ * D2  handshakes are costly: the session's is a write, and that of TLS takes CPU time. So while either is under way and
+ *     not yet late, nothing more is dialled. A second session handshake waits until the first fails or is late
  * D3  a handshake moves the session, and closing its connection does not recall it. So an answer that arrives while
- *     another handshake is unanswered only renews the lease. Its server is dialled again when the rivals have had
- *     their time. If the lease is too short for that, the connection is used, and dialled again only if a rival
- *     does take the session away. That needs pandod, where no write fails for it
- * D4  a connection that carries the session is the only one, as G1 in daemon/core/node/node_grace.c requires
- * D5  a receipt shows that a handshake is on its way into the log. A second one to that address would only queue up
- *     behind it. And a rival with a later receipt will take the session, so its answer is the one to wait for */
+ *     a rival is unanswered only renews the lease. The client gives the rival time to commit, and then dials the server
+ *     that answered again. If the lease is too short for that, it uses the connection, and dials again only if the
+ *     rival does take the session. It risks this only with pandod, where a refused write can safely be sent again
+ * D4  once a connection carries the session, all others are closed. The server takes the close of that connection as a
+ *     sign that the client may be dead (G1 in daemon/core/node/node_grace.c)
+ * D5  a receipt shows that a handshake is on its way into the log. Another handshake to that address would only queue
+ *     up behind it. And a rival whose receipt came later will take the session, so its answer is the one to wait for */
 #include "libclient/core/cl_int.h"
 
 enum {

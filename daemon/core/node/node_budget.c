@@ -1,15 +1,15 @@
 /* Divides a member's memory between the tree and everything else.
  *
  * The tree lives in memory, so a member must refuse writes before the kernel kills it. But the tree is not alone.
- * Queues, caches and client buffers grow under load, and so does the "working space": the changes that wait for the
- * state file, and the copies of a large write. Generous fixed shares for those would leave the tree a third of the
- * memory. Small fixed shares would slow down the usual server, whose tree is nearly empty.
+ * Queues, caches and client buffers grow under load, and so does the "working space": the changes that have yet to
+ * reach the tree's copy on disk, and the copies of a large write. Generous fixed shares would leave the tree a third of
+ * the memory. Small fixed shares would slow down the usual server, whose tree is nearly empty.
  *
  * So the shares start generous, and shrink to a minimum as the tree grows. For example, a container of 1 GiB has a
  * budget of 896 MiB. The program, queues, caches and client buffers get 342 MiB, and the remaining 554 are the "rest".
- * - While the tree is below 277 MiB, the working space has the other half of the rest.
+ * - While the tree is below half of the rest, or 277 MiB, the working space has the other half.
  * - As the tree grows to 490 MiB, the working space shrinks to its minimum of 64 MiB. Bursts of writes wait sooner.
- * - The tree then takes 42 MiB from the caches, and after that 37 from the client buffers. These two are lent_bytes.
+ * - The tree then takes 42 MiB from the caches, and after that 37 from the client buffers.
  * - At about 570 MiB nothing can shrink further. That is the tree's limit, where writes that grow it are refused.
  *
  * Every share is a function of the tree's size, and at every size they add up to at most the budget. So a growing tree

@@ -11,7 +11,7 @@
  * So the get is deferred: it moves from the input to a queue, and the second set is proposed at once, with a copy of
  * the get attached. Say that this set gets zxid z. Just before it applies z, the core thread captures what the get
  * finds (state_capture.h), and puts that into the change feed, which the shard reads in order. When the shard reaches
- * the capture, it has sent every event and reply up to z - 1 and none of z, and it has the access roles of z - 1. It
+ * the capture, it has sent every event and reply up to z - 1 and none of z, and checks access as of z - 1. It
  * answers the get with 1, and sets the get's watch. The client cannot tell this from the simple way.
  *
  * The capture is not always needed. If the first set has been answered and z has not been applied yet, the shard
@@ -19,15 +19,19 @@
  * applied, the get would have been answered already. A large reply from the tree may have to wait for memory, or be
  * built in slices; the connection is then "stalled". A reply from a capture never waits, since that would block apply.
  *
- * Pings, syncs and requests about watches keep their place in the same way, with an empty capture. A sync is over when
- * its ReadIndex passes, or at z: z was proposed after the sync came, so it follows all that was committed then.
+ * A ping, a sync or a request about watches can stand where the get does, and gets an empty capture. A sync is answered
+ * when z is applied, at the latest: the second set was proposed after the sync came, so it follows everything that was
+ * committed by then.
  *
- * D1  the queue has the `reads` of each write in flight, in order, and then `unattached` more
- * D2  while it has any, the connection serves nothing but writes, and defers or holds back the rest
- * D3  a connection whose first request follows no write in flight is in deferred.due, or for a sync in
- *     deferred.syncing, or has output to send first, or is stalled
- * D4  a stalled connection serves nothing else, so its claim's turn and its listing are the first read's. It waits for
- *     memory, its reader or listings_answer, or else is in deferred.sliced */
+ * D1  The queue is in the order of arrival. Each write in flight counts the requests that are attached to it (`reads`).
+ *     The last ones in the queue have no later write yet, and are counted in `unattached`.
+ * D2  Nothing is answered ahead of the queue. While it is not empty, the connection only proposes writes. Any other
+ *     request joins the queue or, if it cannot be deferred, stays in the input.
+ * D3  No request is forgotten. When the head of the queue no longer waits for a write, its connection is in one of the
+ *     shard's work lists (deferred.due; deferred.syncing for a sync), or has output to send first, or is stalled.
+ * D4  A stalled connection serves only the read at the head of its queue. So no other request can take the memory that
+ *     the pool grants to that read, or disturb its half-built listing. The read goes on when the memory is granted, the
+ *     client has taken earlier output, the listing is finished, or its next slice is due (deferred.sliced). */
 #include "daemon/core/server/srv_int.h"
 
 #include "daemon/base/minmax.h"
