@@ -114,7 +114,7 @@ static void scan_tail(
 			seen.last = line;
 			if (line.authentic && line.head.seq > seen.last_authentic.head.seq)
 				seen.last_authentic = line;
-			/* zeros before a line that was synced are damage, for the verifier to report */
+			/* zeros before a line that was synced are corruption, for the verifier to report */
 			after_zeros = after_zeros && line.head.seq > synced_seq;
 		}
 		seen.torn_bytes = (uint64_t)(end - newline - 1);

@@ -31,7 +31,7 @@ struct backup_reader;
 
 /* Reads and checks the header. `in` and `name` remain the caller's and must outlive the reader. A key (NULL: none)
  * must be given exactly if the file is encrypted, so that a plain file cannot pass for an authentic one.
- *   PANDO_ECORRUPT  no backup, damaged or truncated
+ *   PANDO_ECORRUPT  no backup, corrupt or truncated
  *   PANDO_EFORMAT   from a newer release
  *   PANDO_EACCES    the key is missing, wrong or superfluous */
 int backup_reader_open(FILE *in, const char *name, const struct secret *key,
@@ -69,7 +69,7 @@ int backup_writer_open(const char *path, const struct backup_options *options,
 	struct backup_writer **ret, struct rt_err *ret_err);
 /* Removes the temporary file unless it was committed. NULL is fine. */
 void backup_writer_free(struct backup_writer *w);
-/* Checks and stores the server's next part. PANDO_ECORRUPT if it was damaged on the way. */
+/* Checks and stores the server's next part. PANDO_ECORRUPT if it was corrupt on the way. */
 int backup_writer_add(struct backup_writer *w, struct rt_slice part, struct rt_err *ret_err);
 /* Both describe the output file, are zeroed before the first part, and live as long as the writer. */
 const struct backup_header *backup_writer_header(const struct backup_writer *w);

@@ -135,7 +135,7 @@ int backup_reader_open(FILE *in, const char *name, const struct secret *key,
 	r->cipher = NULL;
 	r->trailer = header.flags == 0 ? backup_trailer_new() : NULL;
 	backup_trailer_add(r->trailer, rt_slice_of(bytes, got));
-	r->may_expand = key != NULL; /* the key vouches for the file */
+	r->may_expand = key != NULL; /* the key authenticates the file */
 	rc = open_cipher(r, key, ret_err);
 	if (rc != 0)
 		backup_reader_free(r);

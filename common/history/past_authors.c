@@ -1,4 +1,4 @@
-/* Who made a change, and whose changes a restore takes back. */
+/* Who made a change, and whose changes a restore reverses. */
 #include <stdlib.h>
 #include <string.h>
 

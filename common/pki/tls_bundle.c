@@ -184,7 +184,7 @@ static bool decode_pem(struct tls_decoder *d, char *text, size_t len)
 
 /* ---- Other formats ---- */
 
-/* Other bytes may follow certificates and keys, but not CRLs: a damaged one must not go unnoticed. */
+/* Other bytes may follow certificates and keys, but not CRLs: a corrupt one must not go unnoticed. */
 static bool decode_der(struct tls_decoder *d, const unsigned char *start, size_t len)
 {
 	const unsigned char *at = start, *end = start + len;

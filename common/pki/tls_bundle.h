@@ -30,7 +30,7 @@ struct tls_source {
 	const char *what;         /* starts the message of an error; by default the path */
 	const char *password;     /* may be NULL, and is ignored by a file that has none */
 	const char *password_key; /* the setting to name if the password is wrong, or NULL */
-	/* Parts that must not be empty, and parts that may be. Others may be left out, or be damaged. */
+	/* Parts that must not be empty, and parts that may be. Others may be left out, or be corrupt. */
 	unsigned needs, wants;
 };
 

@@ -24,7 +24,7 @@ struct reader {
 
 static int length_of(const char *password) { return password != NULL ? (int)strlen(password) : 0; }
 
-static bool fail_damaged(struct reader *r)
+static bool fail_corrupt(struct reader *r)
 {
 	return tls_fail(r->d->error, "%s: cannot read this PKCS12 store (%s); copy the file again",
 		r->d->what, tls_reason());
@@ -58,7 +58,7 @@ static bool choose_password(struct reader *r, PKCS12 *store)
 			return true;
 		}
 	}
-	return ERR_peek_error() != 0 ? fail_damaged(r) : tls_decoder_fail_password(r->d);
+	return ERR_peek_error() != 0 ? fail_corrupt(r) : tls_decoder_fail_password(r->d);
 }
 
 static bool open_legacy(struct reader *r)
@@ -104,7 +104,7 @@ static bool read_key(struct reader *r, const PKCS12_SAFEBAG *bag)
 	if (info == NULL)
 		fail_decryption(r);
 	else if (key == NULL)
-		fail_damaged(r);
+		fail_corrupt(r);
 	PKCS8_PRIV_KEY_INFO_free(decrypted);
 	return key == NULL || tls_decoder_add_key(r->d, key);
 }
@@ -117,7 +117,7 @@ static bool read_certificate(struct reader *r, const PKCS12_SAFEBAG *bag)
 	bool marked = X509at_get_attr_by_OBJ(PKCS12_SAFEBAG_get0_attrs(bag), r->trust_mark, -1) >=
 		      0;
 	return certificate != NULL ? tls_decoder_add_certificate(r->d, certificate, marked)
-				   : fail_damaged(r);
+				   : fail_corrupt(r);
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): OpenSSL's decoder bounds how deeply bags nest */
@@ -143,14 +143,14 @@ static bool read_safe(struct reader *r, PKCS7 *safe)
 	if (!encrypted && !PKCS7_type_is_data(safe))
 		return true;
 	if (safe->d.ptr == NULL || (encrypted && safe->d.encrypted->enc_data->enc_data == NULL))
-		return fail_damaged(r);
+		return fail_corrupt(r);
 	const PKCS7_ENC_CONTENT *content = encrypted ? safe->d.encrypted->enc_data : NULL;
 	STACK_OF(PKCS12_SAFEBAG) *bags = encrypted
 						 ? decrypt(r, content->algorithm, content->enc_data,
 							   ASN1_ITEM_rptr(PKCS12_SAFEBAGS))
 						 : PKCS12_unpack_p7data(safe);
 	if (bags == NULL)
-		return encrypted ? fail_decryption(r) : fail_damaged(r);
+		return encrypted ? fail_decryption(r) : fail_corrupt(r);
 	bool ok = read_bags(r, bags);
 	sk_PKCS12_SAFEBAG_pop_free(bags, PKCS12_SAFEBAG_free);
 	return ok;
@@ -178,7 +178,7 @@ bool tls_decode_pkcs12(struct tls_decoder *d, PKCS12 *store)
 	bool ok = r.trust_mark != NULL ? choose_password(&r, store) : tls_decoder_fail_memory(d);
 	STACK_OF(PKCS7) *safes = ok ? PKCS12_unpack_authsafes(store) : NULL;
 	if (ok && safes == NULL)
-		ok = fail_damaged(&r);
+		ok = fail_corrupt(&r);
 	for (int i = 0; ok && i < sk_PKCS7_num(safes); i++)
 		ok = read_safe(&r, sk_PKCS7_value(safes, i));
 	ok = ok && trust_unmarked(&r);

@@ -366,7 +366,7 @@ ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t le
 				       : send_records(stream, bytes, len, 0, false);
 }
 
-static ssize_t send_plain_pieces(int fd, const struct rt_slice *pieces, size_t count)
+static ssize_t send_plain_slices(int fd, const struct rt_slice *pieces, size_t count)
 {
 	struct iovec vector[TLS_PIECES_MAX];
 	for (size_t i = 0; i < count; i++)
@@ -381,7 +381,7 @@ ssize_t tls_send_frames(
 {
 	if (stream == NULL)
 		return count == 1 ? send(fd, pieces->p, pieces->len, SEND_FLAGS)
-				  : send_plain_pieces(fd, pieces, count);
+				  : send_plain_slices(fd, pieces, count);
 	bool is_one_frame = count == 1 &&
 			    (pieces->len < 4 || rt_load32(pieces->p) == pieces->len - 4);
 	size_t tail = stream->packing != PACKS_SEVERAL && !is_one_frame;

@@ -27,7 +27,7 @@ enum tls_output {
  * NULL. Otherwise tls_stream_free will call release(owner). */
 struct tls_stream *tls_stream_new(
 	SSL *ssl, int fd, enum tls_output output, void *owner, void (*release)(void *owner));
-/* Sends close_notify if the socket has room for it. Call it before closing the socket. NULL is fine.
+/* Sends close_notify if the socket has space for it. Call it before closing the socket. NULL is fine.
  * False if it had none, in which case the call may be repeated once the socket is writable. */
 bool tls_stream_shutdown(struct tls_stream *stream);
 /* Does not touch the socket. */
@@ -54,7 +54,7 @@ ssize_t tls_send_frames(
  * not touch the socket, so a loop on this ends within a few records. False for NULL. */
 bool tls_stream_buffered(const struct tls_stream *stream);
 
-/* Whether encrypted bytes of a queued stream are waiting for room in the socket. False for NULL. */
+/* Whether encrypted bytes of a queued stream are waiting for space in the socket. False for NULL. */
 bool tls_has_backlog(const struct tls_stream *stream);
 /* Sends as much of the backlog as fits. If the socket is broken the backlog is dropped, and tls_recv reports it. */
 void tls_flush(struct tls_stream *stream);

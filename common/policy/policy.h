@@ -3,7 +3,7 @@
  * The policy is text, the data of the node POLICY_PATH. These functions compile it and find its grants; access.h makes
  * verdicts of them.
  *
- * Apply parses the text and judges writes with it. Its grammar, bounds and verdicts may therefore change only
+ * Apply parses the text and checks writes with it. Its grammar, bounds and verdicts may therefore change only
  * with a new apply level. A compiled policy never changes, and any number of threads may read it. */
 #ifndef PANDO_STATE_POLICY_H
 #define PANDO_STATE_POLICY_H

@@ -12,7 +12,7 @@ struct policy_draft {
 	enum policy_mode mode;
 	struct policy_rule *rules; /* by role, grants first; then those that were added */
 	uint32_t count;
-	/* By role. There is room for one more, and some may have no limit left. */
+	/* By role. There is space for one more, and some may have no limit left. */
 	struct policy_limits *limited;
 	uint32_t limited_count;
 };

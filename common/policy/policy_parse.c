@@ -200,7 +200,7 @@ static const char *parse_grant(struct parser *q, struct policy_rule *r)
 	return policy_check_prefix(r->target);
 }
 
-/* Reverses policy_show_key. No key is longer than its word, so the text's size is room enough for all. */
+/* Reverses policy_show_key. No key is longer than its word, so the text's size is enough for all. */
 static bool parse_key(struct parser *q, struct rt_slice word, struct rt_slice *ret)
 {
 	if (q->policy->keys == NULL)

@@ -130,7 +130,8 @@ bool cipher_encrypt(const struct keyring_key *key, struct cipher_place place,
 
 /* --- decrypting ------------------------------------------------------------------------------- */
 
-/* Decodes into a payload that has room for it. The last group must be canonical, so that no two texts are one value. */
+/* Decodes into a payload that has space for it. The last group must be canonical, so that no two texts are one
+ * value. */
 static bool decode(const struct cipher_text *value, struct payload *payload)
 {
 	int chars = (int)(value->end - value->body);

@@ -34,7 +34,7 @@ bool spring_key_derive(const char *password, const char *salt, struct spring_key
 		       ret_error, "OpenSSL cannot use PBKDF2 with SHA-1; check its configuration");
 }
 
-/* `out` has room for `len` bytes. */
+/* `out` has space for `len` bytes. */
 static bool decrypt(const struct spring_key *key, const uint8_t *bytes, size_t len, uint8_t *out,
 	size_t *ret_len)
 {

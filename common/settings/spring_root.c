@@ -18,10 +18,10 @@ struct search {
 	const char *label;
 	const struct pairs *notes;
 	/* Borrows its lists. Its profiles are those of the request, without groups and includes. */
-	struct spring_search folders;
+	struct spring_search directories;
 };
 
-/* A file that a request sees in a folder. */
+/* A file that a request sees in a directory. */
 struct found {
 	const char *folder;
 	size_t rank, file;
@@ -115,36 +115,36 @@ static struct name_list default_profile(void)
 	return (struct name_list){ .v = names, .count = 1 };
 }
 
-static void prepare_folders(struct search *s)
+static void prepare_dirs(struct search *s)
 {
 	const struct name_list *all = &s->view->applications;
 	/* A request does not name the shared application, unless it names no other. */
 	size_t implied = all->count > 1;
-	s->folders =
+	s->directories =
 		(struct spring_search){ .paths = pairs_get(s->notes, SPRING_SEARCH_PATHS) ?: "",
 			.applications = { .v = all->v + implied, .count = all->count - implied },
 			.profiles = s->view->is_reply ? s->view->profiles : default_profile(),
 			.label = s->view->label ?: SPRING_DEFAULT_BRANCH,
 			.steps = SPRING_SEARCH_STEPS };
-	if (strlen(s->folders.paths) > SPRING_SEARCH_BYTES_MAX)
+	if (strlen(s->directories.paths) > SPRING_SEARCH_BYTES_MAX)
 		note_error(s, E2BIG);
 }
 
-static const char *folders_with(struct search *s, const char *file)
+static const char *dirs_with(struct search *s, const char *file)
 {
 	char *key;
-	if (*s->folders.paths == '\0')
+	if (*s->directories.paths == '\0')
 		return "";
-	if (asprintf(&key, SPRING_FOLDERS "%s", file) < 0) {
+	if (asprintf(&key, SPRING_DIRECTORIES "%s", file) < 0) {
 		note_error(s, ENOMEM);
 		return "";
 	}
-	const char *folders = pairs_get(s->notes, key) ?: "";
+	const char *directories = pairs_get(s->notes, key) ?: "";
 	free(key);
-	return folders;
+	return directories;
 }
 
-/* The folders that one wildcard matches are in the order of their paths. */
+/* The directories that one wildcard matches are in the order of their paths. */
 static int weakest_first(const void *a, const void *b)
 {
 	const struct found *x = a, *y = b;
@@ -156,15 +156,16 @@ static int weakest_first(const void *a, const void *b)
 }
 
 /* Returns the number of files found. */
-static size_t find_in_folders(
+static size_t find_in_dirs(
 	struct search *s, const struct name_list *files, struct found ret[NAME_LIST_MAX])
 {
 	size_t count = 0;
 	for (size_t i = 0; i < files->count; i++) {
-		const char *at = folders_with(s, files->v[i]);
+		const char *at = dirs_with(s, files->v[i]);
 		while (*at != '\0' && s->needed->error == 0) {
-			size_t len = strcspn(at, ","), rank = spring_search_rank(&s->folders, at);
-			if (s->folders.steps == 0 || count == NAME_LIST_MAX ||
+			size_t len = strcspn(at, ","),
+			       rank = spring_search_rank(&s->directories, at);
+			if (s->directories.steps == 0 || count == NAME_LIST_MAX ||
 				len > SPRING_SEARCH_BYTES_MAX)
 				note_error(s, E2BIG);
 			else if (rank != SPRING_NOT_SEARCHED)
@@ -185,7 +186,7 @@ static void list_file(struct search *s, const char *folder, const char *file, st
 }
 
 /* Adds the documents of the files for these profiles and for none, the strongest first. The profile decides first,
- * then the folder, of which the top is the weakest, and then the application. */
+ * then the directory, of which the top is the weakest, and then the application. */
 static void list_documents(
 	struct search *s, const struct name_list *profiles, struct name_list *out)
 {
@@ -195,7 +196,7 @@ static void list_documents(
 		for (size_t a = 0; a < s->view->applications.count; a++)
 			name_list_add(&files, "%s%s%s", s->view->applications.v[a],
 				p > 1 ? "-" : "", p > 1 ? profiles->v[p - 2] : "");
-		for (size_t i = find_in_folders(s, &files, found); i > 0; i--)
+		for (size_t i = find_in_dirs(s, &files, found); i > 0; i--)
 			list_file(s, found[i - 1].folder, files.v[found[i - 1].file], out);
 		for (size_t i = files.count; i > 0; i--)
 			list_file(s, "", files.v[i - 1], out);
@@ -339,7 +340,7 @@ static void order_application(struct search *s, struct name_list *out)
 	expand_included(s, &initial);
 	select_documents(s, &initial, &first);
 	find_active_profiles(s, &active);
-	s->folders.profiles = active;
+	s->directories.profiles = active;
 	select_documents(s, &active, &second);
 	for (size_t i = 0; i < second.count; i++)
 		if (!name_list_has(&first, second.v[i]))
@@ -359,7 +360,7 @@ bool spring_order(const struct layer_view *view, struct pairs *read, struct name
 	struct search s = { .view = view, .read = read, .needed = needed };
 	if (!find_branch(&s))
 		return false;
-	prepare_folders(&s);
+	prepare_dirs(&s);
 	select_documents(&s, &(struct name_list){ 0 }, &s.base);
 	if (view->is_reply)
 		order_reply(&s, order);

@@ -2,7 +2,7 @@
  *
  * Each document is a layer, FILE[#N][@BRANCH]. FILE is the file's name without its extension, so nobody has to decide
  * where a profile begins in order-service-prod. The documents of the files with one such name are numbered from the
- * weakest, which has no #0. The default branch has no @. A file in a folder has its path, with (_) for each slash.
+ * weakest, which has no #0. The default branch has no @. A file in a directory has its path, with (_) for each slash.
  *
  * The rest is in notes: keys that no program sees. As keys they are written atomically with the values, and have their
  * history. The root's mark is a note of the layer `application`, which every reader may read and watches anyway. */
@@ -27,8 +27,8 @@
 #define SPRING_CHECKOUT SPRING_NOTE "checkout"
 /* In a branch's `application`: see spring_search.h. */
 #define SPRING_SEARCH_PATHS SPRING_NOTE "search-paths"
-/* There too, before a file's name: the folders that have or had such a file, each followed by a comma. */
-#define SPRING_FOLDERS SPRING_NOTE "folders."
+/* There too, before a file's name: the directories that have or had such a file, each followed by a comma. */
+#define SPRING_DIRECTORIES SPRING_NOTE "folders."
 
 #define SPRING_ON_PROFILE "spring.config.activate.on-profile"
 #define SPRING_DEFAULT_PROFILE "default"
@@ -56,8 +56,8 @@ static inline bool spring_is_first_request(const struct layer_view *view)
 
 /* The number of documents that a file's first layer announces, from 1 to SPRING_DOCUMENTS_MAX. */
 size_t spring_document_count(const struct pairs *first);
-/* The name of a document's layer, for free(); NULL without memory. The folder ends at a comma or NUL, and is empty for
- * the top. label may be NULL. */
+/* The name of a document's layer, for free(); NULL without memory. The directory ends at a comma or NUL, and is empty
+ * for the top. label may be NULL. */
 char *spring_layer_name(const char *folder, const char *file, size_t document, const char *label);
 
 /* For view_take. Adds the layers that it has looked at to `needed`, and those that the view sees to `order`, the

@@ -47,7 +47,7 @@ static bool match_value(
 	return match_rest(m, rest, path);
 }
 
-/* Matches from a position inside a folder's name. */
+/* Matches from a position inside a directory's name. */
 static bool match_rest(const struct match *m, const char *pattern, const char *path)
 {
 	for (; !ends_name(*pattern) && take_step(m); pattern++, path++) {
@@ -66,7 +66,7 @@ static bool match_rest(const struct match *m, const char *pattern, const char *p
 	       match_path(m, pattern + (*pattern == '/'), path + (*path == '/'));
 }
 
-/* Matches from the beginning of a folder's name. */
+/* Matches from the beginning of a directory's name. */
 static bool match_path(const struct match *m, const char *pattern, const char *path)
 {
 	if (is_end(*pattern))

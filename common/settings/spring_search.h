@@ -1,8 +1,8 @@
-/* A Config Server's search paths: which folders of a repository a request sees, and in what order.
+/* A Config Server's search paths: which directories of a repository a request sees, and in what order.
  *
  * The paths are patterns with commas between them, and no slash at either end. In a pattern, ? is one character and *
- * any number of them within a folder's name, and a name of ** is any number of folders. {application}, {profile} and
- * {label} stand for the request's own, literally, except that (_) is a slash. */
+ * any number of them within a directory's name, and a name of ** is any number of directories. {application}, {profile}
+ * and {label} stand for the request's own, literally, except that (_) is a slash. */
 #ifndef PANDO_SPRING_SEARCH_H
 #define PANDO_SPRING_SEARCH_H
 
@@ -24,9 +24,9 @@ struct spring_search {
 	size_t steps;
 };
 
-/* The rank of a folder, whose path ends at a comma or NUL; a higher one takes precedence. Spring goes through the
- * patterns, for each through the profiles, and for each through the applications, and a folder keeps the place of its
- * first match. SPRING_NOT_SEARCHED if it has none. */
+/* The rank of a directory, whose path ends at a comma or NUL; a higher one takes precedence. Spring goes through the
+ * patterns, for each through the profiles, and for each through the applications, and a directory keeps the place of
+ * its first match. SPRING_NOT_SEARCHED if it has none. */
 size_t spring_search_rank(struct spring_search *search, const char *folder);
 
 #endif

@@ -2,7 +2,7 @@
 
 #include <openssl/evp.h>
 
-/* OpenSSL ends its output with a NUL, for which `out` may have no room. */
+/* OpenSSL ends its output with a NUL, for which `out` may have no space. */
 enum { CHUNK_BYTES = 768, CHUNK_CHARS = CHUNK_BYTES / 3 * 4 };
 
 void base64_encode(struct rt_buf *out, struct rt_slice bytes)

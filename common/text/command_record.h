@@ -11,7 +11,7 @@
 #define COMMAND_BYTES_MAX (20 + WIRE_COMMAND_VERB_BYTES)
 #define COMMAND_NONCE_MASK ((1U << WIRE_COMMAND_NONCE_BITS) - 1)
 
-/* A verb has no room for a path or a value, and is safe to print. */
+/* A verb has no space for a path or a value, and is safe to print. */
 static inline bool command_is_valid(const struct wire_command *command)
 {
 	if (command->verb.len > WIRE_COMMAND_VERB_BYTES)

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* `out` needs room for 2 * n bytes. Returns how many it wrote. */
+/* `out` needs space for 2 * n bytes. Returns how many it wrote. */
 static inline size_t latin1_to_utf8(const uint8_t *p, size_t n, uint8_t *out)
 {
 	size_t len = 0;

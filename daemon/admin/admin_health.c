@@ -33,8 +33,8 @@ static struct checks check_threads(const struct health *health)
 {
 	struct checks checks = { json_array(), true };
 	add(&checks, "core_thread",
-		overdue(health->core_turn_ms, HEALTH_STUCK_MS, "the core thread has been stuck",
-			"restart the server"));
+		overdue(health->core_iteration_ms, HEALTH_STUCK_MS,
+			"the core thread has been stuck", "restart the server"));
 	add(&checks, "io_threads",
 		overdue(health->io_wait_ms, HEALTH_STUCK_MS, "an I/O thread has not answered",
 			"restart the server"));

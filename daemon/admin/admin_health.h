@@ -15,8 +15,8 @@ struct health {
 	const struct node_status *status;
 	bool started;
 	bool audit_unavailable;
-	int64_t core_turn_ms; /* an iteration of the core's loop */
-	int64_t io_wait_ms;   /* a question to the I/O threads */
+	int64_t core_iteration_ms; /* an iteration of the core's loop */
+	int64_t io_wait_ms;        /* a question to the I/O threads */
 };
 
 /* {"status", "checks"} as a new reference; *ret_ok is whether all checks passed. */

@@ -379,7 +379,7 @@ static int64_t ms_since(int64_t since_us)
 	return since_us != 0 ? (run_now_us() - since_us) / 1000 : 0;
 }
 
-/* Never waits for another thread. The I/O threads are asked now and judged by a later probe. */
+/* Never waits for another thread. The I/O threads are asked now and checked by a later probe. */
 static void serve_health(struct monitor *m, struct http_request *req,
 	json_t *(*judge)(const struct health *health, bool *ret_ok))
 {
@@ -390,7 +390,7 @@ static void serve_health(struct monitor *m, struct http_request *req,
 	struct health health = { .status = &status,
 		.audit_unavailable = m->source.audit_unavailable(m->source.arg),
 		.started = m->started,
-		.core_turn_ms = ms_since(atomic_load(m->source.turn_began_us)),
+		.core_iteration_ms = ms_since(atomic_load(m->source.iteration_began_us)),
 		.io_wait_ms = ms_since(m->gathering ? m->began_us : 0) };
 	bool ok;
 	json_t *verdict = judge(&health, &ok);

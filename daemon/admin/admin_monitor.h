@@ -21,7 +21,7 @@ struct monitor_source {
 	const struct run_conf *conf;
 	struct audit_recorder audit;
 	/* When the core's current iteration began; 0 between iterations. */
-	const atomic_llong *turn_began_us;
+	const atomic_llong *iteration_began_us;
 	atomic_ullong *refused, *would_refuse; /* requests, for lack of the monitor right */
 
 	void *arg;

@@ -343,7 +343,7 @@ void archive_write(
 	settle_error(a);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static struct archive *archive_new(const struct archive_options *options)
 {

@@ -14,8 +14,8 @@
 #define MAX_BYTES_MIN (1u << 20)
 #define MAINTAIN_EVERY_MS 1000
 
-/* A letter with no load, page or message tells the thread to stop. */
-struct archive_letter {
+/* A message with no load, page or message tells the thread to stop. */
+struct archive_message {
 	struct run_letter letter;
 	struct archive_load *load;
 	struct key_page *page;
@@ -37,10 +37,10 @@ struct archive_thread {
 	struct say_limiter failures, gaps, corruptions;
 };
 
-static struct run_letter *letter_new(struct archive_load *load, struct key_page *page)
+static struct run_letter *message_new(struct archive_load *load, struct key_page *page)
 {
-	struct archive_letter *letter = rt_alloc(sizeof *letter);
-	*letter = (struct archive_letter){ .load = load, .page = page };
+	struct archive_message *letter = rt_alloc(sizeof *letter);
+	*letter = (struct archive_message){ .load = load, .page = page };
 	return &letter->letter;
 }
 
@@ -68,7 +68,7 @@ static void send_load(struct archive_tap *tap, struct archive_load *load)
 {
 	struct archive_thread *t = (struct archive_thread *)tap;
 	if (t->is_started)
-		mail_put(&t->mail, letter_new(load, NULL));
+		mail_put(&t->mail, message_new(load, NULL));
 	else
 		write_load(t, load);
 }
@@ -88,12 +88,12 @@ static void exchange_with_peers(
 	rt_buf_done(&out);
 }
 
-/* Returns false once it has read the letter that stops the thread. */
+/* Returns false once it has read the message that stops the thread. */
 static bool read_letters(struct archive_thread *t, struct run_letter *letters)
 {
 	bool goes_on = true;
 	for (struct run_letter *next; letters != NULL; letters = next) {
-		struct archive_letter *letter = (struct archive_letter *)letters;
+		struct archive_message *letter = (struct archive_message *)letters;
 		next = letters->next;
 		if (letter->load != NULL)
 			write_load(t, letter->load);
@@ -205,7 +205,7 @@ void archive_thread_stop(struct archive_thread *t)
 {
 	if (t == NULL || !t->is_started)
 		return;
-	mail_put(&t->mail, letter_new(NULL, NULL));
+	mail_put(&t->mail, message_new(NULL, NULL));
 	pthread_join(t->thread, NULL);
 }
 
@@ -223,7 +223,7 @@ void archive_thread_free(struct archive_thread *t)
 
 void archive_thread_ask(struct archive_thread *t, struct key_page *page)
 {
-	mail_put(&t->mail, letter_new(NULL, page));
+	mail_put(&t->mail, message_new(NULL, page));
 }
 
 void archive_thread_hear(struct archive_thread *t, uint32_t peer, struct rt_slice message)
@@ -231,7 +231,7 @@ void archive_thread_hear(struct archive_thread *t, uint32_t peer, struct rt_slic
 	if (t == NULL || !t->is_started || message.len == 0)
 		return;
 	archive_tap_flush(&t->tap); /* the answer needs the latest changes */
-	struct archive_letter *letter = rt_alloc(sizeof *letter);
-	*letter = (struct archive_letter){ .message = rt_blob_new(message), .peer = peer };
+	struct archive_message *letter = rt_alloc(sizeof *letter);
+	*letter = (struct archive_message){ .message = rt_blob_new(message), .peer = peer };
 	mail_put(&t->mail, &letter->letter);
 }

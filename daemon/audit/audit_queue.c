@@ -178,7 +178,7 @@ void audit_queue_identify(
 
 /* ---- Events ---- */
 
-/* False if there is no room for a line about `count` events. */
+/* False if there is no space for a line about `count` events. */
 static bool admit_events(struct audit_queue *q, uint64_t count)
 {
 	if (has_room(q))

@@ -13,7 +13,7 @@ struct audit_thread;
 /* For --check: whether audit.keyFile is usable. 0 or PANDO_E... with text. */
 int audit_thread_check(const struct run_conf *conf, struct rt_err *ret_err);
 
-/* Before start_recover: taps the feed and starts the thread, which pokes core_mail when the core should look at it
+/* Before start_recover: taps the feed and starts the thread, which wakes core_mail when the core should look at it
  * again. *ret is untouched without audit.enable. 0 or PANDO_E... with text. */
 int audit_thread_open(const struct run_conf *conf, struct data *data, struct run_mail *core_mail,
 	struct audit_thread **ret, struct rt_err *ret_err);

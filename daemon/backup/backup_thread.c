@@ -78,7 +78,7 @@ static int make_directory(const char *dir, struct rt_err *ret_err)
 }
 
 /* Backups must never be what fills the disk of the log or the state file. */
-static int check_room(const struct backup_thread_options *server, struct rt_err *ret_err)
+static int check_free_space(const struct backup_thread_options *server, struct rt_err *ret_err)
 {
 	const char *dirs[] = { server->conf->data_dir, server->data->log_dir };
 	struct stat backups, data;
@@ -154,7 +154,7 @@ static int take_backup(struct backup_thread *p, enum occasion occasion, struct r
 	if (rc == 0)
 		rc = open_file(p, occasion, &origin, &w, ret_err);
 	while (rc == 0) {
-		rc = check_room(&p->server, ret_err);
+		rc = check_free_space(&p->server, ret_err);
 		if (rc == 0)
 			rc = backup_writer_add(w, rt_slice_of(m->bytes, m->len), ret_err);
 		if (rc != 0 || backup_writer_is_complete(w))

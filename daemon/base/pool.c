@@ -304,7 +304,7 @@ static bool awaits_shards(const struct pool_branch *branch)
 }
 
 /* M7. As in M4, what was forwarded must not keep the shards from answering. */
-static bool modest_has_room(const struct pool_branch *branch)
+static bool modest_has_capacity(const struct pool_branch *branch)
 {
 	const struct pool *pool = branch->pool;
 	uint64_t forwarded = branch->hooks->forwards ? LOAD(pool->modest_bytes[POOL_FORWARDED]) : 0;
@@ -312,7 +312,7 @@ static bool modest_has_room(const struct pool_branch *branch)
 }
 
 /* Whether its waiters need a shard to finish some work first. */
-static bool stands_aside(const struct pool_branch *branch, enum pool_class class)
+static bool is_behind_shards(const struct pool_branch *branch, enum pool_class class)
 {
 	if (class == POOL_LARGE)
 		return awaits_shards(branch);
@@ -323,7 +323,7 @@ static void publish_rank(struct pool_branch *branch, enum pool_class class)
 {
 	struct pool *pool = branch->pool;
 	unsigned number = (unsigned)(branch - pool->branches);
-	if (!rt_list_empty(&branch->queues[class]) && !stands_aside(branch, class)) {
+	if (!rt_list_empty(&branch->queues[class]) && !is_behind_shards(branch, class)) {
 		STORE(pool->ranks[class][number], waiter_of(branch->queues[class].next)->rank);
 		__atomic_fetch_or(&pool->waiting[class], 1u << number, __ATOMIC_RELAXED);
 	} else {
@@ -364,12 +364,12 @@ static bool take(struct pool_claim *claim, enum pool_class class, int64_t rank, 
 	uint64_t invested_bytes)
 {
 	const struct pool_branch *branch = claim->branch;
-	bool is_reserved = class == POOL_MODEST && modest_has_room(branch) &&
+	bool is_reserved = class == POOL_MODEST && modest_has_capacity(branch) &&
 			   is_next(branch, class, rank);
 	if (!is_reserved && !has_room(branch, rank, 0, invested_bytes))
 		return false;
 
-	/* Looks again after charging, so that two threads cannot both take the last of the room. */
+	/* Looks again after charging, so that two threads cannot both take the last of the space. */
 	pool_classify(claim, class);
 	charge(claim, POOL_ACTIVE, bytes);
 	if (is_reserved || has_room(branch, rank, bytes + GRAIN_BYTES, invested_bytes))

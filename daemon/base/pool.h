@@ -13,7 +13,8 @@
 
 /* A request or reply up to this size needs no admission. */
 #define POOL_SMALL_BYTES (16u << 10)
-/* One up to this size is modest, and never waits behind a larger one. It is 64 KiB, and room for a path and headers. */
+/* One up to this size is modest, and never waits behind a larger one. It is 64 KiB, and space for a path and
+ * headers. */
 #define POOL_MODEST_BYTES (68u << 10)
 /* The minimum rate: while others wait, a client must send or take so many bytes within that time. */
 #define POOL_STEP_BYTES (32u << 10)
@@ -57,7 +58,7 @@ struct pool_claim {
 	enum pool_class wanted_class;
 	int64_t rank;
 	uint64_t wanted_bytes;
-	/* Set aside by pool_resume for its next pool_try, and included in POOL_ACTIVE. */
+	/* Reserved by pool_resume for its next pool_try, and included in POOL_ACTIVE. */
 	uint64_t granted_bytes;
 	/* Since it last moved POOL_STEP_BYTES. stalled_ms is the part of slow_ms in which others waited for it. */
 	uint32_t moved_bytes, slow_ms, stalled_ms;
@@ -124,10 +125,10 @@ struct pool {
 void pool_resize(struct pool *pool, struct pool_size size);
 /* Has the pool keep the process alive. Call it before any other thread uses the pool. */
 void pool_protect(struct pool *pool, struct pool_process process);
-/* Has it leave room, for the next seconds, for the process to grow by so much. Returns false while the branches have
+/* Has it leave space, for the next seconds, for the process to grow by so much. Returns false while the branches have
  * yet to evict claims for that; call it again until then. Only one thread may call it at a time. */
 bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms);
-/* The room that it leaves at that time. */
+/* The space that it leaves at that time. */
 uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms);
 /* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */
 uint64_t pool_receive_buffer_bytes(const struct pool *pool);
@@ -225,7 +226,7 @@ static inline bool pool_is_waiting(const struct pool_claim *claim)
 {
 	return claim->wanted_bytes != 0;
 }
-/* Gives up its place in the queue, or what was set aside for it. */
+/* Gives up its place in the queue, or what was reserved for it. */
 void pool_cancel(struct pool_claim *claim);
 
 #endif

@@ -20,7 +20,7 @@
 static inline uint64_t zxid_clock_offset(uint64_t zxid, int64_t time_ms)
 {
 	uint64_t reach = (uint64_t)time_ms * 1000 + ZXID_CLOCK_SLACK;
-	if (zxid <= reach || zxid > INT64_MAX - 2 * ZXID_OFFSET_STEP) /* no need, or no room */
+	if (zxid <= reach || zxid > INT64_MAX - 2 * ZXID_OFFSET_STEP) /* no need, or no space */
 		return 0;
 	return (zxid - reach + ZXID_OFFSET_STEP - 1) / ZXID_OFFSET_STEP * ZXID_OFFSET_STEP;
 }

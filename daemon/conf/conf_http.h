@@ -76,7 +76,7 @@ struct run_conf;
 size_t run_conf_http_ports(
 	const struct run_conf *conf, struct conf_http_port ret[CONF_HTTP_PORTS_MAX]);
 
-/* The limits in force: those of the keys, or less where the memory budget has no room for them. */
+/* The limits in force: those of the keys, or less where the memory budget has no space for them. */
 struct conf_http_limits {
 	uint64_t body_bytes;
 	uint64_t buffer_bytes; /* of one reply */

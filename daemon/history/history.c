@@ -1,4 +1,4 @@
-/* The history's life, and the recording of loads. The invariants are in history_int.h. */
+/* The history's life cycle, and the recording of loads. The invariants are in history_int.h. */
 #include "daemon/history/history_int.h"
 
 #include "schema/runtime/rt_mem.h"

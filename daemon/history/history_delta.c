@@ -108,7 +108,7 @@ static bool decompress(ZSTD_DCtx *z, struct rt_slice dictionary, struct rt_slice
 	return is_whole;
 }
 
-/* The buffer has room for the result. */
+/* The buffer has space for the result. */
 static void splice_middle(
 	struct rt_buf *value, const struct disk_history_delta *d, const uint8_t *middle)
 {

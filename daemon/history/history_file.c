@@ -409,7 +409,7 @@ static int directory_len(const char *path)
 	return slash != NULL ? (int)(slash - path) + 1 : 0;
 }
 
-static bool move_aside(const char *path, const char *suffix, const char *aside)
+static bool quarantine_file(const char *path, const char *suffix, const char *aside)
 {
 	char *from = sqlite3_mprintf("%s%s", path, suffix);
 	char *to = sqlite3_mprintf("%s/%s%s", aside, path + directory_len(path), suffix);
@@ -426,9 +426,9 @@ bool file_quarantine(const char *path)
 		char *aside = sqlite3_mprintf("%.*saside-%d", directory_len(path), path, number);
 		ASSERT(aside != NULL);
 		bool is_made = mkdir(aside, 0700) == 0, is_taken = !is_made && errno == EEXIST;
-		bool is_moved = is_made && move_aside(path, "", aside) &&
-				move_aside(path, "-wal", aside) &&
-				move_aside(path, HISTORY_VALUES_SUFFIX, aside);
+		bool is_moved = is_made && quarantine_file(path, "", aside) &&
+				quarantine_file(path, "-wal", aside) &&
+				quarantine_file(path, HISTORY_VALUES_SUFFIX, aside);
 		sqlite3_free(aside);
 		if (!is_taken)
 			return is_moved;

@@ -40,8 +40,8 @@ bool fold_needs_last_acl(const struct wire_history_version *last);
 /* Whether the change ends an ACL that goes on protecting the past: such a last ACL, or one that it replaces. */
 bool fold_ends_protection(const struct wire_history_change *change);
 
-/* The change's slot, which stays the same for the life of the table. NULL if it is not to be folded (F3), or the table
- * is full. */
+/* The change's slot, which stays the same for the lifetime of the table. NULL if it is not to be folded (F3), or the
+ * table is full. */
 struct fold_slot *fold_find(struct fold_table *t, const struct wire_history_change *change);
 
 /* Adds the change to its slot, with the fold that it has already, or NULL. False if it is the first there, and has to

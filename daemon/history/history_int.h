@@ -261,7 +261,7 @@ bool prune_step(struct history *h);
 void prune_free_pages(struct history *h, uint64_t bytes);
 /* Neither file can use the other's free pages, so this returns those while the two exceed the bound. May commit. */
 void prune_rebalance(struct history *h);
-/* Shrinks the file, if need be, until the disk has room for a copy of it. */
+/* Shrinks the file, if need be, until the disk has space for a copy of it. */
 void prune_for_copy(struct history *h);
 
 /* ---- history_purge.c ---- */
@@ -358,7 +358,7 @@ struct keys {
 	bool needs_fold; /* a block must also have a fold */
 };
 
-/* These add one key; there has to be room. */
+/* These add one key; there has to be space. */
 void keys_add_path(
 	const struct history *h, struct keys *keys, enum key_kind kind, struct rt_slice path);
 void keys_add_session(const struct history *h, struct keys *keys, enum key_kind kind, int64_t id);
@@ -466,7 +466,7 @@ void history_access_migrate(struct history *h);
 /* Where the first gap begins that ends after `zxid` and may hide ACLs at or above the path, as the last zxid before
  * that gap. INT64_MAX if there is none. */
 int64_t acl_gap_after(const struct history *h, struct rt_slice path, int64_t zxid);
-/* For each change, before it is added to a page. False if the page has no room for it. */
+/* For each change, before it is added to a page. False if the page has no space for it. */
 bool incarnations_add(
 	const struct history *h, struct incarnations *nodes, const struct wire_history_change *c);
 /* Sets q->survivor_lens for the page's encoded changes. Reads blocks, so no scan may be running. */

@@ -377,7 +377,7 @@ static bool is_fuller_than(const struct history_queue *q, unsigned parts)
 }
 
 /* Deletions leave most of the queue to the changes that follow them, since a gap there would prevent their undo too.
- * An item is borrowed before its deletions have freed as much, so a flood of values must leave room for that. */
+ * An item is borrowed before its deletions have freed as much, so a flood of values must leave space for that. */
 static bool may_borrow(const struct history_queue *q, const struct wire_history_change *c)
 {
 	return c->kind == WIRE_HISTORY_KIND_DELETED && is_fuller_than(q, 8) &&
@@ -421,7 +421,7 @@ static size_t capacity_after(const struct history_item *last, size_t bytes)
 	return grown < ITEM_BYTES ? grown : ITEM_BYTES;
 }
 
-/* False if there is no room in the queue. Takes large values out of the record. */
+/* False if there is no space in the queue. Takes large values out of the record. */
 static bool queue_record(struct history_queue *q, const struct change *ch, struct record *record,
 	struct fold_slot *slot)
 {

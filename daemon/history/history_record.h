@@ -24,8 +24,8 @@ struct record {
 	/* The change has null data in place of these. */
 	struct disk_history_references values;
 	bool is_short;
-	bool has_empty_fold; /* its encoding had room for a fold, but nothing came to be folded into it */
-	int64_t block;       /* where it is, for block_record_at */
+	bool has_empty_fold; /* its encoding had space for a fold, but nothing came to be folded into it */
+	int64_t block; /* where it is, for block_record_at */
 	uint32_t offset;
 };
 
@@ -48,7 +48,7 @@ static inline size_t record_max_bytes(const struct record *record)
 	       wire_history_change_size(&record->change) + WIRE_HISTORY_FOLD_BYTES;
 }
 
-/* Writes the record to `out`, which has room for record_max_bytes, and returns its size. If the change has the mark
+/* Writes the record to `out`, which has space for record_max_bytes, and returns its size. If the change has the mark
  * FOLDED, the fold is in the last bytes. */
 size_t record_encode(const struct record *record, uint8_t *out);
 

@@ -26,7 +26,7 @@
 #define COMMAND_PATIENCE_MS 3000 /* that commands wait for one load to be recorded */
 #define FLUSH_PATIENCE_MS 1000   /* that the state file waits for the history */
 
-struct query_letter {
+struct query_message {
 	struct run_letter letter;
 	struct history_query *query;
 };
@@ -46,7 +46,7 @@ struct history_thread {
 	atomic_bool is_folding;
 	atomic_bool has_values; /* that are recorded, and that the core has to release */
 	atomic_llong committed_zxid;
-	/* Until when commands wait; 0 while the queue has room for them. Written under the mutex. */
+	/* Until when commands wait; 0 while the queue has space for them. Written under the mutex. */
 	atomic_llong behind_until_ms;
 
 	pthread_mutex_t mutex; /* guards the next two */
@@ -187,14 +187,14 @@ static void publish(struct history_thread *t)
 
 static struct run_letter *letter_of(struct history_query *q)
 {
-	struct query_letter *letter = rt_alloc(sizeof *letter);
-	*letter = (struct query_letter){ .query = q };
+	struct query_message *letter = rt_alloc(sizeof *letter);
+	*letter = (struct query_message){ .query = q };
 	return &letter->letter;
 }
 
-static struct history_query *history_letter_open(struct run_letter *letter)
+static struct history_query *history_message_open(struct run_letter *letter)
 {
-	struct history_query *q = ((struct query_letter *)letter)->query;
+	struct history_query *q = ((struct query_message *)letter)->query;
 	rt_free(letter);
 	return q;
 }
@@ -229,7 +229,7 @@ static void turn(struct history_thread *t, struct run_letter *letters)
 	bool urgent = atomic_exchange(&t->is_urgent, false), asked = letters != NULL;
 	for (struct run_letter *next; letters != NULL; letters = next) {
 		next = letters->next;
-		history_submit(t->history, history_letter_open(letters));
+		history_submit(t->history, history_message_open(letters));
 	}
 	if (urgent || (asked && atomic_load(&t->is_pending)) || run_now_ms() >= load_due_ms(t))
 		load(t);
@@ -343,7 +343,7 @@ void history_thread_free(struct history_thread *t)
 	for (struct run_letter *letter = mail_take(&t->mail), *next; letter != NULL;
 		letter = next) {
 		next = letter->next;
-		history_query_free(history_letter_open(letter));
+		history_query_free(history_message_open(letter));
 	}
 	history_queue_done(&t->queue);
 	pthread_mutex_destroy(&t->mutex);

@@ -121,7 +121,7 @@ static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_e
 	return rc;
 }
 
-static int put_history_aside(const char *dir, int number)
+static int quarantine_history(const char *dir, int number)
 {
 	int count = 0;
 	int rc = put_aside(dir, HISTORY_FILE_NAME "-wal", number, &count);
@@ -150,7 +150,7 @@ static int put_in_place(struct founding *f, struct rt_err *ret_err)
 	if (rc == 0)
 		rc = give_to_owner(r, f->lock_fds[0], ret_err);
 	if (rc == 0 && f->mode == FOUNDING_REPLACE &&
-		put_history_aside(r->conf->data_dir, number) != 0)
+		quarantine_history(r->conf->data_dir, number) != 0)
 		rc = rt_err_set(ret_err, PANDO_EIO,
 			"cannot quarantine the old history; fix the error above and run this command again");
 	for (size_t i = 0; rc == 0 && i < sizeof names / sizeof names[0]; i++)

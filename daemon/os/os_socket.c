@@ -10,7 +10,7 @@
 /* Input has no such option, so only a near client gets a fixed window from the start. */
 #define NEAR_RTT_US 1000
 /* TCP's handshake has promised 64 KiB. That size exactly would be mistaken for the kernel's default, which grows. */
-#define CROWDED_WINDOW_BYTES (65u << 10)
+#define REDUCED_WINDOW_BYTES (65u << 10)
 /* A path that has carried no acknowledgement for so long is broken rather than congested. */
 #define UNREACHABLE_MS 60000
 /* Where Linux 5.4 has put tcpi_snd_wnd and tcpi_notsent_bytes, which glibc's struct tcp_info lacks, in words. */
@@ -36,9 +36,9 @@ static void set_option(int fd, int level, int name, int value)
 static void narrow(int fd, uint64_t all_bytes)
 {
 	/* A new descriptor is the lowest free one, so it counts the sockets of all ports and threads. */
-	bool is_crowded = (uint64_t)fd * 2 * OS_SOCKET_WINDOW_BYTES > all_bytes;
+	bool has_many_sockets = (uint64_t)fd * 2 * OS_SOCKET_WINDOW_BYTES > all_bytes;
 	set_option(fd, SOL_SOCKET, SO_RCVBUF,
-		is_crowded ? CROWDED_WINDOW_BYTES : OS_SOCKET_WINDOW_BYTES);
+		has_many_sockets ? REDUCED_WINDOW_BYTES : OS_SOCKET_WINDOW_BYTES);
 	/* With a fixed buffer, the kernel no longer raises the initial limit by itself. */
 	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, OS_SOCKET_WINDOW_BYTES);
 }
@@ -55,7 +55,7 @@ void os_socket_limit_buffers(int fd, uint64_t all_bytes)
 
 struct os_socket_buffer os_socket_buffer(int fd)
 {
-	uint32_t bytes = 0, least = 2 * CROWDED_WINDOW_BYTES; /* the kernel doubles what was set */
+	uint32_t bytes = 0, least = 2 * REDUCED_WINDOW_BYTES; /* the kernel doubles what was set */
 	socklen_t len = sizeof bytes;
 	(void)getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len);
 	bool is_narrow = bytes == least || bytes == 2 * OS_SOCKET_WINDOW_BYTES;

@@ -33,7 +33,7 @@ struct os_socket_usage os_socket_usage(int fd);
 /* What TCP knows of the other end; zeros if the kernel does not tell. */
 struct os_socket_peer {
 	bool has_closed;
-	/* It has room for the output and has lately been reachable, but what was sent has not been acknowledged. */
+	/* It has space for the output and has lately been reachable, but what was sent has not been acknowledged. */
 	bool is_congested;
 	uint32_t unacknowledged_ms; /* since an acknowledgement last arrived */
 	uint32_t silence_ms;        /* since data last arrived */

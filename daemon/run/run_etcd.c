@@ -34,7 +34,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 	const struct node_status *status = &report.status;
 	uint32_t own_id = (uint32_t)r->conf->server_id;
 	uint64_t cluster_id = rt_load64(status->ensemble_id);
-	int64_t turn_began_us = atomic_load(&r->stages.turn_began_us);
+	int64_t iteration_began_us = atomic_load(&r->stages.iteration_began_us);
 	*ret = (struct etcd_node){ .cluster_id = cluster_id != 0 ? cluster_id : 1,
 		.server_id = own_id,
 		.has_leader = status->role != NODE_LOOKING,
@@ -46,8 +46,8 @@ static void read_node(void *arg, struct etcd_node *ret)
 		/* A member that has diverged stays reachable, for its alarm. */
 		.withdrawn = status->contact_ms < 0 && status->differs_index == 0,
 		.cut_off = is_cut_off(&report),
-		.stuck = turn_began_us != 0 &&
-			 (run_now_us() - turn_began_us) / 1000 >= HEALTH_STUCK_MS,
+		.stuck = iteration_began_us != 0 &&
+			 (run_now_us() - iteration_began_us) / 1000 >= HEALTH_STUCK_MS,
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,
 		.diverged = status->differs_index != 0,

@@ -20,7 +20,7 @@
 #define DRAIN_MS 5000
 #define DRAIN_POLL_MS 5
 
-enum http_letter_kind { HTTP_LETTER_STARTED = 1, HTTP_LETTER_GATHERED, HTTP_LETTER_STOP };
+enum http_message_kind { HTTP_MESSAGE_STARTED = 1, HTTP_MESSAGE_GATHERED, HTTP_MESSAGE_STOP };
 
 struct http_thread {
 	struct run_http *all;
@@ -120,17 +120,17 @@ static void read_letters(struct http_thread *t)
 	for (struct run_letter *letter = mail_take(&t->mail), *next; letter != NULL;
 		letter = next) {
 		next = letter->next;
-		switch ((enum http_letter_kind)letter->kind) {
-		case HTTP_LETTER_STARTED:
+		switch ((enum http_message_kind)letter->kind) {
+		case HTTP_MESSAGE_STARTED:
 			on_started(t);
 			sem_post(&t->all->acknowledged);
 			break;
-		case HTTP_LETTER_GATHERED:
+		case HTTP_MESSAGE_GATHERED:
 			monitor_gathered(t->all->monitor);
 			gather_free(t->all->run, t->all->gather);
 			t->all->gather = NULL;
 			break;
-		case HTTP_LETTER_STOP:
+		case HTTP_MESSAGE_STOP:
 			t->drain_until_ms = run_now_ms() + DRAIN_MS;
 			drain(-1, 0, t);
 			sem_post(&t->all->acknowledged);
@@ -283,7 +283,7 @@ static void monitor_gather(void *arg, monitor_part_fn *part, size_t line_bytes)
 	h->gather = rt_calloc(1, sizeof *h->gather);
 	h->gather->part = part;
 	h->gather->reply_to = &h->threads[0].mail;
-	h->gather->reply_kind = HTTP_LETTER_GATHERED;
+	h->gather->reply_kind = HTTP_MESSAGE_GATHERED;
 	gather_begin(h->run, h->gather, line_bytes);
 }
 
@@ -320,7 +320,7 @@ static struct monitor *new_monitor(struct run_http *h)
 	struct run *r = h->run;
 	const struct monitor_source source = { .conf = r->conf,
 		.audit = r->recorder,
-		.turn_began_us = &r->stages.turn_began_us,
+		.iteration_began_us = &r->stages.iteration_began_us,
 		.refused = &r->counters.http_access_refused,
 		.would_refuse = &r->counters.http_access_would_refuse,
 		.arg = h,
@@ -348,8 +348,8 @@ static int add_thread(struct run_http *h, struct run_io *io, struct rt_err *ret_
 	*t = (struct http_thread){ .all = h,
 		.io = io,
 		.base = base,
-		.started.kind = HTTP_LETTER_STARTED,
-		.stop.kind = HTTP_LETTER_STOP };
+		.started.kind = HTTP_MESSAGE_STARTED,
+		.stop.kind = HTTP_MESSAGE_STOP };
 	t->server = io != NULL ? http_server_new_worker(base, h->threads[0].server)
 			       : new_acceptor(h, base);
 	mail_init(&t->mail, http_wake, t->server);

@@ -1,5 +1,5 @@
 /* Keeps the process within its real memory limit. A server stops the tree's growth (see struct budget_cap), and an
- * offline command gives way to a server. */
+ * offline command yields to a server. */
 #ifndef PANDO_RUN_MEMORY_H
 #define PANDO_RUN_MEMORY_H
 

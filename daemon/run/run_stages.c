@@ -2,7 +2,7 @@
 
 void stages_begin_turn(struct run_stages *stages, int64_t now_us)
 {
-	atomic_store_explicit(&stages->turn_began_us, now_us, memory_order_relaxed);
+	atomic_store_explicit(&stages->iteration_began_us, now_us, memory_order_relaxed);
 }
 
 static uint32_t place(const struct run_stages *stages, uint32_t i)
@@ -17,7 +17,7 @@ static uint64_t newest_index(const struct run_stages *stages)
 
 void stages_end_turn(struct run_stages *stages, const struct node_status *st)
 {
-	int64_t now_us = atomic_load_explicit(&stages->turn_began_us, memory_order_relaxed);
+	int64_t now_us = atomic_load_explicit(&stages->iteration_began_us, memory_order_relaxed);
 	while (newest_index(stages) > st->last_index) /* a new leader has truncated the log */
 		stages->count--;
 	while (stages->count > 0 && stages->marks[stages->first].index <= st->committed) {
@@ -32,5 +32,5 @@ void stages_end_turn(struct run_stages *stages, const struct node_status *st)
 		stages->marks[at].index = st->last_index;
 		stages->marks[at].appended_us = now_us;
 	}
-	atomic_store_explicit(&stages->turn_began_us, 0, memory_order_relaxed);
+	atomic_store_explicit(&stages->iteration_began_us, 0, memory_order_relaxed);
 }

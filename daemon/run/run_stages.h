@@ -12,7 +12,7 @@
 
 struct run_stages {
 	struct histogram queue, quorum, apply;
-	atomic_llong turn_began_us; /* 0 between two turns */
+	atomic_llong iteration_began_us; /* 0 between two turns */
 
 	/* The ends of batches that wait for their commit: a ring, oldest first. */
 	struct {

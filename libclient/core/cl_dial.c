@@ -38,9 +38,9 @@ enum {
 	STEP_MS = 200,
 	FIRST_LATE_MIN_MS = 100, /* before there is a session */
 	LIFETIME_MS = 30000,
-	REDIAL_MS = 1000,          /* when TCP would send its SYN again */
-	HURRY_PER_SERVER_MS = 800, /* for a round with slow or silent servers */
-	HURRY_HANDSHAKE_MS = 1600, /* and for the attempt that succeeds */
+	REDIAL_MS = 1000,           /* when TCP would send its SYN again */
+	URGENT_PER_SERVER_MS = 800, /* for a round with slow or silent servers */
+	URGENT_HANDSHAKE_MS = 1600, /* and for the attempt that succeeds */
 };
 
 #define each_attempt(cl, a)                                                                        \
@@ -108,7 +108,7 @@ static bool plan_pause(struct cl *cl)
 	if (pause_ms > 0 && lease_left_ms(cl) > 0)
 		limit_ms = most(STEP_MS - (int64_t)rt_rand_below(&cl->rand, STEP_MS / 4),
 			lease_left_ms(cl) - lease_length_ms(cl) / 2 -
-				HURRY_PER_SERVER_MS * (int64_t)servers - HURRY_HANDSHAKE_MS);
+				URGENT_PER_SERVER_MS * (int64_t)servers - URGENT_HANDSHAKE_MS);
 	cl->pause_until_ms = cl->now_ms + least(pause_ms, limit_ms);
 	return limit_ms < pause_ms;
 }

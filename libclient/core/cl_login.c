@@ -21,7 +21,7 @@ static void set_refused(struct cl *cl, bool is_refused)
 	__atomic_store_n(&cl->login.is_refused, is_refused, __ATOMIC_RELAXED);
 }
 
-/* Writes a request's header, and sets *ret to the room for its body. False if the connection was given up instead. */
+/* Writes a request's header, and sets *ret to the space for its body. False if the connection was given up instead. */
 static bool step_begin(
 	struct cl *cl, struct wire_request_header h, size_t body_bytes, struct rt_writer *ret)
 {

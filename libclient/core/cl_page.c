@@ -1,5 +1,5 @@
 /* Pages of children. The request begins like a getChildren2, so a server without PANDO_PAGES is sent just that
- * beginning, and the page is cut from its answer here. The choice is made anew each time the request is sent. */
+ * beginning, and the page is cut from its answer here. The choice is made again each time the request is sent. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -124,7 +124,7 @@ static int start(struct lp_mechanism *m, const struct lp_credentials *credential
 		status = sasl_setprop(m->conn, SASL_SEC_PROPS, &no_layer);
 	if (status == SASL_OK && m->password == NULL)
 		status = lend_tickets(m);
-	/* DIGEST-MD5 is given no room for a first token. It would fill that with a shortcut from an
+	/* DIGEST-MD5 is given no space for a first token. It would fill that with a shortcut from an
 	 * earlier login in this process, which a server takes for the start of GSSAPI. */
 	if (status == SASL_OK && m->password != NULL)
 		status = sasl_client_start(m->conn, "DIGEST-MD5", NULL, NULL, NULL, NULL);

@@ -4,7 +4,7 @@
 #include "libclient/loop/lp_sasl.h"
 
 /* source may be NULL. */
-static void say_declined(
+static void log_declined(
 	struct lp *lp, const char *what, const char *detail, const struct lp_secret *source)
 {
 	struct lp_server *s = &lp->servers[lp->current->server];
@@ -16,9 +16,9 @@ static void say_declined(
 	lp->on_failure(lp->failure_arg, lp->trouble);
 }
 
-static void say_login_failed(struct lp *lp, const char *why)
+static void log_login_failed(struct lp *lp, const char *why)
 {
-	say_declined(lp, "SASL login failed: ", why, lp->sasl_password);
+	log_declined(lp, "SASL login failed: ", why, lp->sasl_password);
 }
 
 const char *lp_identity_event(void *arg, int result)
@@ -26,7 +26,7 @@ const char *lp_identity_event(void *arg, int result)
 	struct lp *lp = arg;
 	if (result == PANDO_OK)
 		return lp_secret_refresh(lp->identity);
-	say_declined(lp, "authentication failed: the server refused the login from ",
+	log_declined(lp, "authentication failed: the server refused the login from ",
 		lp->identity->path, lp->identity);
 	return NULL;
 }
@@ -42,9 +42,9 @@ void lp_login_event(void *arg, int result, const struct rt_slice *challenge)
 {
 	struct lp *lp = arg;
 	if (result == PANDO_UNIMPLEMENTED) {
-		say_login_failed(lp, "the server is not set up for SASL");
+		log_login_failed(lp, "the server is not set up for SASL");
 	} else if (result != PANDO_OK) {
-		say_login_failed(
+		log_login_failed(
 			lp, lp->credentials->password != NULL
 				    ? "the server refused the user name or password"
 				    : "the server refused the Kerberos ticket; its log says why");
@@ -65,13 +65,13 @@ void lp_login_follow(struct lp *lp, struct cl *cl)
 {
 	struct lp_outcome step;
 	if (lp->login_starved) {
-		say_login_failed(lp, "out of memory or threads");
+		log_login_failed(lp, "out of memory or threads");
 		lp_login_cancel(lp);
 		cl_lost(cl, cl_slot(cl), lp_now_ms());
 	} else if (lp->exchange == NULL || !lp_exchange_take(lp->exchange, &step)) {
 		return;
 	} else if (step.error != NULL) {
-		say_login_failed(lp, step.error);
+		log_login_failed(lp, step.error);
 		cl_login_failed(cl, lp_now_ms());
 	} else {
 		cl_login_step(cl, step.token, step.complete, lp_now_ms());

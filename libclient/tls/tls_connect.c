@@ -165,9 +165,9 @@ bool tls_client_refused(const struct tls_stream *stream)
 	if (!tls_rejected(stream) || refusal_by_server(stream) == NULL)
 		return false;
 	const struct tls_status *status = tls_stream_status(stream);
-	bool says_expired = ERR_GET_REASON(status->tls_error) ==
-			    SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED;
-	return status->certificate_requested && !(says_expired && own_is_unexpired(stream));
+	bool reports_expired = ERR_GET_REASON(status->tls_error) ==
+			       SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED;
+	return status->certificate_requested && !(reports_expired && own_is_unexpired(stream));
 }
 
 const char *tls_failure(const struct tls_stream *stream, const char *otherwise)

@@ -335,7 +335,7 @@ static bool touch_layers_of(struct layer *layers, int64_t change)
 	return any;
 }
 
-/* A multi has one large write at most. That comes last, when the deletes have made room under a quota. */
+/* A multi has one large write at most. That comes last, when the deletes have made space under a quota. */
 static int write_records(struct prune *p)
 {
 	struct pando_multi *m = pando_multi_new(p->op.client);

@@ -4,7 +4,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* Returns the array of `count` items, moved if need be, with room for one more; rt_free frees it. It doubles whenever
+/* Returns the array of `count` items, moved if need be, with space for one more; rt_free frees it. It doubles whenever
  * the count is a power of two, so no capacity is stored. That requires that it began as NULL and that this is called
  * for every item added. Items may be removed. */
 static inline void *rt_array_grow(void *items, size_t count, size_t item_bytes)

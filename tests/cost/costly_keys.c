@@ -48,7 +48,7 @@ static int fill(struct inproc *p, struct keys_client *c, const char *prefix, con
 		inproc_settle(p);
 		(void)meter_take_work();
 		(void)meter_take_peak_bytes();
-		(void)keys_told(c);
+		(void)keys_received(c);
 		if (c->last.err != 0 || c->last.header.status != KEYS_STATUS_OK)
 			return done;
 	}

@@ -6,10 +6,10 @@
 #include "tests/cost/meter.h"
 
 #define MANY_KEYS 30000
-#define TURN_WORK 4000000u /* a few milliseconds */
+#define ITERATION_WORK 4000000u /* a few milliseconds */
 
 struct cost {
-	uint64_t work, longest_turn;
+	uint64_t work, longest_iteration;
 };
 
 /* The meter would take so many puts in one go for a runaway. Returns the revision. */
@@ -32,13 +32,14 @@ static struct cost settle(void)
 		busy = inproc_io(p, 0);
 		uint64_t work = meter_take_work();
 		cost.work += work;
-		cost.longest_turn = work > cost.longest_turn ? work : cost.longest_turn;
+		cost.longest_iteration = work > cost.longest_iteration ? work
+								       : cost.longest_iteration;
 		busy |= inproc_core(p);
 		busy |= inproc_sync(p);
 	}
 	if (getenv("PANDO_VERBOSE") != NULL)
 		(void)fprintf(stderr, "work %llu, longest turn %llu\n",
-			(unsigned long long)cost.work, (unsigned long long)cost.longest_turn);
+			(unsigned long long)cost.work, (unsigned long long)cost.longest_iteration);
 	return cost;
 }
 
@@ -55,7 +56,7 @@ static uint64_t cost_of_page(int keys, bool at_past_revision)
 	uint64_t work = settle().work;
 	char ending[64];
 	(void)snprintf(ending, sizeof ending, "/pods/00699=value of %d more\n", keys - 200);
-	const char *told = keys_told(ann);
+	const char *told = keys_received(ann);
 	ck_assert_ptr_nonnull(strstr(told, ending));
 	ck_assert((strstr(told, "changed") == NULL) == at_past_revision);
 	return work;
@@ -69,7 +70,7 @@ TEST(test_a_page_costs_the_same_in_any_keyspace, .to = 2)
 	ck_assert_uint_lt(large, small + small / 10);
 }
 
-TEST(test_no_read_takes_a_long_turn)
+TEST(test_no_read_takes_a_long_iteration)
 {
 	int64_t revision = fill("/", MANY_KEYS);
 	delete_keys("/", "/20000");
@@ -84,9 +85,9 @@ TEST(test_no_read_takes_a_long_turn)
 	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
 		keys_send_range(ann, &ranges[i]);
 		(void)meter_take_peak_bytes();
-		ck_assert_uint_lt(settle().longest_turn, TURN_WORK);
+		ck_assert_uint_lt(settle().longest_iteration, ITERATION_WORK);
 		ck_assert(ranges[i].limit == 0 || meter_take_peak_bytes() < (1u << 20));
-		ck_assert_int_eq(strncmp(keys_told(ann), "OK", 2), 0);
+		ck_assert_int_eq(strncmp(keys_received(ann), "OK", 2), 0);
 	}
 }
 
@@ -94,7 +95,7 @@ static uint64_t cost_of_put(void)
 {
 	keys_send_put(ann, "/02500x", "value");
 	uint64_t work = settle().work;
-	ck_assert_str_eq(keys_told(ann), "OK\n");
+	ck_assert_str_eq(keys_received(ann), "OK\n");
 	return work;
 }
 
@@ -114,7 +115,7 @@ TEST(test_a_write_does_not_pay_for_watches_of_other_keys)
 }
 
 /* Each of them has every key of a large deletion in its span, and hardly an event to show for it. */
-TEST(test_many_watches_of_a_large_revision_take_no_long_turn)
+TEST(test_many_watches_of_a_large_revision_take_no_long_iteration)
 {
 	enum { WATCHES = 200 };
 	int64_t revision = fill("/", 10000);
@@ -127,7 +128,7 @@ TEST(test_many_watches_of_a_large_revision_take_no_long_turn)
 	inproc_settle(p);
 	stalled->link->reads = false;
 	keys_send_delete(ann, "/", "");
-	ck_assert_uint_lt(settle().longest_turn, TURN_WORK);
+	ck_assert_uint_lt(settle().longest_iteration, ITERATION_WORK);
 	ck_assert_uint_lt(srv_client_bytes(p->shards[0]), 4u << 20);
 }
 

@@ -167,7 +167,7 @@ TEST(test_attaching_checks_runs_of_keys_and_misses_none)
 	}
 }
 
-/* The judge is the sort that any other range gets. */
+/* The oracle is the sort that any other range gets. */
 static void check_queue(const struct keys_range *q, const struct queue_answer *answer)
 {
 	struct range_collector sorted, searched;

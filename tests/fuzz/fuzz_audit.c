@@ -46,7 +46,7 @@ static uint64_t faults_of(struct rt_slice text, bool stream, size_t cut)
 	return faults;
 }
 
-/* A byte below 0x80 takes the next line, one below 0xc0 any line, and the others damage a line. */
+/* A byte below 0x80 takes the next line, one below 0xc0 any line, and the others corrupt a line. */
 static void edit(const uint8_t *script, size_t len)
 {
 	struct rt_buf log;

@@ -99,7 +99,7 @@ static void check_view(const struct config_file *file, bool is_reply)
 	view_done(&view);
 }
 
-/* The first line as search paths, and the rest as a folder. Simple ones mean what they mean to fnmatch. */
+/* The first line as search paths, and the rest as a directory. Simple ones mean what they mean to fnmatch. */
 static void check_search(const uint8_t *data, size_t len)
 {
 	char *text = strndup(

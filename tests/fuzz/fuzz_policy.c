@@ -1,4 +1,4 @@
-/* The text of an access policy. What parses is also judged: each binding's identity must have its role, and
+/* The text of an access policy. What parses is also checked: each binding's identity must have its role, and
  * the lookups in the sorted rules must find what a walk over all of them finds. */
 #include "tests/fuzz/fuzz.h"
 

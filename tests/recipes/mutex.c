@@ -206,7 +206,7 @@ static void test_bad_arguments(struct pando *c)
 	in_another_thread(expect_no_error, NULL);
 }
 
-static void test_connect_says_why(void)
+static void test_connect_reports_why(void)
 {
 	/* Bound, so that the port is ours, but not listening. */
 	struct sockaddr_in address = { .sin_family = AF_INET,
@@ -315,7 +315,7 @@ int main(int argc, char **argv)
 	test_a_contender_of_kazoos_is_logged_once(c);
 	test_a_timeout_ends_with_its_wait(c);
 	test_bad_arguments(c);
-	test_connect_says_why();
+	test_connect_reports_why();
 	test_unusable_clients();
 	pando_close(c);
 	return check_sum();

@@ -239,7 +239,7 @@ void audit_check_event(
 	sim->check.audited++;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void audit_new(struct sim_server *s)
 {

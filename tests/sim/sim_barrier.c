@@ -36,7 +36,7 @@ static void on_passed(struct pando *handle, int result, void *arg)
 {
 	struct waiter *w = arg;
 	w->waiting = false;
-	if (!program_is_told(arg, "wait", result) || result != PANDO_OK)
+	if (!program_gets_result(arg, "wait", result) || result != PANDO_OK)
 		return;
 	if (!gate_was(arg, false, w->waiting_zxid))
 		program_fail(arg, "it passes, though the barrier was never lifted");
@@ -48,7 +48,7 @@ static void on_changed(struct pando *handle, int result, void *arg)
 {
 	struct waiter *w = arg;
 	w->changing = false;
-	if (program_is_told(arg, w->setting ? "set" : "lift", result) && result == PANDO_OK &&
+	if (program_gets_result(arg, w->setting ? "set" : "lift", result) && result == PANDO_OK &&
 		!gate_was(arg, w->setting, w->changing_zxid))
 		program_fail(arg, "its %s has had no effect", w->setting ? "set" : "lift");
 }
@@ -164,17 +164,17 @@ static void check_nobody_works(const struct member *m, bool same_round)
 	}
 }
 
-static bool is_told(struct member *m, const char *call, int result)
+static bool is_notified(struct member *m, const char *call, int result)
 {
 	m->phase = OUT;
-	return m->barrier != NULL && program_is_told(&m->program, call, result) &&
+	return m->barrier != NULL && program_gets_result(&m->program, call, result) &&
 	       result == PANDO_OK;
 }
 
 static void on_entered(struct pando *handle, int result, void *arg)
 {
 	struct member *m = arg;
-	if (!is_told(m, "enter", result))
+	if (!is_notified(m, "enter", result))
 		return;
 	check_enough(m);
 	m->phase = WORKING;
@@ -187,7 +187,7 @@ static void on_entered(struct pando *handle, int result, void *arg)
 static void on_left(struct pando *handle, int result, void *arg)
 {
 	struct member *m = arg;
-	if (!is_told(m, "leave", result))
+	if (!is_notified(m, "leave", result))
 		return;
 	check_nobody_works(m, true);
 	m->program.sim->check.barriers++;

@@ -39,7 +39,7 @@ struct request {
 	uint32_t key;            /* that it writes, */
 	uint8_t put_flags;       /* and how */
 	uint32_t query;          /* that it reads, */
-	int64_t told_index;      /* and its highest index by then */
+	int64_t reported_index;  /* and its highest index by then */
 	bool is_stale;
 	bool is_for_wait;
 };
@@ -227,7 +227,7 @@ static void read_keys(struct sim_client *c)
 	struct wait *w = &c->consul->wait;
 	if (w->phase == WAIT_NONE) {
 		/* An index that a read has shown, or a write. */
-		int64_t index = draw(c, 4) == 0 ? c->sim->check.consul->told_index[q->query]
+		int64_t index = draw(c, 4) == 0 ? c->sim->check.consul->reported_index[q->query]
 						: last_change(c->sim, q->query, q->floor);
 		w->phase = WAIT_READING;
 		w->query = q->query;
@@ -241,7 +241,7 @@ static void read_keys(struct sim_client *c)
 		q->query = w->query;
 		q->is_stale = consul_query_is_local(&w->rules);
 	}
-	q->told_index = c->sim->check.consul->told_index[q->query];
+	q->reported_index = c->sim->check.consul->reported_index[q->query];
 	struct rt_buf body;
 	rt_buf_init(&body, BODY_BYTES);
 	MAKE(&body, keys_range,
@@ -480,11 +480,11 @@ static void take_renewal(struct sim_client *c, uint8_t status)
 static void check_index(const struct sim_client *c, int64_t index, int64_t revision)
 {
 	const struct request *q = &c->consul->request;
-	int64_t *told = &c->sim->check.consul->told_index[q->query];
+	int64_t *told = &c->sim->check.consul->reported_index[q->query];
 	require(c, index >= last_change(c->sim, q->query, revision),
 		"a query's index is older than a change of its keys");
 	require(c, index >= 1 && index <= revision, "a query's index is out of range");
-	require(c, q->is_stale || index >= q->told_index, "a query's index has gone back");
+	require(c, q->is_stale || index >= q->reported_index, "a query's index has gone back");
 	if (index > *told)
 		*told = index;
 }
@@ -609,7 +609,7 @@ const char *consul_debt(const struct sim *sim, uint32_t members)
 		if (c->consul == NULL)
 			continue;
 		if ((members >> c->only & 1) == 0)
-			return NULL; /* its server has left, so it cannot let go of a lock */
+			return NULL; /* its server has left, so it cannot release a lock */
 		if (oversleeps(c))
 			return "a blocking query is not woken";
 		has_clients = true;
@@ -618,7 +618,7 @@ const char *consul_debt(const struct sim *sim, uint32_t members)
 							    : NULL;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void consul_hung_up(struct sim_client *c) { c->consul->wait.phase = WAIT_NONE; }
 

@@ -83,7 +83,7 @@ struct consul_model {
 		uint32_t puts, deletes; /* masks of keys */
 		int64_t ended;          /* a session, or 0 */
 	} seen;
-	int64_t told_index[CONSUL_QUERIES]; /* the highest that any client has been told */
+	int64_t reported_index[CONSUL_QUERIES]; /* the highest that any client has been told */
 };
 
 /* NULL unless consul_is_on. */

@@ -1,5 +1,5 @@
 /* Consul's keys and sessions after each entry. Consul leaves open when exactly a session expires or a lock delay ends,
- * so this model does not predict either: it sees what the first member to apply an entry has done, and judges whether
+ * so this model does not predict either: it sees what the first member to apply an entry has done, and checks whether
  * that was allowed. The invariants are those of sim_consul.h. */
 #include <stdio.h>
 #include <stdlib.h>

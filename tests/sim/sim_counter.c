@@ -60,7 +60,7 @@ static void on_added(struct pando *handle, int result, int64_t sum, void *arg)
 	struct updater *u = arg;
 	uint32_t effects = 0;
 	u->busy = false;
-	if (!program_is_told(arg, "add", result))
+	if (!program_gets_result(arg, "add", result))
 		return;
 	for (int64_t zxid = u->began_zxid;
 		(zxid = program_next_change(arg, COUNTER, zxid)) != INT64_MAX;) {
@@ -81,7 +81,8 @@ static void on_swapped(struct pando *handle, int result, void *arg)
 	bool refused = result == PANDO_BAD_VERSION || result == PANDO_NODE_EXISTS, differed = false;
 	uint32_t effects = 0;
 	u->busy = false;
-	if (!program_is_told(arg, "swap", refused || result == PANDO_NO_NODE ? PANDO_OK : result))
+	if (!program_gets_result(
+		    arg, "swap", refused || result == PANDO_NO_NODE ? PANDO_OK : result))
 		return;
 	for (int64_t zxid = u->seen_zxid; zxid != INT64_MAX;
 		zxid = program_next_change(arg, VALUE, zxid)) {

@@ -5,7 +5,7 @@
  *   - two sets of locks that overlap are never held together, and never deadlock
  *   - a fencing token is above those of all earlier holders that this one could not share with
  *   - pando_fence_is_current and pando_grant_holders name a holder, and never a token whose node is gone
- *   - a holder is asked to let go only if somebody has asked */
+ *   - a holder is asked to release it only if somebody has asked */
 #include "tests/sim/sim_recipes.h"
 
 #include <stdio.h>
@@ -165,7 +165,7 @@ static void on_grant(struct pando_grant *grant, enum pando_grant_event event, vo
 		result = PANDO_TIMED_OUT; /* a try gives up in an outage */
 	static const char *const names[] = { "", "taken", "doubt", "sure", "lost", "asked",
 		"failed" };
-	if (!program_is_told(&g->program, names[event], result))
+	if (!program_gets_result(&g->program, names[event], result))
 		return;
 	if (event == PANDO_GRANT_TAKEN) {
 		taken(g);
@@ -243,7 +243,8 @@ static bool held_throughout(const struct grantee *g)
 
 static void on_done(struct pando *handle, int result, void *arg)
 {
-	(void)program_is_told(arg, "resize or revoke", result == PANDO_NO_NODE ? PANDO_OK : result);
+	(void)program_gets_result(
+		arg, "resize or revoke", result == PANDO_NO_NODE ? PANDO_OK : result);
 }
 
 static void on_resized(struct pando *handle, int result, void *arg)
@@ -266,7 +267,7 @@ static void on_fence_checked(struct pando *handle, int result, void *arg)
 {
 	struct grantee *g = arg;
 	g->question.open = false;
-	if (!program_is_told(arg, "fence", result == PANDO_NO_NODE ? PANDO_OK : result))
+	if (!program_gets_result(arg, "fence", result == PANDO_NO_NODE ? PANDO_OK : result))
 		return;
 	if (result == PANDO_OK && g->question.was_over)
 		program_fail(arg, "a token is called current after its node was deleted");
@@ -278,7 +279,7 @@ static void on_holders(struct pando *handle, int result, struct pando_holders *a
 {
 	struct grantee *g = arg;
 	g->question.open = false;
-	if (program_is_told(arg, "holders", result) && result == PANDO_OK) {
+	if (program_gets_result(arg, "holders", result) && result == PANDO_OK) {
 		bool listed = !held_throughout(g);
 		for (size_t i = 0; i < all->held && !listed; i++)
 			listed = all->holders[i].fence == pando_grant_fence(g->grant) &&

@@ -49,7 +49,7 @@ static void on_member(
 {
 	struct participant *x = arg;
 	static const char *const names[] = { "", "there", "gone", "failed" };
-	if (!program_is_told(arg, names[event], result))
+	if (!program_gets_result(arg, names[event], result))
 		return;
 	if (event != PANDO_MEMBER_FAILED && x->there == (event == PANDO_MEMBER_THERE))
 		program_fail(arg, "it hears twice that its node is %s", names[event]);
@@ -110,7 +110,7 @@ static void on_cache(struct pando_cache *cache, const struct pando_cache_event *
 {
 	struct participant *x = arg;
 	const struct pando_cache_node *node = event->node;
-	if (!program_is_told(arg, "cache", event->result))
+	if (!program_gets_result(arg, "cache", event->result))
 		return;
 	x->ready |= event->type == PANDO_CACHE_READY;
 	if (node == NULL)

@@ -407,7 +407,7 @@ static bool pairs_equal(const struct keys_pair *a, const struct keys_pair *b)
 	       a->version == b->version && a->lease == b->lease;
 }
 
-static void check_event_told(
+static void check_event_delivered(
 	struct sim_client *c, const struct keys_header *h, const struct keys_event *told)
 {
 	const struct kmodel *m = model_of(c);
@@ -462,7 +462,7 @@ static void take_notice(struct sim_client *c, struct rt_reader *r)
 	}
 	struct rt_reader events = rt_reader_of_vec(notice.events);
 	for (struct keys_event e; rt_left(&events) > 0 && keys_event_decode(&events, &e) == 0;)
-		check_event_told(c, &h, &e);
+		check_event_delivered(c, &h, &e);
 	w->next_event = next_due(m, w);
 	if (h.revision > kmodel_revision(m, KMODEL_NOW) ||
 		(w->next_event < m->event_count &&
@@ -483,7 +483,7 @@ bool keys_watch_is_behind(const struct sim_client *c, int64_t since_us)
 	       c->sim->check.entries[m->events[i].pair.mod_revision].applied_us < since_us;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void keys_received(struct sim_client *c, struct rt_slice bytes)
 {

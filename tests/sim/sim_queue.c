@@ -137,17 +137,17 @@ void queue_check_entry(struct sim *sim)
 /* ---- putting ---- */
 
 /* Whether to look at the result. */
-static bool is_told(struct worker *w, const char *call, int result)
+static bool is_notified(struct worker *w, const char *call, int result)
 {
 	w->broken |= result == PANDO_NO_NODE;
-	return program_is_told(&w->program, call, result == PANDO_NO_NODE ? PANDO_OK : result);
+	return program_gets_result(&w->program, call, result == PANDO_NO_NODE ? PANDO_OK : result);
 }
 
 static void on_put(struct pando *handle, const struct pando_reply *reply, void *arg)
 {
 	struct worker *w = arg;
 	w->puts--;
-	(void)is_told(w, "put", reply->result);
+	(void)is_notified(w, "put", reply->result);
 }
 
 static void put(struct worker *w)
@@ -176,7 +176,8 @@ static void on_done(struct pando *handle, const struct pando_reply *reply, void 
 	(reply->result == PANDO_OK ? pando_item_free : pando_item_back)(slot->item);
 	slot->item = NULL;
 	slot->in_use = false;
-	if (!program_is_told(p, "done", reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result))
+	if (!program_gets_result(
+		    p, "done", reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result))
 		return;
 	if (reply->result == PANDO_OK && !p->sim->check.recipes->items[slot->number].done)
 		program_fail(p, "an item that is done is still in the queue");
@@ -258,7 +259,7 @@ static void on_item(struct pando *handle, int result, struct pando_item *item, v
 	w->taking = false;
 	if (result == PANDO_CLOSED && w->queue == NULL)
 		return;
-	if (!is_told(w, "take", result) || result != PANDO_OK) {
+	if (!is_notified(w, "take", result) || result != PANDO_OK) {
 		pando_item_free(item);
 		return;
 	}

@@ -58,7 +58,7 @@ static void note_if(const struct sim *sim, bool is_so, int64_t *last_us)
 		*last_us = sim->now_us;
 }
 
-static bool says_behind(const struct node_status *st)
+static bool reports_lag(const struct node_status *st)
 {
 	return st->not_serving != NULL && strstr(st->not_serving, "fallen behind") != NULL;
 }
@@ -145,7 +145,7 @@ static void note_disks(struct sim_server *s, const struct node_status *st)
 	note_if(sim, !fitness_can_lead(s->p->node), &own->unfit_us);
 }
 
-static void note_standing(struct sim_server *s, const struct node_status *st)
+static void note_status(struct sim_server *s, const struct node_status *st)
 {
 	struct sim_readiness *own = &s->readiness;
 	uint32_t members = 0, voters = 0;
@@ -155,7 +155,7 @@ static void note_standing(struct sim_server *s, const struct node_status *st)
 	}
 	own->serves = st->not_serving == NULL;
 	own->leads = s->leads != 0;
-	own->is_settled = (own->serves || says_behind(st)) && !st->mends && st->term == own->term &&
+	own->is_settled = (own->serves || reports_lag(st)) && !st->mends && st->term == own->term &&
 			  members == own->members && voters == own->voters &&
 			  st->members_index <= st->applied &&
 			  (!own->leads || ((voters >> s->id & 1) && members_settled(s->p->node))) &&
@@ -258,7 +258,7 @@ static void check_stays(const struct sim_server *s, const struct node_status *st
 		if (waited_us > COMMIT_US)
 			sim_fail(sim, "server %u gives up its term, though no election can end",
 				s->id);
-	} else if (own->serves && says_behind(st)) {
+	} else if (own->serves && reports_lag(st)) {
 		sim->calm.departures++;
 		if (waited_us > CALM_US)
 			sim_fail(sim, "server %u stops serving, though no other would", s->id);
@@ -276,7 +276,7 @@ void readiness_check(struct sim_server *s, const struct node_status *st)
 		check_stays(s, st);
 	note_progress(s, st);
 	note_disks(s, st);
-	note_standing(s, st);
+	note_status(s, st);
 	check_leaves_log(s);
 	check_leaves_state_file(s, is_calm && s->readiness.is_settled);
 }

@@ -163,7 +163,7 @@ bool program_is_sure(const struct program *p, const struct program *other, int64
 	return sure;
 }
 
-bool program_is_told(const struct program *p, const char *call, int result)
+bool program_gets_result(const struct program *p, const char *call, int result)
 {
 	if (p->closing)
 		return false;

@@ -36,7 +36,7 @@ void recipes_check_entry(struct sim *sim);
 
 /* ---- for the recipes' own files ---- */
 
-/* One life of a client with one recipe: the first member of that recipe's struct, which begins as zeros. */
+/* One incarnation of a client with one recipe: the first member of that recipe's struct, which begins as zeros. */
 struct program {
 	const struct recipe *recipe;
 	struct sim *sim;
@@ -86,7 +86,7 @@ struct program *program_peer(const struct program *p, uint32_t i);
 /* Whether `other`, which may be p, still has that session for certain by its own clock. */
 bool program_is_sure(const struct program *p, const struct program *other, int64_t session_id);
 /* At the start of a callback. Fails the run at an error that no fault explains. False if the program is closing. */
-bool program_is_told(const struct program *p, const char *call, int result);
+bool program_gets_result(const struct program *p, const char *call, int result);
 __attribute__((format(printf, 2, 3))) _Noreturn void program_fail(
 	const struct program *p, const char *fmt, ...);
 

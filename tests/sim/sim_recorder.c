@@ -12,7 +12,7 @@
 #define AMPLE_BYTES (64u << 20)
 #define FLUSH_PATIENCE_MS 1000
 /* A recorder has both to resume: it may be idle, or have many turns a second. */
-#define RESUME_TURNS 100
+#define RESUME_ITERATIONS 100
 #define RESUME_US (2 * LIMIT_HISTORY_RETRY_MS * MS)
 
 struct sim_recorder {
@@ -22,13 +22,13 @@ struct sim_recorder {
 	uint64_t max_bytes;
 	int64_t max_age_ms;
 	struct past_excuses excuses;
-	int64_t consumed_zxid; /* a state file that is ahead of this came by a snapshot */
-	bool may_lag;          /* the next start may find the history behind the state file */
-	bool is_rotten;        /* the file may have damage that shows at any time */
-	bool is_interrupted;   /* by the disk, and not yet seen to record again */
-	int64_t thinned_block; /* the first of the newest segment that was seen thinned */
-	uint32_t calm_turns;   /* without a file, since the disk has been well */
-	int64_t calm_us;       /* when the first of them was */
+	int64_t consumed_zxid;    /* a state file that is ahead of this came by a snapshot */
+	bool may_lag;             /* the next start may find the history behind the state file */
+	bool is_rotten;           /* the file may have corruption that shows at any time */
+	bool is_interrupted;      /* by the disk, and not yet seen to record again */
+	int64_t thinned_block;    /* the first of the newest segment that was seen thinned */
+	uint32_t calm_iterations; /* without a file, since the disk has been well */
+	int64_t calm_us;          /* when the first of them was */
 
 	/* Of the process. */
 	struct history *history; /* NULL if it has none */
@@ -147,8 +147,8 @@ static void note_disk(struct sim_recorder *r)
 	bool is_recording = history_stats(r->history).recording;
 	bool is_troubled = data_is_troubled(s) || r->is_rotten;
 	if (is_troubled)
-		r->calm_turns = 0;
-	else if (!is_recording && r->calm_turns++ == 0)
+		r->calm_iterations = 0;
+	else if (!is_recording && r->calm_iterations++ == 0)
 		r->calm_us = s->sim->now_us;
 	if (is_troubled || r->is_interrupted) {
 		raise_to(&r->excuses.lost_zxid, r->queue.load.head.zxid);
@@ -156,7 +156,8 @@ static void note_disk(struct sim_recorder *r)
 	}
 	for (const char *notice; (notice = history_next_notice(r->history)) != NULL;)
 		sim_say(s->sim, "server %u says: %s", s->id, notice);
-	bool is_overdue = r->calm_turns > RESUME_TURNS && s->sim->now_us - r->calm_us > RESUME_US;
+	bool is_overdue = r->calm_iterations > RESUME_ITERATIONS &&
+			  s->sim->now_us - r->calm_us > RESUME_US;
 	if (!is_recording && (!r->is_interrupted || is_overdue))
 		sim_fail(s->sim, "server %u keeps no history, on a disk that is well", s->id);
 }
@@ -171,7 +172,7 @@ static void draw_pressure(struct sim_recorder *r)
 							    : AMPLE_BYTES;
 }
 
-static void run_turn(struct sim *sim, struct sim_event *event)
+static void run_iteration(struct sim *sim, struct sim_event *event)
 {
 	struct sim_recorder *r = rt_list_entry(event, struct sim_recorder, turn);
 	struct sim_server *s = r->server;
@@ -192,7 +193,7 @@ static void run_turn(struct sim *sim, struct sim_event *event)
 		raise_to(&r->excuses.blurred_zxid, r->queue.load.head.zxid);
 	note_disk(r);
 	if (!server_is_foreign(s) && !data_is_troubled(s)) {
-		if (r->is_rotten) /* the question itself may find the damage */
+		if (r->is_rotten) /* the question itself may find the corruption */
 			raise_to(&r->excuses.lost_zxid, r->queue.load.head.zxid);
 		past_check(s, r->history, &r->excuses, &r->rand);
 	}
@@ -203,7 +204,7 @@ static void run_turn(struct sim *sim, struct sim_event *event)
 	sim_after(sim, event, 1 + draw(r, most_us));
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void recorder_new(struct sim_server *s)
 {
@@ -211,7 +212,7 @@ void recorder_new(struct sim_server *s)
 		return;
 	struct sim_recorder *r = s->recorder = rt_calloc(1, sizeof *r);
 	r->server = s;
-	r->turn.run = run_turn;
+	r->turn.run = run_iteration;
 	rt_rand_seed(&r->rand, rt_hash_u64(s->sim->seed, s->id));
 	int64_t bound = s->sim->part->scenario != NULL ? 5 : draw(r, 6);
 	r->max_bytes = bound < 3 ? (uint64_t)(64 + draw(r, 96)) << 10 : AMPLE_BYTES;
@@ -240,7 +241,7 @@ void recorder_open(struct sim_server *s, struct data *data)
 	options.hash_seed = rt_rand_u64(&r->rand);
 	struct rt_err err;
 	r->is_interrupted |= data_is_troubled(s);
-	r->calm_turns = 0;
+	r->calm_iterations = 0;
 	s->p->config.provenance = history_open(&options, &r->history, &r->found, &err) == 0;
 	if (r->history == NULL) {
 		if (!r->is_interrupted && !r->is_rotten)
@@ -316,6 +317,6 @@ void recorder_sees_damage(struct sim_server *s, const char *file)
 {
 	if (s->recorder == NULL)
 		return;
-	s->recorder->may_lag = true; /* a start that mends the log saves the state first */
+	s->recorder->may_lag = true; /* a start that repairs the log saves the state first */
 	s->recorder->is_rotten |= strncmp(file, HISTORY_FILE_NAME, strlen(HISTORY_FILE_NAME)) == 0;
 }

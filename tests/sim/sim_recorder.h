@@ -1,4 +1,4 @@
-/* The history of a simulated server: sim_recorder.c drives it, and sim_past.c judges its answers. */
+/* The history of a simulated server: sim_recorder.c drives it, and sim_past.c checks its answers. */
 #ifndef PANDO_SIM_RECORDER_H
 #define PANDO_SIM_RECORDER_H
 

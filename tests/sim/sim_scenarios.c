@@ -700,14 +700,14 @@ static void renew(struct sim_client *c)
 	SEND_KEYS(c, WIRE_OP_PANDO_KEYS_RENEW, keys_lease_request, LEASE_ID);
 }
 
-static bool lease_lives(struct sim *sim)
+static bool lease_is_alive(struct sim *sim)
 {
 	return kmodel_lease(&sim->check.model.keys, LEASE_ID, KMODEL_NOW) != NULL;
 }
 
 static void await_lease_end(struct sim *sim)
 {
-	AWAIT(sim, !lease_lives(sim));
+	AWAIT(sim, !lease_is_alive(sim));
 	pass(sim, SECOND);
 	for (uint32_t i = AT_LEADER; i <= AT_FOLLOWER; i++)
 		sim_after(sim, &sim->clients[i].act, 1);

@@ -39,7 +39,7 @@ static int64_t find_value(const struct program *p, int64_t value, int64_t zxid)
 static void on_values(struct pando_settings *s, const char *const *keys, size_t count, void *arg)
 {
 	struct configured *x = arg;
-	if (!program_is_told(arg, "values", PANDO_OK))
+	if (!program_gets_result(arg, "values", PANDO_OK))
 		return;
 	int64_t value = pando_settings_number(s, "near", 0);
 	if (count != 2 || value != pando_settings_number(s, "far", 0))
@@ -55,7 +55,7 @@ static void on_changed(struct pando *handle, int result, int64_t number, void *a
 	struct configured *x = arg;
 	x->busy = false;
 	/* A full disk may have refused the directories, and a lagging server may lack the first record. */
-	if (!program_is_told(arg, "change", result == PANDO_NO_NODE ? PANDO_OK : result) ||
+	if (!program_gets_result(arg, "change", result == PANDO_NO_NODE ? PANDO_OK : result) ||
 		x->value == 0 || result == PANDO_UNKNOWN)
 		return;
 	if ((find_value(arg, x->value, x->began_zxid) != INT64_MAX) != (result == PANDO_OK))

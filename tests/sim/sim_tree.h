@@ -85,7 +85,7 @@ int32_t mtree_create_ancestors(struct mtree *t, const struct mtree_txn *txn, str
 int32_t mtree_delete_subtree(
 	struct mtree *t, const struct mtree_txn *txn, struct rt_slice path, uint32_t limit);
 
-/* Takes back all changes but the first `change_count`. */
+/* Rolls back all changes but the first `change_count`. */
 void mtree_roll_back(struct mtree *t, size_t change_count);
 
 #endif

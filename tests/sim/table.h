@@ -11,7 +11,7 @@
  * gone or changed. Any function may be NULL. */
 struct row {
 	const char *name;
-	/* Makes the tree what the stage needs. It is called again after a trouble has damaged the tree. */
+	/* Makes the tree what the stage needs. It is called again after a trouble has corrupted the tree. */
 	void (*arrange)(void);
 	/* Creates the object, once: it has to get over every trouble by itself. */
 	void *(*open)(struct pando *c);

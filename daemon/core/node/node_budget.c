@@ -203,7 +203,7 @@ uint64_t budget_withheld_bytes(
 	uint64_t reclaimable = less(b->lent_bytes, caches_spare_bytes(b));
 	uint64_t kept =
 		min_u64(watch_bytes + tls_connections * TLS_CONNECTION_BYTES, b->client_bytes);
-	uint64_t overshoot = b->tree_bytes / 32; /* see budget_judge */
+	uint64_t overshoot = b->tree_bytes / 32; /* see budget_evaluate */
 	return min_u64(reclaimable, less(kept + overshoot + reclaimable, pool_share_bytes(b)));
 }
 
@@ -263,7 +263,7 @@ bool budget_cap_update(struct budget_cap *cap, uint64_t ceiling_bytes, uint64_t 
 	return cap->tree_bytes != before;
 }
 
-struct budget_verdict budget_judge(
+struct budget_verdict budget_evaluate(
 	uint64_t tree_bytes, uint64_t limit_bytes, const struct budget_verdict *before)
 {
 	if (limit_bytes == 0)

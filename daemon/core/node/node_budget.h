@@ -67,8 +67,8 @@ uint64_t budget_withheld_bytes(
 /* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
  * side, and is about the same on every member. */
 uint64_t budget_tree_bytes(const struct state_counts *counts);
-/* The same with the indexes that this member's readers have built. The working space, the caches and the pool give way
- * to this size. Writes are judged without the indexes, or a read could make the server full. */
+/* The same with the indexes that this member's readers have built. The working space, the caches and the pool yield
+ * to this size. Writes are checked without the indexes, or a read could make the server full. */
 uint64_t budget_occupied_bytes(const struct state_counts *counts);
 
 /* Whether replaying this much log after a restart would take more memory than this server has for it. */
@@ -103,7 +103,7 @@ struct budget_verdict {
 	uint64_t in_flight_bytes;
 };
 /* limit_bytes: 0 for none. Both flags clear a little below where they were set, going by `before`. */
-struct budget_verdict budget_judge(
+struct budget_verdict budget_evaluate(
 	uint64_t tree_bytes, uint64_t limit_bytes, const struct budget_verdict *before);
 
 #endif

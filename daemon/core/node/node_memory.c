@@ -1,6 +1,6 @@
 /* The memory budget in an ensemble. Every member holds the whole tree, so the smallest member's limit counts. Each
- * tells all others its own, and each judges its clients' writes by the least that it has been told. A member that is
- * down still counts, since it has to hold the tree when it returns.
+ * tells all others its own, and each checks its clients' writes against the least that it has been told. A member
+ * that is down still counts, since it has to hold the tree when it returns.
  *
  * Members of release 0.1.0 ignore LIMITS and never send it. They are told through ROOM instead (node_room.c). */
 #include "daemon/base/minmax.h"
@@ -61,7 +61,7 @@ void memory_judge(struct node *n)
 	}
 	ASSERT(n->config.budget.tree_bytes == 0 ||
 		(st->limit_bytes != 0 && st->limit_bytes <= n->config.budget.tree_bytes));
-	st->verdict = budget_judge(st->tree_bytes, st->limit_bytes, &st->verdict);
+	st->verdict = budget_evaluate(st->tree_bytes, st->limit_bytes, &st->verdict);
 }
 
 void memory_tell(struct node *n, uint32_t to)
@@ -74,7 +74,7 @@ void memory_tell(struct node *n, uint32_t to)
 	peer_limits_encode(&w, &m);
 }
 
-static void tell_all(struct node *n)
+static void notify_members(struct node *n)
 {
 	n->memory.tell_ms = n->now_ms + TELL_EVERY_MS;
 	for (uint32_t i = 0; i < n->member_count; i++)
@@ -89,7 +89,7 @@ void memory_tick(struct node *n)
 		raft_resize_cache(n->raft,
 			budget_cache_bytes(b, b->cache_bytes, n->memory.status.occupied_bytes));
 	if (n->now_ms >= n->memory.tell_ms)
-		tell_all(n);
+		notify_members(n);
 }
 
 uint64_t node_next_surge_bytes(const struct node *n)
@@ -120,7 +120,7 @@ void node_withhold_from_tree(struct node *n, uint64_t bytes)
 void memory_note_backlog(struct node *n, bool backlogged)
 {
 	n->memory.backlogged = backlogged;
-	tell_all(n);
+	notify_members(n);
 }
 
 void memory_receive(struct node *n, const struct peer_header *h, struct rt_reader *r)

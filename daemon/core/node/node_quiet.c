@@ -6,14 +6,14 @@
 #include "daemon/core/node/node_int.h"
 
 #define TELL_EVERY_MS 1000
-#define TELL_CHANGE_MS 20 /* at least, between two messages */
-#define TRUST_MS 3000     /* the sender may have gone */
+#define NOTIFY_INTERVAL_MS 20 /* at least, between two messages */
+#define TRUST_MS 3000         /* the sender may have gone */
 
 void quiet_tick(struct node *n)
 {
 	struct node_quiet *q = &n->quiet;
 	bool has = n->now_ms < q->own_until_ms;
-	int64_t pause_ms = has != q->told ? TELL_CHANGE_MS : TELL_EVERY_MS;
+	int64_t pause_ms = has != q->told ? NOTIFY_INTERVAL_MS : TELL_EVERY_MS;
 	if ((!has && !q->told) || n->now_ms - q->told_ms < pause_ms)
 		return;
 	q->told = has;

@@ -30,7 +30,7 @@ struct snapshot_sender {
 
 	bool acknowledged;  /* the receiver has answered at all */
 	bool skips_taken;   /* the next STATE_TAKEN repeats a STATE_RECEIVED */
-	bool expects_piece; /* what the driver is reading is still of use */
+	bool expects_chunk; /* what the driver is reading is still of use */
 	int64_t retry_ms;   /* the driver is asked for nothing until then */
 	int64_t news_ms;    /* when something was last sent or acknowledged */
 

@@ -1,8 +1,8 @@
 /* The receiver's side of a snapshot transfer. Chunks that arrive while the driver writes are joined, and become its
- * next piece.
+ * next chunk.
  *
  * P1  a snapshot never replaces a log that has its last entry: what follows that entry was acknowledged
- * P2  from the last piece until the driver has installed it, nothing is taken into the log, and no vote is given
+ * P2  from the last chunk until the driver has installed it, nothing is taken into the log, and no vote is given
  * P3  what is queued ends at `offset`, and is at most one window or one chunk
  * P4  every STATE_TAKEN directly follows a STATE_RECEIVED, so that a leader which reads both can skip it */
 #include "daemon/core/raft/raft_int.h"
@@ -36,7 +36,7 @@ static uint32_t free_bytes(const struct raft *r)
 	return queued < r->config.window_bytes ? r->config.window_bytes - (uint32_t)queued : 0;
 }
 
-static void say_received(struct raft *r, uint64_t transfer)
+static void send_received(struct raft *r, uint64_t transfer)
 {
 	const struct snapshot_receiver *in = &r->receiver;
 	struct peer_state_received m = { .transfer = transfer,
@@ -49,7 +49,7 @@ static void say_received(struct raft *r, uint64_t transfer)
 }
 
 /* Sends STATE_TAKEN, which a leader of an older release answers with its next chunk. */
-static void say_taken(struct raft *r, uint64_t transfer)
+static void send_taken(struct raft *r, uint64_t transfer)
 {
 	const struct snapshot_receiver *in = &r->receiver;
 	struct peer_state_taken m = { transfer, transfer == in->transfer ? in->offset : 0 };
@@ -63,9 +63,9 @@ static void answer(struct raft *r, uint64_t transfer)
 {
 	if (!r->has_leader || r->role != RAFT_FOLLOWER)
 		return;
-	say_received(r, transfer); /* P4 */
+	send_received(r, transfer); /* P4 */
 	if (r->receiver.writing.piece.transfer == 0)
-		say_taken(r, transfer);
+		send_taken(r, transfer);
 }
 
 /* P1 */
@@ -154,7 +154,7 @@ void receive_state(struct raft *r, const struct peer_header *h, const struct pee
 	answer(r, m->transfer);
 }
 
-/* The driver is done with its piece, and has the transfer up to that offset. */
+/* The driver is done with its chunk, and has the transfer up to that offset. */
 static void written(struct raft *r, uint64_t offset)
 {
 	struct snapshot_receiver *in = &r->receiver;

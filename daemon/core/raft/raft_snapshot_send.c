@@ -101,7 +101,7 @@ static void resume_at(struct snapshot_sender *s, uint64_t offset)
 {
 	s->arrived = s->sent = offset;
 	s->flight_count = 0;
-	s->sent_last = s->expects_piece = false;
+	s->sent_last = s->expects_chunk = false;
 }
 
 void snapshot_effects(struct raft *r, struct peer *p)
@@ -123,7 +123,7 @@ void snapshot_effects(struct raft *r, struct peer *p)
 		.transfer = s->transfer,
 		.offset = s->sent,
 		.bytes = (uint32_t)bytes };
-	p->wanted = s->expects_piece = true;
+	p->wanted = s->expects_chunk = true;
 }
 
 static void send_chunk(struct raft *r, struct peer *p, const struct raft_piece *piece, uint32_t len)
@@ -153,12 +153,12 @@ static void send_chunk(struct raft *r, struct peer *p, const struct raft_piece *
 }
 
 /* False if the driver's answer is outdated, or says that there is no snapshot now. */
-static bool accept_piece(struct raft *r, struct peer *p, const struct raft_piece *piece)
+static bool accept_chunk(struct raft *r, struct peer *p, const struct raft_piece *piece)
 {
 	struct snapshot_sender *s = &p->snapshot;
-	if (r->role != RAFT_LEADER || p->progress != RAFT_NEEDS_STATE || !s->expects_piece)
+	if (r->role != RAFT_LEADER || p->progress != RAFT_NEEDS_STATE || !s->expects_chunk)
 		return false;
-	s->expects_piece = false;
+	s->expects_chunk = false;
 	if (piece->transfer == 0) {
 		s->retry_ms = r->now_ms + 2 * r->timing.election_ms;
 		return false;
@@ -187,7 +187,7 @@ void raft_piece(struct raft *r, const struct raft_piece *piece)
 	if (p == NULL)
 		return;
 	p->wanted = false;
-	if (!accept_piece(r, p, piece))
+	if (!accept_chunk(r, p, piece))
 		return;
 	struct snapshot_sender *s = &p->snapshot;
 	/* The window may have shrunk while the driver was reading. */

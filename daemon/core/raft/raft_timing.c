@@ -8,7 +8,7 @@
 
 #define ROUND_TRIPS 4    /* per timeout: a pre-vote, a vote and the first heartbeat take three */
 #define FREE_FAILURES 2u /* split votes happen on any network */
-#define HINT_ROOM_MS 150 /* the delay after a broken connection, which may exceed a short timeout */
+#define HINT_WAIT_MS 150 /* the delay after a broken connection, which may exceed a short timeout */
 #define LARGE_BYTES_PER_MS (32u << 10) /* that even a busy member copies, hashes and writes */
 #define DOUBLINGS_MAX 4u
 #define STABLE_TIMEOUTS 2 /* with a working leader, before a doubling is undone */
@@ -82,7 +82,7 @@ static void update(struct raft *r)
 	t->election_ms = ms;
 	ASSERT(ms > r->config.heartbeat_ms); /* or followers would depose a healthy leader */
 	/* The timer may have been set under a much longer timeout. */
-	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_ROOM_MS + stagger_range_ms(r))
+	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_WAIT_MS + stagger_range_ms(r))
 		election_later(r);
 }
 

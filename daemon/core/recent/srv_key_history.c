@@ -194,7 +194,7 @@ static void trim_to_size(struct key_history *h)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static void add_space(struct key_history *h, int64_t revision, int64_t compacted)
 {

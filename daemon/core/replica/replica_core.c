@@ -16,7 +16,7 @@ static bool has_many_captures(const struct replica *r)
 	return r->captured_bytes > LIMIT_TURN_REPLY_BYTES;
 }
 
-/* Clears the batches that all shards have seen, which hold on to old values. Returns whether the feed has room. */
+/* Clears the batches that all shards have seen, which hold on to old values. Returns whether the feed has space. */
 static bool reclaim_batches(struct replica *r)
 {
 	uint64_t tail = atomic_load(&r->tail), seen = tail;

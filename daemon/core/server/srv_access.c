@@ -1,7 +1,7 @@
 /* Access by prefix in a shard: verdicts on reads, watches and commands, and the report of all refusals.
  *
  * Events are sent without the tree's lock, and the tree may be ahead of them. So a shard keeps its own policy, which
- * follows the feed: a change is judged by the policy as of its zxid, and so is a read. */
+ * follows the feed: a change is checked against the policy as of its zxid, and so is a read. */
 #include "daemon/core/server/srv_int.h"
 
 #include "common/policy/policy_warn.h"

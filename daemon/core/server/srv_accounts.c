@@ -42,7 +42,7 @@ static bool remember(
 	return true;
 }
 
-static bool has_room_for(const struct srv_conn *c, struct rt_slice hash)
+static bool has_space_for(const struct srv_conn *c, struct rt_slice hash)
 {
 	uint32_t others = 0;
 	for (const struct conn_login *l = c->auth.logins; l != NULL; l = l->next)
@@ -74,7 +74,7 @@ static bool add_identities(struct srv *s, struct srv_conn *c, const struct accou
 }
 
 /* Solr and others put this identity into their ACLs. Its unsalted hash goes into the log with every write, so the
- * ports' callers, who make no such ACLs, do without. So does a connection that has no room for it. */
+ * ports' callers, who make no such ACLs, do without. So does a connection that has no space for it. */
 static void add_own_digest(const struct srv *s, struct srv_conn *c, struct rt_slice digest_id)
 {
 	if (c->for_caller || accounts_find(s->accounts, ACCOUNT_MAP, digest_id) != NULL)
@@ -97,7 +97,7 @@ enum srv_login srv_auth_add_account(
 		return SRV_LOGIN_REVOKED;
 	if (c == NULL || c->phase != CONN_AUTH) /* it has ended since it asked */
 		return SRV_LOGIN_ADDED;
-	if (!has_room_for(c, hash) || !add_identities(s, c, entry->account))
+	if (!has_space_for(c, hash) || !add_identities(s, c, entry->account))
 		return SRV_LOGIN_TOO_MANY;
 	c->auth.has_new_login |= remember(c, LOGIN_ACCOUNT, hash, entry->account->map_hash);
 	add_own_digest(s, c, digest_id);

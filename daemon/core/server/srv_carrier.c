@@ -11,7 +11,7 @@ void carrier_shard_init(struct srv *s)
 	rt_list_init(&s->carrier.waiting);
 }
 
-/* Room for a frame in the carrier's input. It never holds more than a few short ones. */
+/* Space for a frame in the carrier's input. It never holds more than a few short ones. */
 static struct rt_writer send_frame(struct srv *s, size_t bytes)
 {
 	size_t room;
@@ -27,7 +27,7 @@ static void open_carrier(struct srv *s)
 	struct wire_connect_request request = { .timeout_ms = CARRIER_TIMEOUT_MS };
 	s->carrier.conn = srv_accept(s, &(struct srv_peer){ .name = "internal" }, NULL);
 	s->carrier.conn->internal = true;
-	s->carrier.conn->auth.logged_in = true; /* each write is judged by its caller's login */
+	s->carrier.conn->auth.logged_in = true; /* each write carries its caller's login */
 	struct rt_writer w = send_frame(s, wire_connect_request_size(&request));
 	wire_connect_request_encode(&w, &request);
 }

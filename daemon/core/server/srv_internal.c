@@ -72,7 +72,7 @@ void internal_next_frame(struct srv_conn *c)
 		q->first = q->end = 0;
 }
 
-/* Replaces a full queue, or NULL, with one that has room for twice as many frames. */
+/* Replaces a full queue, or NULL, with one that has space for twice as many frames. */
 static struct frame_queue *with_room(struct frame_queue *old)
 {
 	uint32_t count = old != NULL ? old->end - old->first : 0, room = 2 * count + 2;

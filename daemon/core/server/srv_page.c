@@ -122,7 +122,7 @@ static void add_detail(struct page *p, struct wire_child_detail detail)
 	p->lent_bytes += lent;
 }
 
-/* False if the page has no room for the child. The first always fits. */
+/* False if the page has no space for the child. The first always fits. */
 static bool add_child(struct page *p, struct rt_slice name)
 {
 	if ((uint32_t)p->count == p->limit)

@@ -7,7 +7,7 @@ struct visibility visibility_begin(
 		.access = conn_access(s, c, WIRE_PERM_READ, path),
 		.view = view,
 		.path = path };
-	k.access.work_bytes = NULL; /* the judgement counts its own work */
+	k.access.work_bytes = NULL; /* the access check counts its own work */
 	return k;
 }
 

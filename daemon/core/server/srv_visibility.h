@@ -13,7 +13,7 @@
 
 #include "daemon/core/server/srv_int.h"
 
-/* The judgement of one change for one caller. */
+/* The access check of one change for one caller. */
 struct visibility {
 	struct srv *s;
 	/* Today's request to read the path. */
@@ -28,7 +28,7 @@ struct visibility {
 
 enum visibility_verdict { VISIBILITY_SHOWN, VISIBILITY_UNKNOWN, VISIBILITY_DENIED };
 
-/* Starts a judgement that has no evidence yet. */
+/* Starts an access check that has no evidence yet. */
 struct visibility visibility_begin(
 	struct srv *s, struct srv_conn *c, const struct state *view, struct rt_slice path);
 

@@ -17,7 +17,8 @@ struct write_request write_request_of(const struct srv *s, const struct srv_conn
 	return w;
 }
 
-static bool lacks_room(const struct srv *s, const struct srv_conn *c, const struct write_request *w)
+static bool lacks_space(
+	const struct srv *s, const struct srv_conn *c, const struct write_request *w)
 {
 	return w->survey.grows &&
 	       ((full_refuses_growth(&s->given) && !full_reserve_covers(s, c, w)) ||
@@ -129,7 +130,7 @@ static void propose_on_terms(struct srv *s, struct srv_conn *c, const struct wri
 {
 	int32_t op = WIRE_OP_PANDO_KEYS_WRITE;
 	struct rt_slice body = w->body;
-	bool may_grow = !lacks_room(s, c, w);
+	bool may_grow = !lacks_space(s, c, w);
 	if (may_grow && w->survey.is_small) {
 		internal_propose(s, c, &op, body);
 		return;
@@ -195,7 +196,7 @@ static void propose(struct srv *s, struct srv_conn *c, const struct write_reques
 	int32_t op = w->header->op;
 	bool is_open = add_markers(s, c, w) &&
 		       (!c->caller.names_session || add_logins_marker(s, c));
-	/* If its identities leave no room for the marker, the connection's writes have no command. */
+	/* If its identities leave no space for the marker, the connection's writes have no command. */
 	if (is_open && is_of_command(c, w))
 		(void)conn_add_identity(c, rt_blob_slice(c->command.marker), rt_slice_str(""));
 	if (is_open && c->for_caller && number == NULL) {
@@ -247,7 +248,8 @@ static bool is_refused(const struct srv *s, const struct srv_conn *c, const stru
 {
 	return w->header->op == WIRE_OP_RECONFIG || !w->survey.decodes || is_too_long(s, w) ||
 	       w->survey.limit != COST_WITHIN_LIMITS ||
-	       (lacks_room(s, c, w) && !(w->survey.only_releases && takes_terms(s, w->header->op)));
+	       (lacks_space(s, c, w) &&
+		       !(w->survey.only_releases && takes_terms(s, w->header->op)));
 }
 
 /* Counts and logs the refusal, and returns its error. */

@@ -187,7 +187,8 @@ static bool concerns_policy(const struct op_context *c, const struct write *w, s
 }
 
 /* Returns ZK_OK if the write may go on to its other checks. */
-static int judge_write(const struct op_context *c, const struct write *w, struct access *request)
+static int authorize_write(
+	const struct op_context *c, const struct write *w, struct access *request)
 {
 	struct rt_slice path = w->q.path;
 	if (c->covering != NULL) {
@@ -226,7 +227,7 @@ bool access_answers(const struct op_context *c, struct write *w, struct access *
 	}
 	bool of_accounts = concerns_accounts(c, w);
 	if (!of_accounts && !concerns_policy(c, w, path)) {
-		w->err = judge_write(c, w, room);
+		w->err = authorize_write(c, w, room);
 		return w->err != ZK_OK;
 	}
 	if (!c->caller->is_super) {

@@ -38,7 +38,7 @@ static bool replay(const struct op_context *c, const struct wire_delegation *d, 
 }
 
 /* Asked before the write is applied, since afterwards its key must be kept. */
-static bool has_room_for_key(const struct op_context *c)
+static bool has_space_for_key(const struct op_context *c)
 {
 	return c->level < DISK_KEY_SHARES_LEVEL ||
 	       keys_make_room(c, keys_share_of(c), DISK_KEYED_SHORT_BYTES);
@@ -84,7 +84,7 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 	}
 	if (d.key.len > 0 && replay(carrier, &d, r))
 		return;
-	if (d.key.len > 0 && !has_room_for_key(carrier)) {
+	if (d.key.len > 0 && !has_space_for_key(carrier)) {
 		respond(carrier, r, WIRE_OUTCOME_NO_ROOM_FOR_KEY, d.op, (struct rt_slice){ 0 });
 		return;
 	}
@@ -116,7 +116,7 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 	struct rt_slice answer = rt_slice_of(w.p, bytes);
 	state_answer_encode(&w, &inner);
 	ASSERT(!w.full);
-	/* What was refused changed nothing, so its retry is simply judged again. */
+	/* What was refused changed nothing, so its retry is simply checked again. */
 	if (d.key.len > 0 && !(d.op == WIRE_OP_MULTI && multi_was_refused(answer)))
 		remember(&c, &d, answer);
 	respond(&c, r, WIRE_OUTCOME_APPLIED, d.op, answer);

@@ -2,9 +2,9 @@
  * again, so one caller must not be able to push another's keys out. Keys are counted by the address
  * that they came from, because a digest login can be made up at will.
  *
- * K1  no key is forgotten within DISK_KEYED_MIN_MS; the write that would need its room is refused
+ * K1  no key is forgotten within DISK_KEYED_MIN_MS; the write that would need its space is refused
  * K2  a key is forgotten early only for its own share, or for one that holds no more than its own
- * K3  no share can fill the table, so one that floods it with young keys leaves room for the others
+ * K3  no share can fill the table, so one that floods it with young keys leaves space for the others
  * K4  every key is in one share, whose cost is the sum of its keys'
  *
  * Keys from before DISK_KEY_SHARES_LEVEL are in share 0. */

@@ -32,7 +32,7 @@
 #define DROP_AT_CHILDREN (STATE_SCAN_CHILDREN / 2)
 
 struct chunk {
-	uint32_t *handles; /* room for CHUNK_HANDLES */
+	uint32_t *handles; /* space for CHUNK_HANDLES */
 	uint32_t count;
 };
 

@@ -19,7 +19,7 @@ bool txn_charge(const struct op_context *c, uint64_t nodes, uint64_t bytes)
 	}
 	budget->nodes += (uint32_t)nodes;
 	budget->bytes += (uint32_t)bytes;
-	/* The charge stays after a rollback, which takes back neither the time nor the batch's memory. */
+	/* The charge stays after a rollback, which restores neither the time nor the batch's memory. */
 	c->fb->expanded_bytes += nodes * LIMIT_TXN_NODE_WEIGHT + bytes;
 	return true;
 }
@@ -204,7 +204,7 @@ static int by_bytes(const void *a, const void *b)
 	return txn_bytes_order(*(const struct rt_slice *)a, *(const struct rt_slice *)b);
 }
 
-/* Room in the batch for w->answer. */
+/* Space in the batch for w->answer. */
 static struct rt_writer answer_begin(const struct op_context *c, struct write *w, size_t bytes)
 {
 	struct rt_writer out = rt_writer_of(feed_alloc(c->fb, bytes), bytes);

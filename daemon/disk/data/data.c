@@ -1,4 +1,4 @@
-/* The life of a data directory's struct, and of the messages between its parts. */
+/* The life cycle of a data directory's struct, and of the messages between its parts. */
 #include "daemon/disk/data/data_int.h"
 
 #include <stdlib.h>
@@ -77,7 +77,7 @@ void data_order(struct data *r, enum data_queue to, int kind)
 	data_post(r, to, letter);
 }
 
-static void letter_free(enum data_queue to, struct run_letter *letter)
+static void message_free(enum data_queue to, struct run_letter *letter)
 {
 	int kind = letter->kind;
 	if (to == DATA_TO_CORE && kind == CORE_FETCHED) {
@@ -96,7 +96,7 @@ void data_letters_free(enum data_queue to, struct run_letter *letters)
 {
 	for (struct run_letter *next; letters != NULL; letters = next) {
 		next = letters->next;
-		letter_free(to, letters);
+		message_free(to, letters);
 	}
 }
 

@@ -91,7 +91,7 @@ static void answer(struct data *r, struct transfer *t)
 	reply(r, request, ZK_OK);
 }
 
-static uint8_t *reply_room(struct transfer *t, uint32_t len)
+static uint8_t *reserve_reply(struct transfer *t, uint32_t len)
 {
 	t->request = rt_realloc(t->request, sizeof *t->request + len);
 	t->request->len = len;
@@ -111,8 +111,8 @@ static int serve_header(struct data *r, struct transfer *t, struct rt_err *ret_e
 		.max_session_timeout_ms = (int32_t)r->conf->max_session_timeout_ms,
 		.state_bytes = st.bytes };
 	memcpy(t->origin.ensemble_id, r->tail.ids.ensemble_id, sizeof t->origin.ensemble_id);
-	t->at = backup_frame_header(
-		&(struct backup_header){ .origin = t->origin }, reply_room(t, BACKUP_HEADER_BYTES));
+	t->at = backup_frame_header(&(struct backup_header){ .origin = t->origin },
+		reserve_reply(t, BACKUP_HEADER_BYTES));
 	say(RUN_CONF_INFO, "backup for %s started: zxid 0x%llx, %llu bytes", t->client.name,
 		(unsigned long long)st.index, (unsigned long long)st.bytes);
 	return 0;
@@ -121,7 +121,7 @@ static int serve_header(struct data *r, struct transfer *t, struct rt_err *ret_e
 static int serve_chunk(struct transfer *t, struct rt_err *ret_err)
 {
 	uint32_t len = backup_next_state_bytes(&t->origin, &t->at);
-	uint8_t *chunk = reply_room(t, BACKUP_CHUNK_HEADER_BYTES + len);
+	uint8_t *chunk = reserve_reply(t, BACKUP_CHUNK_HEADER_BYTES + len);
 	int rc = store_copy_read(
 		t->copy, t->at.state_bytes, chunk + BACKUP_CHUNK_HEADER_BYTES, len, ret_err);
 	if (rc != 0)

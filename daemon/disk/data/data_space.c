@@ -30,7 +30,7 @@
 
 #include "daemon/base/minmax.h"
 
-#define ROOM_WANTED_MS 60000
+#define SPACE_WANTED_MS 60000
 #define AWAIT_STEP_US 20000
 #define STEP_BYTES_MIN (64u << 10)
 #define STEP_BYTES_MAX (4u << 20)
@@ -110,7 +110,7 @@ void store_ask_for_room(struct data *r, uint64_t bytes)
 	if (flow_room_short(most, 0, space_least_free(r) + bytes, true))
 		return;
 	atomic_store(&r->gauges.wanted_bytes, bytes + bytes / 8); /* the margin of that test */
-	atomic_store(&r->gauges.wanted_until_ms, run_now_ms() + ROOM_WANTED_MS);
+	atomic_store(&r->gauges.wanted_until_ms, run_now_ms() + SPACE_WANTED_MS);
 }
 
 bool data_has_room(struct data *r, const char *dir, uint64_t bytes)

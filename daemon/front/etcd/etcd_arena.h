@@ -1,5 +1,5 @@
 /* Memory for the messages of one step of a call, which is freed all at once. An arena lives on the
- * stack, and has room there for an ordinary request and its translation. */
+ * stack, and has space there for an ordinary request and its translation. */
 #ifndef PANDO_ETCD_ARENA_H
 #define PANDO_ETCD_ARENA_H
 
@@ -34,10 +34,10 @@ void *arena_message(struct arena *arena, const ProtobufCMessageDescriptor *type)
 	({                                                                                         \
 		struct record value_ = { __VA_ARGS__ };                                            \
 		size_t bytes_ = record##_size(&value_);                                            \
-		uint8_t *room_ = arena_alloc(arena, bytes_);                                       \
-		struct rt_writer writer_ = rt_writer_of(room_, bytes_);                            \
+		uint8_t *buffer_ = arena_alloc(arena, bytes_);                                     \
+		struct rt_writer writer_ = rt_writer_of(buffer_, bytes_);                          \
 		record##_encode(&writer_, &value_);                                                \
-		rt_slice_of(room_, bytes_);                                                        \
+		rt_slice_of(buffer_, bytes_);                                                      \
 	})
 
 /* A field's bytes; never null. */

@@ -157,7 +157,7 @@ static void attempt(struct rpc *call)
 		state->hasher = etcd_hasher_new(e.password, e.account);
 		poll_soon(state);
 	} else if (old.keeps_revoked_sessions && accounts_draft_revokes(&e.users)) {
-		/* etcd's replies have no room for a warning. */
+		/* etcd's replies have no space for a warning. */
 		rpc_finish(call,
 			ETCD_STATUS(FAILED_PRECONDITION,
 				"pando: below feature version 8 a revocation ends no session, so a lock can get two "

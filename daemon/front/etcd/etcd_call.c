@@ -1,4 +1,4 @@
-/* A call's life: its login and deadline, its requests to the shard, its replies and its end. */
+/* A call's life cycle: its login and deadline, its requests to the shard, its replies and its end. */
 #include "daemon/front/etcd/etcd_int.h"
 
 #include <stdatomic.h>

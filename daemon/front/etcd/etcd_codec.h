@@ -24,7 +24,7 @@
 /* Decodes a message of that type. */
 struct etcd_status etcd_protobuf_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
 	struct rt_slice bytes, ProtobufCMessage **ret);
-/* Decompresses gzip data and appends it. Fails if `out` has no room for the result. */
+/* Decompresses gzip data and appends it. Fails if `out` has no space for the result. */
 struct etcd_status etcd_gunzip(struct rt_slice compressed, struct rt_buf *out);
 
 /* ---- etcd_reply.c ---- */

@@ -43,7 +43,7 @@ void gateway_stop(struct etcd *etcd)
 
 static void wake(struct rpc *call) { event_active(&gateway_of(call)->work, 0, 0); }
 
-/* etcd3gw takes each chunk for one reply, so a line is one chunk, in however many pieces it is sent. */
+/* etcd3gw takes each chunk for one reply, so a line is one chunk, in however many parts it is sent. */
 static void begin_line(struct gateway_call *g, uint64_t bytes)
 {
 	if (g->has_chunks)

@@ -359,7 +359,7 @@ static void send_settings(struct session *session)
 		     session->h2, NGHTTP2_FLAG_NONE, 0, (int32_t)window) == 0);
 }
 
-static void on_room(void *session) { grpc_session_schedule(session); }
+static void on_writable(void *session) { grpc_session_schedule(session); }
 
 /* gRPC's clients leave out a member to which they cannot connect, but not one that gives errors. */
 static bool is_open(void *arg)
@@ -380,7 +380,7 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 	session->conn = conn;
 	session->budget = http_buffer_limit(etcd->server) / BUDGET_FRACTION;
 	session->lasting_max = http_buffer_limit(etcd->server) / LASTING_STREAM_BYTES;
-	session->client = port_client_new(etcd->port, caller, on_room, session);
+	session->client = port_client_new(etcd->port, caller, on_writable, session);
 	session->h2 = new_h2(session);
 	rt_list_init(&session->streams);
 	rt_list_init(&session->ready);
@@ -434,5 +434,5 @@ static void close_session(void *arg)
 	rt_free(session);
 }
 
-const struct http_protocol grpc_protocol = { open_session, take_input, on_drained, on_room,
+const struct http_protocol grpc_protocol = { open_session, take_input, on_drained, on_writable,
 	close_session, is_open };

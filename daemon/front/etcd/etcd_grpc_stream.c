@@ -4,7 +4,7 @@
 #include "schema/runtime/rt_err.h"
 
 #define PREFIX_BYTES 5u         /* whether a message is compressed, and its length */
-#define LARGE_BYTES (32u << 10) /* a smaller request always finds room in its stream's window */
+#define LARGE_BYTES (32u << 10) /* a smaller request always finds space in its stream's window */
 #define FRAME_BYTES (16u << 10)
 #define STREAM_BYTES 1536u  /* this struct, and nghttp2's */
 #define HEADER_OVERHEAD 32u /* as HTTP/2 counts it */
@@ -305,7 +305,7 @@ static struct etcd_status check_headers(const struct stream *stream)
 }
 
 /* Watches and other lasting calls must leave streams and memory for the connection's short ones. */
-static struct etcd_status check_room(const struct stream *stream)
+static struct etcd_status check_free_space(const struct stream *stream)
 {
 	struct session *session = stream->session;
 	if (stream->method == NULL || stream->method->kind == METHOD_UNARY ||
@@ -330,7 +330,7 @@ void grpc_stream_begin(struct stream *stream)
 	struct etcd_status refusal = check_headers(stream);
 	rpc_begin(&stream->call, session->etcd, &transport, session->client,
 		&(struct rpc_metadata){ .method = stream->method,
-			.refusal = refusal.code != GRPC_OK ? refusal : check_room(stream),
+			.refusal = refusal.code != GRPC_OK ? refusal : check_free_space(stream),
 			.path = slice_of(stream->kept[KEPT_PATH]),
 			.token = slice_of(stream->kept[KEPT_TOKEN]),
 			.authorization = slice_of(stream->kept[KEPT_AUTHORIZATION]),

@@ -2,7 +2,7 @@
  *
  * etcd_grpc*.c, etcd_gateway.c   the two transports, which turn bytes into calls with messages
  * etcd_methods.c                 which handler a path has
- * etcd_call.c                    a call's life, between its transport, its handler and the shard
+ * etcd_call.c                    a call's life cycle, between its transport, its handler and the shard
  * etcd_kv.c and the others       the handlers, which know no transport
  *
  * A call is part of its transport's struct. Once it has ended, its handler's state is freed and no
@@ -139,7 +139,7 @@ void etcd_keep_checking(struct etcd *etcd);
 uint64_t etcd_member_id(uint32_t server_id);
 /* The version with the patch level 0. */
 char *etcd_cluster_version(const struct etcd *etcd, struct arena *arena);
-/* The most that a reply may copy, which must leave room for others. */
+/* The most that a reply may copy, which must leave space for others. */
 size_t etcd_reply_limit(const struct etcd *etcd);
 
 /* ---- etcd_methods.c ---- */
@@ -215,7 +215,7 @@ bool rpc_expect_ok(struct rpc *call, const struct port_reply *reply);
 
 /* ---- etcd_kv.c: transactions of the port's own making. They borrow their arguments. ---- */
 
-/* A new transaction with room for one comparison and one operation. */
+/* A new transaction with space for one comparison and one operation. */
 Etcdserverpb__TxnRequest *kv_txn_new(struct arena *arena);
 /* Adds the comparison that the key was created at that revision; 0 for a missing key. */
 void kv_txn_require_created(

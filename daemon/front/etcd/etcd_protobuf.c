@@ -70,7 +70,7 @@ static void *place_of(struct decoder *d, const ProtobufCFieldDescriptor *field, 
 	size_t count = (*(size_t *)quantifier)++;
 	if (count == 0)
 		*list = arena_alloc(d->arena, size);
-	else if ((count & (count - 1)) == 0) /* a list's room is a power of two */
+	else if ((count & (count - 1)) == 0) /* a list's capacity is a power of two */
 		*list = memcpy(arena_alloc(d->arena, 2 * count * size), *list, count * size);
 	return memset(*list + count * size, 0, size);
 }

@@ -1,4 +1,4 @@
-/* A part that is not encoded yet is expanded when it comes to the front: its next piece becomes new parts before it.
+/* A part that is not encoded yet is expanded when it comes to the front: its next chunk becomes new parts before it.
  *
  * B1  every part has something left, and is freed as soon as it is empty
  * B2  the items of a loan are popped only when the parts made of them are gone, since those may point into them */
@@ -12,7 +12,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define COPIED_BYTES 2048u /* a shorter value or loan is cheaper to copy than to refer to */
-/* How much is expanded at a time. It is a multiple of 3, so that the pieces of base64 fit together. */
+/* How much is expanded at a time. It is a multiple of 3, so that the parts of base64 fit together. */
 #define EXPANDED_BYTES 12288u
 #define PIECE_BYTES 32000u /* that HTTP/1 gets ahead of its socket */
 #define WEIGH_MS 50

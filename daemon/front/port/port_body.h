@@ -74,7 +74,7 @@ void port_body_charge(const struct port_body *body, struct http_request *req);
 /* Finishes the request with a short body, and returns true. For a long one it only begins a stream. */
 bool port_body_reply(
 	struct port_body *body, struct http_request *req, int status, const char *content_type);
-/* Gives the request's stream the next piece, unless that has a backlog. True once the body is empty. */
+/* Gives the request's stream the next chunk, unless that has a backlog. True once the body is empty. */
 bool port_body_stream(struct port_body *body, struct http_request *req);
 
 #endif

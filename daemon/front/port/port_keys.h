@@ -101,7 +101,7 @@ void port_send(struct port_login *login, int32_t op, struct rt_slice body,
 struct port_frame {
 	struct rt_buf bytes; /* append the record; rt_buf_done frees a frame that is not sent */
 };
-/* A frame with room for a record of that size. A longer one is fine, but may be moved. */
+/* A frame with space for a record of that size. A longer one is fine, but may be moved. */
 struct port_frame port_frame_new(size_t record_bytes);
 /* A frame with a copy of a record. */
 struct port_frame port_frame_of(struct rt_slice record);

@@ -1,4 +1,4 @@
-/* A call's life, and its connection: requests out, replies and events in. */
+/* A call's life cycle, and its connection: requests out, replies and events in. */
 #include <openssl/rand.h>
 
 #include "common/text/command_record.h"

@@ -217,7 +217,7 @@ static void answer_with_secrets(struct config_call *config)
 		any = shows_secret(&config->table, i);
 	config->secrets.paths = layer_paths("", root_of(config), config->table.names.v);
 	MUST(config->secrets.paths != NULL);
-	enum decrypt_verdict verdict = decrypt_judge(http_caller(call->req));
+	enum decrypt_verdict verdict = decrypt_authorize(http_caller(call->req));
 	if (!any) {
 		answer_decrypted(config);
 	} else if (verdict == DECRYPT_IF_GRANTED) {

@@ -14,7 +14,7 @@ bool decrypt_covers(const char *roots, const char *root)
 	return false;
 }
 
-enum decrypt_verdict decrypt_judge(const struct http_caller *caller)
+enum decrypt_verdict decrypt_authorize(const struct http_caller *caller)
 {
 	/* This check comes first, so that no 401 invites a password over plain HTTP. */
 	if (!caller->secure && !ip_is_loopback(caller->address))

@@ -13,7 +13,7 @@ enum decrypt_verdict {
 	DECRYPT_IF_GRANTED,
 };
 /* Decides whether a caller who may read the layers can have their secrets decrypted. */
-enum decrypt_verdict decrypt_judge(const struct http_caller *caller);
+enum decrypt_verdict decrypt_authorize(const struct http_caller *caller);
 /* The error for one of the first two verdicts. */
 struct http_error decrypt_refusal(enum decrypt_verdict verdict);
 

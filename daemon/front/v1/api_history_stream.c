@@ -13,7 +13,7 @@ struct values_call {
 	bool recursive, resumes;
 	bool begun, live; /* the headers, and `ready`, have been sent */
 	bool missed;      /* a `reset` is still to be sent */
-	bool throttled;   /* the server has no room for another waiting query */
+	bool throttled;   /* the server has no space for another waiting query */
 	bool blocked;     /* by a client that reads too slowly */
 	struct wire_history_position from;
 	struct rt_buf text; /* not written yet */

@@ -70,7 +70,7 @@ struct call {
 	struct port_conn conn; /* closed before the first request */
 	char *path;            /* of the node; NULL for a route without one */
 	bool sync;             /* whether to sync before the next request */
-	/* Bytes that its steps have piled up so far. The next request fails if there is no room. */
+	/* Bytes that its steps have piled up so far. The next request fails if there is no space. */
 	size_t collected;
 	size_t held; /* the same for what outlasts a walk */
 
@@ -164,13 +164,13 @@ static inline bool call_is_busy(const struct call *call) { return call->next != 
 
 /* ---- api_memory.c ---- */
 
-/* As http_reserve, but fails the call if there is no room. */
+/* As http_reserve, but fails the call if there is no space. */
 bool call_reserve(struct call *call, size_t bytes);
 /* What it holds between its steps, with the text of its reply. */
 size_t call_held_bytes(const struct call *call);
 /* Whether a page should end here, because of what the call has collected. */
 bool call_page_is_full(const struct call *call);
-/* Calls `parse` once the caller has any login that the server requires, and if there is room for the
+/* Calls `parse` once the caller has any login that the server requires, and if there is space for the
  * values of the JSON body. No handler parses one otherwise. */
 void call_admit_json(struct call *call, call_step_fn *parse);
 

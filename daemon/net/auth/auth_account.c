@@ -5,7 +5,7 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
-/* This is more passwords than the accounts have room for. */
+/* This is more passwords than the accounts have space for. */
 #define CACHED_MAX (ACCOUNTS_BYTES_MAX / (ACCOUNT_HASH_CHARS + ACCOUNT_SALT_CHARS))
 
 /* Once the right password is known, one iteration tells it from any other. So neither HTTP's login with each request

@@ -1,5 +1,5 @@
 /* The login thread. It checks every credential that can be wrong, so that neither Kerberos's files nor
- * the pause after failed logins holds up an I/O thread. A connection has at most one letter there. */
+ * the pause after failed logins holds up an I/O thread. A connection has at most one message there. */
 #ifndef PANDO_AUTH_THREAD_H
 #define PANDO_AUTH_THREAD_H
 
@@ -16,7 +16,7 @@ __attribute__((warn_unused_result)) int logins_open(
 /* After the shards have been freed. NULL is fine. */
 void logins_free(struct run_logins *logins);
 
-/* An I/O thread's way to the login thread, which answers with a letter of that kind. It lives as long as logins. */
+/* An I/O thread's way to the login thread, which answers with a message of that kind. It lives as long as logins. */
 struct login_shard *logins_attach(struct run_logins *logins, uint32_t number, struct srv *srv,
 	struct run_mail *mail, int letter_kind);
 
@@ -29,7 +29,7 @@ void logins_stop(struct run_logins *logins);
 struct srv_auth_policy logins_policy(const struct run_conf *conf);
 
 /* On an I/O thread: answers a client's request or sends it to be checked, and takes the
- * letter that comes back. */
+ * message that comes back. */
 void login_ask(struct login_shard *io, const struct srv_auth *request);
 void login_answer(struct run_letter *letter);
 

@@ -158,7 +158,7 @@ void http_allow_half_close(struct http_request *req);
 /* Whether the connection has ended. */
 bool http_closed(const struct http_request *req);
 
-/* Sends the headers of a reply whose body follows in pieces. */
+/* Sends the headers of a reply whose body follows in parts. */
 void http_stream_begin(struct http_request *req, int status, const char *content_type);
 /* The same for a body that is known already, and only too long for one piece. It goes on if the client closes its own
  * side, and every client can tell if it is cut off. */
@@ -173,7 +173,7 @@ void http_stream_begin_sized(
 /* As http_stream_begin, for a handler that decides where chunks end, and so writes their framing itself, except for
  * the empty last chunk. False if the client knows no chunks, and must get no framing. */
 bool http_stream_begin_framed(struct http_request *req, int status, const char *content_type);
-/* Sends a piece. False if the connection has ended, or is being ended because the client has left
+/* Sends a chunk. False if the connection has ended, or is being ended because the client has left
  * too much unread. */
 bool http_stream_write(struct http_request *req, struct rt_slice bytes);
 /* Bytes of the stream that the kernel has not taken yet. */

@@ -1,4 +1,4 @@
-/* A connection's life: its events, deadlines and memory, and its end. */
+/* A connection's life cycle: its events, deadlines and memory, and its end. */
 #include "daemon/net/http/http_int.h"
 
 #include <sys/socket.h>
@@ -26,7 +26,7 @@ void http_conn_set_deadline(struct http_conn *conn, int64_t ms)
 {
 	if (conn->server->draining && conn->state < CONN_BODY)
 		ms = DRAIN_GRACE_MS;
-	(void)event_base_update_cache_time(conn->server->base); /* as in await_room */
+	(void)event_base_update_cache_time(conn->server->base); /* as in await_writable */
 	struct timeval tv = http_timeval(ms > 0 ? ms : 0);
 	MUST(evtimer_add(&conn->deadline, &tv) == 0);
 }

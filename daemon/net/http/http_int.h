@@ -33,7 +33,7 @@
 
 /* How much is read, or added to an evbuffer, at a time. An evbuffer rounds a block up to a power of two, and frees it
  * only as a whole. */
-#define HTTP_PIECE_BYTES 32000u
+#define HTTP_FRAGMENT_BYTES 32000u
 
 /* The measured state of an idle connection: its own, OpenSSL's after and during the handshake, that for
  * each of the client's certificates beside its bytes, and nghttp2's. */
@@ -225,8 +225,8 @@ void http_memory_open(struct http_conn *conn);
 void http_memory_close(struct http_conn *conn);
 /* Sets the memory that the connection takes even when it is idle. */
 void http_memory_set_state(struct http_conn *conn, uint64_t bytes);
-/* How many more connections with that much state there is room for. */
-uint64_t http_memory_room(const struct http_server *server, uint64_t state_bytes);
+/* How many more connections with that much state there is space for. */
+uint64_t http_memory_capacity(const struct http_server *server, uint64_t state_bytes);
 /* Charges the pool for what the connection holds now, which may cause it or others to be closed. */
 void http_conn_account(struct http_conn *conn);
 /* Notes that the client has sent or taken so many bytes. */
@@ -252,7 +252,7 @@ void http_io_on_writable(evutil_socket_t fd, short what, void *arg);
 void http_io_resume(struct http_conn *conn);
 /* Sends as much of the output as the socket takes; not from within a handler. */
 void http_io_flush(struct http_conn *conn);
-/* If many connections are due, sends the first piece of each, with another thread's help. They stay due, and no handler
+/* If many connections are due, sends the first chunk of each, with another thread's help. They stay due, and no handler
  * is called. */
 void http_io_send_ahead(struct http_server *server);
 

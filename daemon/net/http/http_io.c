@@ -7,10 +7,10 @@
 #include "daemon/base/minmax.h"
 #include "daemon/os/os_socket.h"
 
-#define RECORD_BYTES 16384u      /* of TLS; smaller pieces of output are sent together */
-#define BURST_BYTES (512u << 10) /* after which a fast reader lets the others have a turn */
-#define SHARED_PIECES_MIN 128u   /* for fewer it does not pay to wake another thread */
-#define SHARED_PIECES_MAX 1024u
+#define RECORD_BYTES 16384u       /* of TLS; smaller parts of output are sent together */
+#define BURST_BYTES (512u << 10)  /* after which a fast reader lets the others have a turn */
+#define SHARED_FRAGMENTS_MIN 128u /* for fewer it does not pay to wake another thread */
+#define SHARED_FRAGMENTS_MAX 1024u
 
 /* ---- Input ---- */
 
@@ -91,7 +91,7 @@ static void take_waiting(struct http_conn *conn)
 static void receive(struct http_conn *conn)
 {
 	const struct http_options *options = &conn->server->options;
-	uint8_t bytes[HTTP_PIECE_BYTES];
+	uint8_t bytes[HTTP_FRAGMENT_BYTES];
 	receive_buffer_before_read(&conn->receive_buffer, options->pool, conn->fd);
 	ssize_t got = tls_recv(conn->tls, conn->fd, bytes, sizeof bytes);
 	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
@@ -153,9 +153,9 @@ void http_conn_write(struct http_conn *conn, struct rt_slice bytes)
 		return;
 	if (http_conn_backlog(conn) == 0)
 		http_conn_schedule(conn);
-	for (size_t at = 0; at < bytes.len; at += HTTP_PIECE_BYTES)
+	for (size_t at = 0; at < bytes.len; at += HTTP_FRAGMENT_BYTES)
 		MUST(evbuffer_add(conn->out, bytes.p + at,
-			     min_u64(bytes.len - at, HTTP_PIECE_BYTES)) == 0);
+			     min_u64(bytes.len - at, HTTP_FRAGMENT_BYTES)) == 0);
 	http_conn_account(conn);
 }
 
@@ -169,7 +169,7 @@ static bool has_progressed(struct http_conn *conn)
 	return ioctl(conn->fd, SIOCOUTQ, &conn->kernel_bytes) == 0 && conn->kernel_bytes < before;
 }
 
-static void await_room(struct http_conn *conn)
+static void await_writable(struct http_conn *conn)
 {
 	const struct http_options *options = &conn->server->options;
 	/* A person may be paging through the reply to a command. */
@@ -204,7 +204,7 @@ static void send_piece(void *pieces, size_t i)
 }
 
 /* False if the socket takes no more. */
-static bool finish_piece(const struct piece *piece)
+static bool finish_fragment(const struct piece *piece)
 {
 	struct http_conn *conn = piece->conn;
 	if (piece->sent >= 0) {
@@ -212,7 +212,7 @@ static bool finish_piece(const struct piece *piece)
 		http_memory_progress(conn, (size_t)piece->sent);
 		MUST(evbuffer_drain(conn->out, (size_t)piece->sent) == 0);
 	} else if (piece->sent == -EAGAIN || piece->sent == -EINTR) {
-		await_room(conn);
+		await_writable(conn);
 	} else {
 		http_conn_close_later(conn);
 	}
@@ -224,7 +224,7 @@ static bool send_all(struct http_conn *conn)
 {
 	for (struct piece piece = { .conn = conn }; http_conn_backlog(conn) > 0;) {
 		send_piece(&piece, 0);
-		if (!finish_piece(&piece))
+		if (!finish_fragment(&piece))
 			return false;
 	}
 	return true;
@@ -238,20 +238,20 @@ static bool may_send(const struct http_conn *conn)
 void http_io_send_ahead(struct http_server *server)
 {
 	const struct http_options *options = &server->options;
-	struct piece pieces[SHARED_PIECES_MAX];
+	struct piece pieces[SHARED_FRAGMENTS_MAX];
 	for (struct rt_list *link = server->due.next; link != &server->due;) {
 		size_t count = 0;
-		for (; link != &server->due && count < SHARED_PIECES_MAX; link = link->next) {
+		for (; link != &server->due && count < SHARED_FRAGMENTS_MAX; link = link->next) {
 			struct http_conn *conn = rt_list_entry(link, struct http_conn, due);
 			if (may_send(conn) && conn->burst_bytes < BURST_BYTES &&
 				http_conn_backlog(conn) > 0)
 				pieces[count++].conn = conn;
 		}
-		if (count < SHARED_PIECES_MIN || options->share == NULL)
+		if (count < SHARED_FRAGMENTS_MIN || options->share == NULL)
 			return;
 		options->share(options->share_arg, send_piece, pieces, count);
 		for (size_t i = 0; i < count; i++)
-			(void)finish_piece(&pieces[i]);
+			(void)finish_fragment(&pieces[i]);
 	}
 }
 
@@ -259,7 +259,7 @@ static void on_sent(struct http_conn *conn)
 {
 	struct http_request *req = conn->request;
 	if (conn->close_when_sent && conn->state == CONN_IDLE && !tls_stream_shutdown(conn->tls)) {
-		await_room(conn); /* without close_notify, the reply would look cut off */
+		await_writable(conn); /* without close_notify, the reply would look cut off */
 	} else if (conn->close_when_sent) {
 		http_conn_set_reset(conn, false);
 		conn->linger |= waiting_bytes(conn) > 0;
@@ -279,7 +279,7 @@ void http_io_flush(struct http_conn *conn)
 	if (!may_send(conn))
 		return;
 	if (conn->burst_bytes >= BURST_BYTES) {
-		await_room(conn);
+		await_writable(conn);
 		return;
 	}
 	bool is_sent = send_all(conn);
@@ -300,7 +300,7 @@ void http_io_on_writable(evutil_socket_t fd, short what, void *arg)
 	if (what & EV_WRITE) {
 		http_io_flush(conn);
 	} else if (has_progressed(conn) || os_socket_peer(conn->fd).is_congested) {
-		await_room(conn);
+		await_writable(conn);
 	} else {
 		conn->server->shared->timeouts++;
 		http_conn_set_reset(conn, true);

@@ -66,7 +66,7 @@ void http_memory_set_state(struct http_conn *conn, uint64_t bytes)
 	conn->state_bytes = bytes;
 }
 
-uint64_t http_memory_room(const struct http_server *server, uint64_t state_bytes)
+uint64_t http_memory_capacity(const struct http_server *server, uint64_t state_bytes)
 {
 	uint64_t limit = pool_state_limit_bytes(server->options.pool, true);
 	return (limit - min_u64(limit, pool_state_bytes(server->options.pool))) / state_bytes;

@@ -1,4 +1,4 @@
-/* The parser of HTTP/1 requests (RFC 9112). It takes input in any pieces, looks at no byte more than a few times, and
+/* The parser of HTTP/1 requests (RFC 9112). It takes input in any parts, looks at no byte more than a few times, and
  * refuses whatever a proxy in front might frame differently. Only bytes go in and out. */
 #ifndef PANDO_HTTP_MESSAGE_H
 #define PANDO_HTTP_MESSAGE_H

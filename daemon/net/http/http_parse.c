@@ -75,7 +75,7 @@ static void split_target(const char *text, struct http_target *target)
 								: 0;
 	size_t host_len = scheme > 0 ? strcspn(text + scheme, "/?#@\r") : 0;
 	const char *rest = host_len > 0 ? text + scheme + host_len : text;
-	char *to = target->path = rt_calloc(strlen(text) + 1, 1); /* the scheme makes room */
+	char *to = target->path = rt_calloc(strlen(text) + 1, 1); /* the scheme makes space */
 	target->host = NULL;
 	if (host_len > 0 && (*rest == '\0' || *rest == '?'))
 		*to++ = '/';

@@ -56,7 +56,7 @@ static void trim_extras(struct http_port *port)
 static void fit_gate(struct http_port *port, uint64_t state_bytes)
 {
 	const struct http_options *options = &port->server->options;
-	uint64_t room = http_memory_room(port->server, state_bytes);
+	uint64_t room = http_memory_capacity(port->server, state_bytes);
 	/* Most descriptors stay for the clients that have sessions to lose. */
 	uint64_t most = min_u64(min_u64(options->max_connections, options->max_files / 4),
 		max_u64(port->gate.total + room, CONNECTIONS_MIN));

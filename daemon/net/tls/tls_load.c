@@ -79,7 +79,7 @@ static int read_bundle(struct loader *l, const char *key, const struct tls_store
 	return result;
 }
 
-/* A short-lived certificate is only worth a warning in the last tenth of its life. A CA takes longer
+/* A short-lived certificate is only worth a warning in the last tenth of its validity. A CA takes longer
  * to replace, since all its certificates go with it. */
 static void note_expiry(struct tls_expiry *expiry, X509 *certificate)
 {

@@ -134,7 +134,7 @@ int zk_add_session(struct zk_loader *l, const struct zk_stream *z, int64_t id, i
 {
 	uint8_t passwd[ZK_PASSWD_BYTES];
 	if (id == 0 || timeout_ms <= 0)
-		return zk_stream_damage(z, "invalid session 0x%llx with a timeout of %d ms",
+		return zk_stream_corrupt(z, "invalid session 0x%llx with a timeout of %d ms",
 			(unsigned long long)id, timeout_ms);
 	zk_session_passwd(id, passwd);
 	state_import_session(l->state, id, timeout_ms, passwd);

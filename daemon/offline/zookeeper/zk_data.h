@@ -37,7 +37,7 @@ struct zk_history {
 /* Reads the newest snapshot and the transactions after it. *ret_state is finished (state_import.h) and the caller's.
  * Its zxid is the start of an epoch that is so high that no zxid or session id can be issued a second time. Adds a line
  * to `notes` for each irregularity that loses no committed transaction.
- *   PANDO_ECORRUPT  damage or a gap, with file and offset
+ *   PANDO_ECORRUPT  corruption or a gap, with file and offset
  *   PANDO_ENOENT    there are no such files
  *   PANDO_ELIMIT    the tree is above max_bytes
  *   others          they cannot be read */

@@ -10,7 +10,7 @@
 
 #define ZK_PASSWD_BYTES 16u
 #define ZK_CONFIG_PATH "/zookeeper/config"
-/* Far above any epoch that ZooKeeper reaches, and it leaves room for the one after. */
+/* Far above any epoch that ZooKeeper reaches, and it leaves space for the one after. */
 #define ZK_ZXID_MAX (INT64_MAX - (INT64_C(1) << 57))
 
 static inline int64_t zk_epoch(int64_t zxid) { return zxid >> 32; }
@@ -76,7 +76,7 @@ struct zk_quoted zk_quote(struct rt_slice path);
 struct zookeeper_stat zk_stat_of(const struct state_node *node);
 /* The number of an ACL, with a reference for the caller. */
 uint32_t zk_acl(struct state *s, struct rt_vec entries);
-/* Adds a session, with ZooKeeper's password; damage in z if there can be no such session. */
+/* Adds a session, with ZooKeeper's password; corruption in z if there can be no such session. */
 int zk_add_session(struct zk_loader *l, const struct zk_stream *z, int64_t id, int32_t timeout_ms);
 
 /* zk_tree.c: walks of the whole tree. */

@@ -132,14 +132,14 @@ static int read_snapshot(struct zk_loader *l, const struct file *f)
 	struct zk_stream *z = NULL;
 	int rc = open_data(l, f, true, &z);
 	if (rc == 0 && (f->zxid < 0 || f->zxid > ZK_ZXID_MAX))
-		rc = zk_stream_damage(z, "the zxid in the file's name is out of range");
+		rc = zk_stream_corrupt(z, "the zxid in the file's name is out of range");
 	if (rc == 0)
 		rc = zk_read_snapshot(l, z);
 	zk_stream_close(z);
 	return rc;
 }
 
-/* A ZooKeeper that is stopped while it writes a snapshot leaves it unfinished. That is no damage. */
+/* A ZooKeeper that is stopped while it writes a snapshot leaves it unfinished. That is not corruption. */
 static int read_newest_snapshot(struct load *load)
 {
 	struct zk_loader *l = &load->l;
@@ -177,7 +177,7 @@ static int take_txn(void *arg, const struct zk_stream *z, struct rt_slice txn)
 	struct rt_reader r = rt_reader_of(txn.p, txn.len);
 	int64_t last = l->history->last_zxid;
 	if (zookeeper_txn_header_decode(&r, &h) != 0 || h.zxid <= 0 || h.zxid > ZK_ZXID_MAX)
-		return zk_stream_damage(z, "the transaction has an invalid zxid");
+		return zk_stream_corrupt(z, "the transaction has an invalid zxid");
 	if (h.zxid > load->logged_zxid)
 		load->logged_zxid = h.zxid;
 	/* Followers of some releases log a transaction again when they resync. */
@@ -186,7 +186,7 @@ static int take_txn(void *arg, const struct zk_stream *z, struct rt_slice txn)
 		return 0;
 	if (h.zxid != last + 1) {
 		if (zk_epoch(h.zxid) <= zk_epoch(last) || zk_counter(h.zxid) != 1)
-			return zk_stream_damage(z, "%s: transaction 0x%llx follows 0x%llx%s",
+			return zk_stream_corrupt(z, "%s: transaction 0x%llx follows 0x%llx%s",
 				h.zxid > last ? "transactions are missing" : "wrong order",
 				(unsigned long long)h.zxid, (unsigned long long)last,
 				load->snapshot == NULL ? ", and there is no complete snapshot"
@@ -323,7 +323,7 @@ static int read_epoch(const struct zk_loader *l, const char *name, int64_t *epoc
 	int64_t value = strtoll(text, NULL, 10);
 	if (rc == 0 && (digits == 0 || text[digits + strspn(text + digits, " \r\n")] != '\0' ||
 			       value > zk_epoch(ZK_ZXID_MAX)))
-		rc = zk_stream_damage(z, "expected an epoch as one decimal number");
+		rc = zk_stream_corrupt(z, "expected an epoch as one decimal number");
 	if (rc == 0 && value > *epoch)
 		*epoch = value;
 	zk_stream_close(z);

@@ -1,7 +1,7 @@
-/* Splits a transaction log into records, and tells a torn tail from damage.
+/* Splits a transaction log into records, and tells a torn tail from corruption.
  *
  * A crash leaves a prefix of the last record, followed by zeros or the end of the file. That record was never synced,
- * so this server did not acknowledge it. A damaged length can look the same, but it hides intact records. */
+ * so this server did not acknowledge it. A corrupt length can look the same, but it hides intact records. */
 #include <zlib.h>
 
 #include "daemon/offline/zookeeper/zk_int.h"
@@ -73,7 +73,7 @@ static int read_tail(
 	struct zk_stream *z, struct rt_slice bytes, uint64_t checksum, struct rt_buf *notes)
 {
 	/* Describe the error now, while the stream is at the record. It is used only if it is returned. */
-	int damage = zk_stream_damage(z, "the record is damaged, and is not a torn last one");
+	int damage = zk_stream_corrupt(z, "the record is damaged, and is not a torn last one");
 	if (checksum > UINT32_MAX || has_other_length(bytes, checksum) || hides_record(bytes))
 		return damage;
 	bool blank = bytes.len == 0 ||
@@ -105,7 +105,7 @@ static int read_record(
 	if (h.bytes == 0)
 		return read_tail(z, header, h.checksum, notes);
 	if (!length_plausible(h.bytes))
-		return zk_stream_damage(z, "the record has an invalid length, %d", h.bytes);
+		return zk_stream_corrupt(z, "the record has an invalid length, %d", h.bytes);
 	size_t whole = HEADER_BYTES + (size_t)h.bytes + 1;
 	rc = zk_stream_peek(z, whole, &r);
 	if (rc != 0)
@@ -114,7 +114,7 @@ static int read_record(
 		return read_tail(z, rt_slice_of(r.p, rt_left(&r) < whole ? rt_left(&r) : whole),
 			h.checksum, notes);
 	if (r.p[whole - 1] != ZOOKEEPER_END_OF_RECORD || !checksum_matches(&h, r.p + HEADER_BYTES))
-		return zk_stream_damage(z, "the record's checksum does not match");
+		return zk_stream_corrupt(z, "the record's checksum does not match");
 	rc = visit(arg, z, rt_slice_of(r.p + HEADER_BYTES, (size_t)h.bytes));
 	zk_stream_skip(z, whole);
 	*ret_more = true;
@@ -131,7 +131,7 @@ int zk_read_log(struct zk_stream *z, zk_txn_fn *visit, void *arg, struct rt_buf 
 		return rc;
 	if (zookeeper_file_header_decode(&r, &h) != 0 || h.magic != ZOOKEEPER_LOG_MAGIC ||
 		h.version != ZOOKEEPER_FORMAT)
-		return zk_stream_damage(z, "not a transaction log of ZooKeeper 3.4 to 3.9");
+		return zk_stream_corrupt(z, "not a transaction log of ZooKeeper 3.4 to 3.9");
 	zk_stream_skip(z, ZOOKEEPER_FILE_HEADER_BYTES);
 	for (bool more = true; rc == 0 && more;)
 		rc = read_record(z, visit, arg, notes, &more);

@@ -158,7 +158,7 @@ static int fail_mismatch(const struct replay *p, struct rt_slice path)
 {
 	if (!p->strict)
 		return 0; /* R2 */
-	return zk_stream_damage(p->z,
+	return zk_stream_corrupt(p->z,
 		"earlier transactions are missing: 0x%llx does not fit the state of node %s",
 		(unsigned long long)p->header->zxid, zk_quote(path).text);
 }
@@ -265,7 +265,7 @@ static int apply_multi(const struct replay *p, struct rt_vec ops)
 		struct operation op;
 		struct rt_reader r = rt_reader_of(one.record.p, one.record.len);
 		if (!decode_write(one.type, &r, &op))
-			return zk_stream_damage(p->z,
+			return zk_stream_corrupt(p->z,
 				"cannot decode an operation of type %d in multi 0x%llx", one.type,
 				(unsigned long long)p->header->zxid);
 		rc = apply_write(p, &op);
@@ -386,7 +386,7 @@ int zk_replay(struct zk_loader *l, const struct zk_stream *z, const struct zooke
 	struct zookeeper_txn_digest digest = { 0 };
 	if (!decode_txn(h->type, r, &op) ||
 		(rt_left(r) > 0 && zookeeper_txn_digest_decode(r, &digest) != 0) || rt_left(r) > 0)
-		return zk_stream_damage(z, "cannot decode transaction 0x%llx of type %d",
+		return zk_stream_corrupt(z, "cannot decode transaction 0x%llx of type %d",
 			(unsigned long long)h->zxid, h->type);
 	bool has_digest = digest.version == ZOOKEEPER_DIGEST_VERSION && h->zxid >= l->fuzzy_zxid;
 	verify_before_root_write(l, h->zxid, &op);

@@ -38,11 +38,11 @@ static int peek_record(
 		}
 		bool at_end = rt_left(&all) < wanted;
 		if (at_end && !ends_like_a_seal(&all)) {
-			(void)zk_stream_damage(s->z, "the file ends before %s is complete", what);
+			(void)zk_stream_corrupt(s->z, "the file ends before %s is complete", what);
 			return PANDO_EAGAIN;
 		}
 		if (at_end || rt_left(&all) >= ZK_RECORD_BYTES_MAX)
-			return zk_stream_damage(s->z, "%s has an invalid length", what);
+			return zk_stream_corrupt(s->z, "%s has an invalid length", what);
 		wanted = 2 * rt_left(&all) < ZK_RECORD_BYTES_MAX ? 2 * rt_left(&all)
 								 : ZK_RECORD_BYTES_MAX;
 	}
@@ -110,7 +110,7 @@ static int read_header(struct snapshot *s)
 	if (rc != 0)
 		return rc;
 	if (h.magic != ZOOKEEPER_SNAPSHOT_MAGIC || h.version != ZOOKEEPER_FORMAT)
-		return zk_stream_damage(s->z, "not a snapshot of ZooKeeper 3.4 to 3.9");
+		return zk_stream_corrupt(s->z, "not a snapshot of ZooKeeper 3.4 to 3.9");
 	zk_stream_skip(s->z, bytes);
 	return 0;
 }
@@ -136,7 +136,7 @@ static int read_acl(struct snapshot *s)
 	if (rc != 0)
 		return rc;
 	if (zk_map_get(&s->acls, acl.id, &number))
-		return zk_stream_damage(s->z, "ACL %lld appears twice", (long long)acl.id);
+		return zk_stream_corrupt(s->z, "ACL %lld appears twice", (long long)acl.id);
 	zk_map_put(&s->acls, acl.id, zk_acl(s->loader->state, acl.entries));
 	zk_stream_skip(s->z, bytes);
 	return 0;
@@ -150,7 +150,7 @@ static int read_table(struct snapshot *s, int (*read_row)(struct snapshot *))
 	if (rc != 0)
 		return rc;
 	if (count < 0)
-		return zk_stream_damage(s->z, "invalid count %d", count);
+		return zk_stream_corrupt(s->z, "invalid count %d", count);
 	zk_stream_skip(s->z, bytes);
 	for (int32_t i = 0; rc == 0 && i < count; i++)
 		rc = read_row(s);
@@ -209,7 +209,7 @@ static int add_node(struct snapshot *s, struct rt_slice path, const struct zooke
 		.created = (uint32_t)st->cversion };
 	bool old_ttl = decode_owner(l->state, st->ephemeral_owner, &node);
 	if (!state_import_create(l->state, path, &node))
-		return zk_stream_damage(
+		return zk_stream_corrupt(
 			s->z, "node %s has no parent, or an impossible Stat", zk_quote(path).text);
 	if (node.acl == l->missing_acl)
 		zk_map_put(&l->missing_acls, state_node_id(state_find(l->state, path)),
@@ -236,7 +236,7 @@ static int read_tree(struct snapshot *s)
 			return rc;
 		bool root = s->nodes == 0;
 		if (root ? !rt_slice_is(n.path, "") : !zk_path_usable(n.path))
-			return zk_stream_damage(s->z, "invalid path %s", zk_quote(n.path).text);
+			return zk_stream_corrupt(s->z, "invalid path %s", zk_quote(n.path).text);
 		bool end = rt_slice_is(n.path, "/");
 		if (!end)
 			rc = add_node(s, root ? rt_slice_str("/") : n.path, &n.node);
@@ -256,7 +256,7 @@ static int read_seal(struct snapshot *s)
 	if (rc != 0)
 		return rc;
 	if (seal.checksum != zk_stream_checksum(s->z) || !rt_slice_is(seal.end, "/"))
-		return zk_stream_damage(
+		return zk_stream_corrupt(
 			s->z, "the checksum of the bytes up to here does not match");
 	zk_stream_skip(s->z, bytes);
 	return 0;
@@ -307,7 +307,7 @@ static int read_trailer(struct snapshot *s)
 	if (rc == 0)
 		rc = zk_stream_peek(s->z, 1, &rest);
 	if (rc == 0 && rt_left(&rest) > 0)
-		return zk_stream_damage(s->z, "unknown data after the end of the snapshot");
+		return zk_stream_corrupt(s->z, "unknown data after the end of the snapshot");
 	return rc;
 }
 

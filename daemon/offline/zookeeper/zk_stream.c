@@ -51,7 +51,7 @@ static int read_file(struct zk_stream *z, struct rt_buf *to, size_t bytes)
 	return 0;
 }
 
-static int compression_damage(const struct zk_stream *z, uint64_t offset, const char *what)
+static int compression_error(const struct zk_stream *z, uint64_t offset, const char *what)
 {
 	return rt_err_set(z->err, PANDO_ECORRUPT, "%s: offset %llu: cannot decompress: %s",
 		(const char *)z->path.p, (unsigned long long)offset, what);
@@ -84,7 +84,7 @@ static int fill_gzip(struct zk_stream *z)
 	z->ended = status == Z_STREAM_END || status == Z_BUF_ERROR;
 	if (status == Z_OK || z->ended)
 		return 0;
-	return compression_damage(
+	return compression_error(
 		z, z->file_offset - in->avail_in, in->msg != NULL ? in->msg : zError(status));
 }
 
@@ -105,7 +105,7 @@ static int fill_snappy(struct zk_stream *z)
 		return rc;
 	uint32_t packed = rt_load32(z->input.p);
 	if (packed == 0 || packed > SNAPPY_BLOCK_BYTES_MAX)
-		return compression_damage(z, offset, "invalid length of a Snappy block");
+		return compression_error(z, offset, "invalid length of a Snappy block");
 	rc = read_input(z, packed);
 	if (rc != 0 || z->ended)
 		return rc;
@@ -115,7 +115,7 @@ static int fill_snappy(struct zk_stream *z)
 		bytes > SNAPPY_BLOCK_BYTES_MAX ||
 		snappy_uncompress(block, packed, (char *)rt_buf_grow(&z->buffer, bytes), &bytes) !=
 			SNAPPY_OK)
-		return compression_damage(z, offset, "invalid Snappy block");
+		return compression_error(z, offset, "invalid Snappy block");
 	return 0;
 }
 
@@ -244,7 +244,7 @@ void zk_stream_place(const struct zk_stream *z, struct rt_buf *out)
 		z->compression != PLAIN ? ZK_DECOMPRESSED : "");
 }
 
-int zk_stream_damage(const struct zk_stream *z, const char *fmt, ...)
+int zk_stream_corrupt(const struct zk_stream *z, const char *fmt, ...)
 {
 	struct rt_buf text;
 	va_list ap;

@@ -38,8 +38,8 @@ uint32_t zk_stream_checksum(struct zk_stream *z);
 
 /* Appends "PATH: offset N" for the position. */
 void zk_stream_place(const struct zk_stream *z, struct rt_buf *out);
-/* Describes damage at the position in the stream's error, and returns PANDO_ECORRUPT. */
-__attribute__((format(printf, 2, 3))) int zk_stream_damage(
+/* Describes corruption at the position in the stream's error, and returns PANDO_ECORRUPT. */
+__attribute__((format(printf, 2, 3))) int zk_stream_corrupt(
 	const struct zk_stream *z, const char *fmt, ...);
 
 #endif

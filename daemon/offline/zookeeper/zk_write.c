@@ -28,7 +28,7 @@ static void flush(struct writer *w)
 	rt_buf_clear(&w->pending);
 }
 
-/* Room for the next bytes of the file. */
+/* Space for the next bytes of the file. */
 static struct rt_writer reserve(struct writer *w, size_t bytes)
 {
 	if (w->pending.len >= FLUSH_BYTES)

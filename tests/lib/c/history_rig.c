@@ -253,7 +253,7 @@ void rig_truncate_log(struct rig *r, int64_t zxid)
 
 /* ---- queries ---- */
 
-static void begin_turn(struct rig *r)
+static void begin_iteration(struct rig *r)
 {
 	struct srv_conditions given = SRV_UNRESTRICTED;
 	given.now_us = r->now_ms * 1000;
@@ -263,7 +263,7 @@ static void begin_turn(struct rig *r)
 static void serve_shard(struct rig *r)
 {
 	while (srv_has_work(r->shard)) {
-		begin_turn(r);
+		begin_iteration(r);
 		srv_work(r->shard, NULL);
 		srv_work(r->shard, r->state);
 	}
@@ -276,7 +276,7 @@ void rig_send(struct rig *r, int32_t op, struct rt_slice body)
 	make_frame(&frame, 1, op, body);
 	if (r->asking != NULL)
 		srv_closed(r->shard, r->asking);
-	begin_turn(r);
+	begin_iteration(r);
 	r->asking = srv_accept_caller(r->shard, &(struct srv_peer){ .address = "10.0.0.1" },
 		rt_slice_of(r->identities.p, r->identities.bytes), NULL);
 	for (size_t at = 0, room; at < frame.len; at += room) {

@@ -240,7 +240,7 @@ static void show_read(struct rt_buf *out, struct rt_slice body)
 	}
 }
 
-const char *keys_told(struct keys_client *c)
+const char *keys_received(struct keys_client *c)
 {
 	struct rt_buf *out = &c->told;
 	rt_buf_clear(out);

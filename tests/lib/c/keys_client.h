@@ -25,7 +25,7 @@ struct keys_reply {
 struct keys_client {
 	struct inproc_client *link;
 	struct keys_space space; /* /etcd at first */
-	struct keys_reply last;  /* that keys_told has seen */
+	struct keys_reply last;  /* that keys_received has seen */
 	struct rt_buf told;
 };
 
@@ -61,6 +61,6 @@ void keys_send_number(struct keys_client *c, int32_t op, int64_t number);
 /* The next frame. */
 bool keys_next(struct keys_client *c, struct keys_reply *ret);
 /* All that has come since the last call, as text; CLOSED at the end when the connection is closed. */
-const char *keys_told(struct keys_client *c);
+const char *keys_received(struct keys_client *c);
 
 #endif

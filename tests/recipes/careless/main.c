@@ -1,5 +1,5 @@
-/* recipes_careless 127.0.0.1:PORT FIRST_SEED COUNT: runs the programs of careless.h. This file has a program's life:
- * its client, its threads or event loop, its faults, and what must hold at its end. */
+/* recipes_careless 127.0.0.1:PORT FIRST_SEED COUNT: runs the programs of careless.h. This file has a program's life
+ * cycle: its client, its threads or event loop, its faults, and what must hold at its end. */
 #include <pando/libevent.h>
 #include <poll.h>
 #include <pthread.h>

@@ -130,13 +130,13 @@ ACTION(pando_grant_revoke, GRANT, WAITS)
 }
 
 struct belief {
-	atomic_bool is_told, holds;
+	atomic_bool is_notified, holds;
 };
 
 static void on_belief(struct pando_grant *g, enum pando_grant_event event, void *arg)
 {
 	struct belief *belief = arg;
-	belief->is_told = true;
+	belief->is_notified = true;
 	poll(NULL, 0, 3);
 	take_mutex_briefly();
 	REQUIRE(event != PANDO_GRANT_TAKEN || pando_grant_node(g) != NULL);
@@ -155,7 +155,7 @@ ACTION(drop_at_a_deadline, NO_OBJECT, WAITS)
 				      &(struct pando_grant_options){
 					      .fn = on_belief, .arg = &belief }) };
 	pando_grant_ask(own.handle);
-	for (int ms = 0; ms < 20 && !belief.is_told; ms++)
+	for (int ms = 0; ms < 20 && !belief.is_notified; ms++)
 		poll(NULL, 0, 1);
 	perhaps_locked(drop, &own);
 	belief.holds = false;

@@ -132,12 +132,12 @@ TEST(test_rings, .to = sizeof rings / sizeof *rings)
 TEST(test_plain_http_from_another_host_gets_no_secret)
 {
 	struct http_caller caller = { .address = "192.0.2.1", .basic = rt_slice_str("ann:pw") };
-	ck_assert_int_eq(decrypt_judge(&caller), DECRYPT_NEEDS_HTTPS);
+	ck_assert_int_eq(decrypt_authorize(&caller), DECRYPT_NEEDS_HTTPS);
 	ck_assert_int_eq(decrypt_refusal(DECRYPT_NEEDS_HTTPS).status, 403);
 	caller.secure = true;
-	ck_assert_int_eq(decrypt_judge(&caller), DECRYPT_IF_GRANTED);
+	ck_assert_int_eq(decrypt_authorize(&caller), DECRYPT_IF_GRANTED);
 	ck_assert_int_eq(
-		decrypt_judge(&(struct http_caller){ .address = "::1" }), DECRYPT_NEEDS_LOGIN);
+		decrypt_authorize(&(struct http_caller){ .address = "::1" }), DECRYPT_NEEDS_LOGIN);
 	ck_assert_int_eq(
-		decrypt_judge(&(struct http_caller){ .address = "::12" }), DECRYPT_NEEDS_HTTPS);
+		decrypt_authorize(&(struct http_caller){ .address = "::12" }), DECRYPT_NEEDS_HTTPS);
 }

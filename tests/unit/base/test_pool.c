@@ -225,7 +225,7 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 }
 
 /* The keys are gone from the tree at once, and their copies only later. */
-TEST(test_room_for_a_surge_is_kept_while_it_lasts, .to = 2)
+TEST(test_space_for_a_surge_is_kept_while_it_lasts, .to = 2)
 {
 	begin();
 	pool_protect(&pool, (struct pool_process){ 320 * MIB, measure_process });

@@ -339,7 +339,7 @@ TEST(test_every_request_of_an_ended_session_is_answered_once, .to = 7)
 	close_at = 0;
 }
 
-TEST(test_a_write_that_was_put_off_goes_first_on_the_next_connection)
+TEST(test_a_write_that_was_deferred_goes_first_on_the_next_connection)
 {
 	static int results[2];
 	p = peer_new(configure);

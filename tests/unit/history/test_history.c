@@ -1,4 +1,4 @@
-/* The history on a real file: what a record says, gaps, bounds, and a damaged file. */
+/* The history on a real file: what a record says, gaps, bounds, and a corrupt file. */
 #include <sys/resource.h>
 
 #include "tests/unit/history/history_fixture.h"
@@ -7,7 +7,7 @@
 
 TEST_CASE("history", .setup = setup, .teardown = teardown);
 
-TEST(test_a_change_says_who_and_what_but_no_secret)
+TEST(test_a_change_reports_who_and_what_but_no_secret)
 {
 	begin();
 	be("digest", "bo:bohash");
@@ -24,7 +24,7 @@ TEST(test_a_change_says_who_and_what_but_no_secret)
 	ck_assert(!reply_has("password"));
 }
 
-TEST(test_an_expiry_says_how_long_and_where, .to = 3)
+TEST(test_an_expiry_reports_how_long_and_where, .to = 3)
 {
 	static const struct disk_entry_silence silences[] = { { false, 3, 9100 },
 		{ true, 2, 800 } };
@@ -99,7 +99,7 @@ TEST(test_a_query_waits_for_the_recorder_and_for_changes)
 	}
 }
 
-TEST(test_large_waiting_queries_of_closed_connections_leave_room_for_others)
+TEST(test_large_waiting_queries_of_closed_connections_leave_space_for_others)
 {
 	static const uint8_t padding[900000];
 	struct rt_reader body;
@@ -311,9 +311,9 @@ TEST(test_a_full_disk_gets_the_space_and_recording_resumes)
 	ck_assert(page.gap.reason == WIRE_GAP_REASON_DISK_FULL && page.gap.last_zxid == lost);
 }
 
-/* ---- a damaged file ---- */
+/* ---- a corrupt file ---- */
 
-TEST(test_damage_gives_a_gap_and_never_a_wrong_answer)
+TEST(test_corruption_gives_a_gap_and_never_a_wrong_answer)
 {
 	struct rt_buf file;
 	struct rt_rand rnd;

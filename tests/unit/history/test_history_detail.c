@@ -202,7 +202,7 @@ TEST(test_a_flood_elsewhere_does_not_hide_a_long_run_of_changes)
 	ck_assert_int_eq(a.changes.count, 1);
 }
 
-TEST(test_nodes_that_come_and_go_in_a_flood_are_not_said_never_to_have_existed)
+TEST(test_nodes_that_come_and_go_in_a_flood_are_not_reported_never_to_have_existed)
 {
 	int64_t before = begin(), within = 0;
 	rig.queue.credit_bytes = 0;

@@ -65,7 +65,7 @@ static unsigned with_role(const struct world *w, int path)
 	return w->roles[path == 0 ? 0 : path < PATH_B ? 1 : 2];
 }
 
-/* A deleted node, and a deleted ancestor, is judged by its last ACL. */
+/* A deleted node, and a deleted ancestor, is checked against its last ACL. */
 static unsigned may_read_now(int life)
 {
 	unsigned who = m.lives[life].last_readers & with_role(&m.now, m.lives[life].path);

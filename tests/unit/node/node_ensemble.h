@@ -25,7 +25,7 @@ static inline void say(uint8_t kind, uint64_t term, uint8_t *bytes, const struct
 		.message = { bytes, (uint32_t)(body->p - bytes) } });
 }
 
-static inline void say_voted(bool pre, uint64_t term)
+static inline void deliver_voted(bool pre, uint64_t term)
 {
 	uint8_t bytes[200];
 	struct rt_writer w =
@@ -35,7 +35,7 @@ static inline void say_voted(bool pre, uint64_t term)
 }
 
 /* Server 1 has all up to there, and answers that round. */
-static inline void say_round(uint64_t term, uint64_t index, uint64_t round)
+static inline void deliver_round(uint64_t term, uint64_t index, uint64_t round)
 {
 	uint8_t bytes[200];
 	struct rt_writer w =
@@ -45,7 +45,7 @@ static inline void say_round(uint64_t term, uint64_t index, uint64_t round)
 	say(PEER_MESSAGE_APPENDED, term, bytes, &w);
 }
 
-static inline void say_has(uint64_t term, uint64_t index) { say_round(term, index, 0); }
+static inline void say_has(uint64_t term, uint64_t index) { deliver_round(term, index, 0); }
 static inline void say_appended(uint64_t term) { say_has(term, 0); }
 
 /* So many servers from 1 on, who vote: an encoded entry_members. */
@@ -83,9 +83,9 @@ static inline void lead(void)
 		step((struct node_event){ .kind = NODE_TICK });
 	}
 	node_status(n, &st);
-	say_voted(true, st.term);
+	deliver_voted(true, st.term);
 	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
-	say_voted(false, st.term + 1);
+	deliver_voted(false, st.term + 1);
 	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
 	node_status(n, &st);
 	ck_assert_int_eq(st.role, NODE_LEADER);

@@ -50,7 +50,7 @@ TEST(test_a_full_tree_and_all_buffers_fit)
 		ck_assert_uint_gt(b.tree_bytes, smaller_tree);
 		/* the default request is always possible, and never overflows a peer's queue */
 		struct budget_verdict v =
-			budget_judge(0, b.tree_bytes, &(struct budget_verdict){ 0 });
+			budget_evaluate(0, b.tree_bytes, &(struct budget_verdict){ 0 });
 		ck_assert_uint_ge(v.request_bytes, LIMIT_FRAME_BYTES);
 		ck_assert_uint_ge(b.client_bytes, 2 * LIMIT_FRAME_BYTES);
 		ck_assert_uint_gt(b.queue_bytes, b.window_bytes + LIMIT_LARGE_ENTRY_BYTES + MIB);
@@ -66,7 +66,7 @@ TEST(test_ample_memory_changes_no_other_limit)
 	ck_assert_mem_eq(&ample, &none, sizeof ample);
 }
 
-TEST(test_the_caches_give_way_to_a_tree_of_half_a_gibibyte)
+TEST(test_the_caches_yield_to_a_tree_of_half_a_gibibyte)
 {
 	struct budget b = divide(budget_default(1024 * MIB, UINT64_MAX));
 	uint64_t all = b.watch_history_bytes + b.cache_bytes;
@@ -116,7 +116,7 @@ TEST(test_the_verdict_does_not_flap)
 		{ 6299, true, false }, { 5020, true, false }, { 5019, false, false } };
 	struct budget_verdict v = { 0 };
 	for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
-		v = budget_judge(steps[i].tree_bytes, 6400, &v);
+		v = budget_evaluate(steps[i].tree_bytes, 6400, &v);
 		ck_assert_msg(v.low == steps[i].low && v.full == steps[i].full, "step %zu", i);
 		if (!v.full)
 			ck_assert_uint_le(steps[i].tree_bytes + v.request_bytes, 6500);
@@ -126,7 +126,7 @@ TEST(test_the_verdict_does_not_flap)
 TEST(test_a_slow_member_overshoots_by_little)
 {
 	/* It admitted these writes while the tree was empty, and they arrive when it is full. */
-	struct budget_verdict stale = budget_judge(0, 64 * MIB, &(struct budget_verdict){ 0 });
+	struct budget_verdict stale = budget_evaluate(0, 64 * MIB, &(struct budget_verdict){ 0 });
 	ck_assert_uint_eq(stale.in_flight_bytes, MIB);
 }
 

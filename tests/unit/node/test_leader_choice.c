@@ -291,7 +291,7 @@ static void lead_slowly_for(int64_t ms)
 	}
 }
 
-TEST(test_a_leader_with_a_slow_disk_hands_over_and_says_why)
+TEST(test_a_leader_with_a_slow_disk_hands_over_and_reports_why)
 {
 	begin_slow(0, 100, 0);
 	reports[0].willing = false;

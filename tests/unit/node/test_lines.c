@@ -159,7 +159,7 @@ TEST(test_dead_member_is_replaced)
 	expect_list("1 2 4l");
 }
 
-TEST(test_observers_are_no_majority_but_have_a_say)
+TEST(test_observers_are_no_majority_but_count)
 {
 	fill_list(&members, "1 2 3 4o");
 	all_run("14", "1 2 4");

@@ -1,7 +1,7 @@
 /* Whether all members have the same state: when they compare, and what follows from a mismatch. */
 #include "tests/unit/node/node_ensemble.h"
 
-static void say_digest(uint32_t server, uint64_t index, uint64_t digest)
+static void deliver_digest(uint32_t server, uint64_t index, uint64_t digest)
 {
 	uint8_t bytes[200];
 	struct rt_writer w =
@@ -12,7 +12,7 @@ static void say_digest(uint32_t server, uint64_t index, uint64_t digest)
 	speaker = 1;
 }
 
-static void say_status(struct node_status *st)
+static void get_status(struct node_status *st)
 {
 	node_status(n, st);
 	ck_assert_uint_eq(st->applied, PEER_DIGEST_EVERY);
@@ -33,7 +33,7 @@ static uint64_t lead_to_comparison(void)
 	rt_buf_done(&b);
 	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
 	say_has(1, PEER_DIGEST_EVERY);
-	say_round(1, PEER_DIGEST_EVERY, 1); /* for the read index that makes it current */
+	deliver_round(1, PEER_DIGEST_EVERY, 1); /* for the read index that makes it current */
 	while (node_ready(n)) {
 		feed_clear(&fb);
 		ck_assert_int_eq(node_apply(n, &fb, 1000, &err), 0);
@@ -48,13 +48,13 @@ TEST(test_server_with_another_state_than_the_majority_serves_nobody)
 {
 	struct node_status st;
 	uint64_t mine = lead_to_comparison();
-	say_status(&st);
+	get_status(&st);
 	ck_assert_ptr_null(st.not_serving);
-	say_digest(1, PEER_DIGEST_EVERY, mine + 1);
-	say_status(&st);
+	deliver_digest(1, PEER_DIGEST_EVERY, mine + 1);
+	get_status(&st);
 	ck_assert_ptr_null(st.not_serving); /* one against one: nobody knows yet */
-	say_digest(3, PEER_DIGEST_EVERY, mine + 1);
-	say_status(&st);
+	deliver_digest(3, PEER_DIGEST_EVERY, mine + 1);
+	get_status(&st);
 	ck_assert_ptr_nonnull(st.not_serving);
 	ck_assert_int_eq(st.contact_ms, -1);
 	for (int i = 0; i < 100; i++) {
@@ -69,9 +69,9 @@ TEST(test_majority_with_one_state_serves_on_and_names_the_other)
 {
 	struct node_status st;
 	uint64_t mine = lead_to_comparison();
-	say_digest(1, PEER_DIGEST_EVERY, mine);
-	say_digest(3, PEER_DIGEST_EVERY, mine + 1);
-	say_status(&st);
+	deliver_digest(1, PEER_DIGEST_EVERY, mine);
+	deliver_digest(3, PEER_DIGEST_EVERY, mine + 1);
+	get_status(&st);
 	ck_assert_ptr_null(st.not_serving);
 	ck_assert_uint_eq(st.digest_index, PEER_DIGEST_EVERY);
 	ck_assert_uint_eq(st.digest_other, 3);
@@ -81,9 +81,9 @@ TEST(test_without_a_majority_for_one_state_nobody_serves)
 {
 	struct node_status st;
 	uint64_t mine = lead_to_comparison();
-	say_digest(1, PEER_DIGEST_EVERY, mine + 1);
-	say_digest(3, PEER_DIGEST_EVERY, mine + 2);
-	say_status(&st);
+	deliver_digest(1, PEER_DIGEST_EVERY, mine + 1);
+	deliver_digest(3, PEER_DIGEST_EVERY, mine + 2);
+	get_status(&st);
 	ck_assert_ptr_nonnull(st.not_serving);
 }
 

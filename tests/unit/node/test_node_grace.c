@@ -58,7 +58,7 @@ static void propose_attach(void)
 	rt_buf_done(&b);
 }
 
-static void say_closed(uint32_t generation, int32_t grace_ms)
+static void deliver_closed(uint32_t generation, int32_t grace_ms)
 {
 	uint8_t one[PEER_CLOSED_SESSION_BYTES], bytes[200];
 	struct rt_writer w =
@@ -69,7 +69,7 @@ static void say_closed(uint32_t generation, int32_t grace_ms)
 	say(PEER_MESSAGE_CLOSED, status().term, bytes, &w);
 }
 
-static void say_heartbeat(uint64_t term)
+static void deliver_heartbeat(uint64_t term)
 {
 	uint8_t bytes[200];
 	struct rt_writer w =
@@ -105,11 +105,11 @@ static void live(int64_t ms)
 		if (status().role == NODE_LEADER)
 			say_has(status().term, status().applied);
 		else
-			say_heartbeat(status().term);
+			deliver_heartbeat(status().term);
 	}
 }
 
-static bool session_lives(void)
+static bool session_is_alive(void)
 {
 	static const uint8_t passwd[16];
 	return state_has_session(node_state(n), session_id, rt_slice_of(passwd, sizeof passwd));
@@ -127,49 +127,49 @@ TEST_CASE("grace", .setup = begin_leading, .teardown = end);
 
 TEST(test_leader_counts_from_the_first_report_and_expires_once)
 {
-	say_closed(1, GRACE);
+	deliver_closed(1, GRACE);
 	live(300);
-	say_closed(1, GRACE);
+	deliver_closed(1, GRACE);
 	expect_expiry_after(WAIT - 300);
-	say_closed(1, GRACE);
+	deliver_closed(1, GRACE);
 	live(2 * WAIT);
 	ck_assert_uint_eq(status().grace_expired_sessions, 1);
 	commit_all();
-	ck_assert(!session_lives());
+	ck_assert(!session_is_alive());
 }
 
 TEST(test_reports_of_other_generations_or_without_a_period_are_ignored)
 {
-	say_closed(2, GRACE); /* not applied here yet: the member will repeat it */
+	deliver_closed(2, GRACE); /* not applied here yet: the member will repeat it */
 	propose_attach();
 	commit_all();
-	say_closed(1, GRACE);
-	say_closed(2, 0);
-	say_closed(2, -5);
+	deliver_closed(1, GRACE);
+	deliver_closed(2, 0);
+	deliver_closed(2, -5);
 	live(2 * WAIT);
 	ck_assert_uint_eq(status().grace_expired_sessions, 0);
 }
 
 TEST(test_attach_that_is_not_committed_yet_still_wins)
 {
-	say_closed(1, GRACE);
+	deliver_closed(1, GRACE);
 	propose_attach();
 	expect_expiry_after(WAIT);
 	commit_all();
-	ck_assert(session_lives());
+	ck_assert(session_is_alive());
 }
 
 TEST(test_time_in_which_the_leader_was_paused_does_not_count)
 {
-	say_closed(1, GRACE);
+	deliver_closed(1, GRACE);
 	now_ms += 3 * TICK; /* it had asked for a tick after one */
 	step((struct node_event){ .kind = NODE_TICK });
 	expect_expiry_after(WAIT - TICK);
 }
 
-TEST(test_follower_repeats_its_report_and_as_leader_waits_anew)
+TEST(test_follower_repeats_its_report_and_as_leader_waits_again)
 {
-	say_heartbeat(status().term + 1);
+	deliver_heartbeat(status().term + 1);
 	struct node_touch closed = { .session_id = session_id, .generation = 1, .grace_ms = GRACE };
 	step((struct node_event){ .kind = NODE_TOUCHES, .touches = &closed, .touch_count = 1 });
 	live(1);
@@ -182,9 +182,9 @@ TEST(test_follower_repeats_its_report_and_as_leader_waits_anew)
 
 TEST(test_deposed_leader_passes_on_what_it_knows)
 {
-	say_closed(1, GRACE);
+	deliver_closed(1, GRACE);
 	expect_expiry_after(WAIT); /* an entry that the next leader may not have */
-	say_heartbeat(status().term + 1);
+	deliver_heartbeat(status().term + 1);
 	live(1);
 	ck_assert_uint_eq(reports, 1);
 }

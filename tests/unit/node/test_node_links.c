@@ -8,14 +8,15 @@
 enum speech { SILENT = 0, BYTES = 1, HEARS = 2, DEAF = 4, OLD_PROBES = 8, ACKS = 16, LEADS = 32 };
 
 static struct node_redial redial;
-static bool said_deaf; /* in the node's latest probe to server 1 */
+static bool reported_deaf; /* in the node's latest probe to server 1 */
 
 static void tick_and_listen(void)
 {
 	step((struct node_event){ .kind = NODE_TICK });
 	for (size_t i = 0; i < fx.message_count; i++)
 		if (fx.messages[i].to == 1 && fx.messages[i].bytes.p[0] == PEER_MESSAGE_PROBE)
-			said_deaf = fx.messages[i].bytes.p[PEER_HEADER_BYTES + PEER_PROBE_BYTES];
+			reported_deaf =
+				fx.messages[i].bytes.p[PEER_HEADER_BYTES + PEER_PROBE_BYTES];
 }
 
 static void set_up(void)
@@ -26,7 +27,7 @@ static void set_up(void)
 	step((struct node_event){ .kind = NODE_CONNECTED, .peer = 1 });
 }
 
-static void say_probe(unsigned speech)
+static void deliver_probe(unsigned speech)
 {
 	uint8_t bytes[200];
 	struct rt_writer w = rt_writer_of(bytes + PEER_HEADER_BYTES, 100);
@@ -36,7 +37,7 @@ static void say_probe(unsigned speech)
 	say(PEER_MESSAGE_PROBE, 0, bytes, &w);
 }
 
-static void say_heartbeat(void)
+static void deliver_heartbeat(void)
 {
 	uint8_t bytes[200];
 	struct rt_writer w = rt_writer_of(bytes + PEER_HEADER_BYTES, 100);
@@ -54,9 +55,9 @@ static int64_t redial_ms(unsigned speech)
 		if (speech & ACKS)
 			say_appended(0);
 		if (speech & LEADS)
-			say_heartbeat();
+			deliver_heartbeat();
 		if ((speech & (HEARS | DEAF | OLD_PROBES)) && ms % PROBE_EVERY_MS == 0)
-			say_probe(speech);
+			deliver_probe(speech);
 		tick_and_listen();
 		if (fx.redial_count > 0) {
 			redial = fx.redials[0];
@@ -69,23 +70,23 @@ static int64_t redial_ms(unsigned speech)
 
 TEST_CASE("redials", .setup = set_up, .teardown = end);
 
-TEST(test_a_silent_peer_is_redialled_once_and_told_so)
+TEST(test_a_silent_peer_is_redialled_once_and_notified)
 {
 	ck_assert_int_eq(redial_ms(SILENT), PATIENCE_MS);
-	ck_assert(redial.both_ways && !redial.has_worked && said_deaf);
+	ck_assert(redial.both_ways && !redial.has_worked && reported_deaf);
 	ck_assert_int_eq(redial_ms(SILENT), LONG_MS);
 }
 
 TEST(test_a_new_member_has_not_been_silent)
 {
-	said_deaf = true;
+	reported_deaf = true;
 	tick_and_listen();
-	ck_assert(!said_deaf);
+	ck_assert(!reported_deaf);
 }
 
 TEST(test_a_peer_that_hears_nothing_keeps_its_own_connection)
 {
-	say_probe(HEARS);
+	deliver_probe(HEARS);
 	ck_assert_int_eq(redial_ms(DEAF | LEADS), PATIENCE_MS);
 	ck_assert(!redial.both_ways && redial.has_worked);
 }
@@ -93,7 +94,7 @@ TEST(test_a_peer_that_hears_nothing_keeps_its_own_connection)
 TEST(test_a_backlog_in_either_direction_is_waited_for)
 {
 	ck_assert_int_eq(redial_ms(BYTES), LONG_MS);
-	ck_assert(!said_deaf);
+	ck_assert(!reported_deaf);
 	ck_assert_int_eq(redial_ms(LEADS), LONG_MS);
 	ck_assert_int_eq(redial_ms(HEARS), LONG_MS);
 	ck_assert_int_eq(redial_ms(OLD_PROBES | ACKS), LONG_MS);

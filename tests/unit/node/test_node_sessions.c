@@ -29,7 +29,7 @@ static void count_questions(void)
 }
 
 /* Says what has been appended to `bytes`. */
-static void say_bytes(uint32_t from, uint8_t kind, uint64_t term)
+static void deliver_bytes(uint32_t from, uint8_t kind, uint64_t term)
 {
 	struct rt_buf whole = { .max = SIZE_MAX };
 	rt_buf_grow(&whole, PEER_HEADER_BYTES);
@@ -47,7 +47,7 @@ static void acknowledge(uint32_t from, uint64_t index)
 		{ .prev_index = index,
 			.index = index,
 			.heard = now_ms - (from == 3 ? third_lag_ms : 0) });
-	say_bytes(from, PEER_MESSAGE_APPENDED, n->now.term);
+	deliver_bytes(from, PEER_MESSAGE_APPENDED, n->now.term);
 }
 
 static void commit_all(void)
@@ -124,10 +124,10 @@ static void put_touch(struct peer_touch t)
 	MAKE(&bytes, peer_touch, t);
 }
 
-static void say_touch(uint32_t from, struct peer_touch t)
+static void deliver_touch(uint32_t from, struct peer_touch t)
 {
 	put_touch(t);
-	say_bytes(from, PEER_MESSAGE_TOUCHED, n->now.term);
+	deliver_bytes(from, PEER_MESSAGE_TOUCHED, n->now.term);
 }
 
 static int64_t time_until_question(uint32_t member)
@@ -169,16 +169,16 @@ TEST(test_the_sessions_member_is_asked_again_four_times_in_a_timeout)
 		if (round == 0)
 			move_to(3);
 		else
-			say_touch(3, (struct peer_touch){ .generation = 2, .here = true });
+			deliver_touch(3, (struct peer_touch){ .generation = 2, .here = true });
 	}
 	live(1000);
-	say_touch(3, (struct peer_touch){
-			     .generation = 2, .here = true, .silent = true, .ago_ms = 300 });
+	deliver_touch(3, (struct peer_touch){
+				 .generation = 2, .here = true, .silent = true, .ago_ms = 300 });
 	ck_assert_int_eq(time_until_expiry(), TIMEOUT - 300 + 1);
 	check_recorded_silence(3, TIMEOUT + 1, false);
 	put_touch((struct peer_touch){ .generation = 2 });
 	MAKE(&bytes, peer_touched_more, { 0 });
-	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	deliver_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
 	ck_assert(clock_next_ms(&n->clock) == INT64_MAX && asked[1] == 0);
 }
 
@@ -188,7 +188,7 @@ TEST(test_only_a_members_answer_about_this_term_and_generation_counts, .to = 4)
 	live(1000);
 	put_touch((struct peer_touch){ .generation = _i == 0 ? 2 : 1 });
 	bytes.len -= _i == 1;
-	say_bytes(_i == 2 ? 9 : 3, PEER_MESSAGE_TOUCHED, n->now.term - (_i == 3));
+	deliver_bytes(_i == 2 ? 9 : 3, PEER_MESSAGE_TOUCHED, n->now.term - (_i == 3));
 	ck_assert_int_eq(time_until_question(3), TIMEOUT - 1000 + 1);
 }
 
@@ -199,7 +199,7 @@ TEST(test_the_promise_of_a_members_predecessor_is_kept, .to = 3)
 	open_at(3);
 	put_touch((struct peer_touch){ .generation = 1, .ago_ms = -1 });
 	MAKE(&bytes, peer_touched_more, { admitted_ago_ms[_i] });
-	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	deliver_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
 	ck_assert_int_eq(time_until_expiry(), wait_ms[_i] + 1);
 }
 
@@ -208,7 +208,7 @@ TEST(test_a_former_member_may_answer_before_the_leaders_own_shard)
 	open_at(3);
 	move_to(2);
 	ck_assert_int_eq(time_until_question(3), TIMEOUT + 1);
-	say_touch(3, (struct peer_touch){ .generation = 2, .ago_ms = 100 });
+	deliver_touch(3, (struct peer_touch){ .generation = 2, .ago_ms = 100 });
 	third_answers = false;
 	const struct node_touch gone = { .session_id = session_id, .generation = 2 };
 	sessions_touched(n, &gone, 1);
@@ -216,12 +216,12 @@ TEST(test_a_former_member_may_answer_before_the_leaders_own_shard)
 }
 
 /* An index of 0 stands for release 0.9.0, which reports none. */
-static void say_applied(uint32_t from, uint64_t index)
+static void deliver_applied(uint32_t from, uint64_t index)
 {
 	MAKE(&bytes, peer_probed, { .clock = n->probes.peers[members_place(n, from)].sent_ms });
 	if (index != 0)
 		MAKE(&bytes, peer_probed_more, { index });
-	say_bytes(from, PEER_MESSAGE_PROBED, n->now.term);
+	deliver_bytes(from, PEER_MESSAGE_PROBED, n->now.term);
 }
 
 /* With _i, the session has moved away from an older member, which is asked all the same but may never answer. */
@@ -229,9 +229,9 @@ TEST(test_a_silent_member_is_waited_for_as_long_as_its_promise, .to = 2)
 {
 	open_at(3);
 	if (_i) {
-		say_applied(3, 0);
+		deliver_applied(3, 0);
 		move_to(1);
-		say_touch(1, (struct peer_touch){ .generation = 2 });
+		deliver_touch(1, (struct peer_touch){ .generation = 2 });
 	}
 	third_answers = _i;
 	int64_t ms = time_until_expiry();
@@ -246,8 +246,8 @@ TEST(test_a_former_member_is_waited_for_as_long_as_its_promise)
 	open_at(9);
 	ck_assert(state_has_client_sessions(n->state));
 	n->left_ms = now_ms;
-	say_touch(1, (struct peer_touch){ .generation = 1 });
-	say_touch(3, (struct peer_touch){ .generation = 1 });
+	deliver_touch(1, (struct peer_touch){ .generation = 1 });
+	deliver_touch(3, (struct peer_touch){ .generation = 1 });
 	ck_assert_int_eq(time_until_expiry(), PROMISE + 1);
 }
 
@@ -277,14 +277,14 @@ TEST(test_nothing_expires_while_no_client_can_connect, .to = 2)
 static void follow_first(void)
 {
 	MAKE(&bytes, peer_append, { .heard = now_ms });
-	say_bytes(1, PEER_MESSAGE_APPEND, n->now.term + 1);
+	deliver_bytes(1, PEER_MESSAGE_APPEND, n->now.term + 1);
 }
 
-static void say_ask(uint32_t generation, uint64_t term)
+static void deliver_ask(uint32_t generation, uint64_t term)
 {
 	put_count(1);
 	MAKE(&bytes, peer_asked, { session_id, generation });
-	say_bytes(1, PEER_MESSAGE_ASK, term);
+	deliver_bytes(1, PEER_MESSAGE_ASK, term);
 }
 
 /* What the last step has told the leader; a generation of 0 for nothing. */
@@ -304,23 +304,23 @@ static struct peer_touch told(int64_t admitted_ago_ms)
 	return t;
 }
 
-TEST(test_a_follower_asks_its_shard_or_says_what_it_remembers)
+TEST(test_a_follower_asks_its_shard_or_reports_what_it_remembers)
 {
 	open_at(2);
 	follow_first();
 	const int64_t admitted_ms = n->admitted_ms;
-	say_ask(1, n->now.term - 1);
+	deliver_ask(1, n->now.term - 1);
 	ck_assert(fx.ask_count == 0);
-	say_ask(1, n->now.term);
+	deliver_ask(1, n->now.term);
 	ck_assert(fx.ask_count == 1 && told(-1).generation == 0);
 	touch((struct node_touch){ .generation = 1, .here = true });
 	ck_assert(told(-1).here && told(-1).ago_ms == now_ms - n->knows_ms);
 	touch((struct node_touch){ .generation = 1, .heard_ms = now_ms - 30 });
 	ck_assert(!told(-1).here && told(-1).ago_ms == 30);
 	live(20);
-	say_ask(1, n->now.term);
+	deliver_ask(1, n->now.term);
 	ck_assert(fx.ask_count == 0 && told(now_ms - admitted_ms).ago_ms == 50);
-	say_ask(2, n->now.term);
+	deliver_ask(2, n->now.term);
 	ck_assert_int_eq(told(now_ms - admitted_ms).ago_ms, 50);
 }
 
@@ -338,7 +338,7 @@ TEST(test_a_follower_claims_its_client_until_it_has_applied_the_move)
 {
 	open_at(2);
 	follow_first();
-	say_ask(2, n->now.term);
+	deliver_ask(2, n->now.term);
 	struct peer_touch t = told(now_ms - n->admitted_ms);
 	ck_assert(t.here && t.generation == 2 && t.ago_ms == 0 && fx.ask_count == 1);
 }
@@ -348,10 +348,10 @@ TEST(test_a_member_that_falls_silent_after_a_move_may_not_know_of_it, .to = 2)
 {
 	open_at(3);
 	move_to(1);
-	say_touch(1, (struct peer_touch){ .generation = 2 });
+	deliver_touch(1, (struct peer_touch){ .generation = 2 });
 	if (_i) {
 		live(TIMEOUT + 1);
-		say_touch(3, (struct peer_touch){ .generation = 2, .here = true });
+		deliver_touch(3, (struct peer_touch){ .generation = 2, .here = true });
 	}
 	live(TIMEOUT * 3 / 4);
 	third_answers = false;
@@ -364,13 +364,13 @@ TEST(test_a_new_leader_waits_for_a_former_server_unless_it_had_applied_the_move,
 	move_to(1);
 	live(TIMEOUT / 2);
 	follow_first();
-	say_applied(3, n->applied - (uint64_t)_i);
+	deliver_applied(3, n->applied - (uint64_t)_i);
 	speaker = 1;
 	lead();
 	commit_all();
-	say_applied(3, n->applied); /* it may have answered the client until now */
+	deliver_applied(3, n->applied); /* it may have answered the client until now */
 	third_answers = false;
-	say_touch(1, (struct peer_touch){ .generation = 2 });
+	deliver_touch(1, (struct peer_touch){ .generation = 2 });
 	int64_t ms = time_until_expiry();
 	ck_assert(_i ? ms > PROMISE && ms < 2 * TIMEOUT : ms == TIMEOUT + 1);
 }
@@ -379,9 +379,10 @@ TEST(test_a_handshake_that_hangs_at_a_former_server_keeps_no_session)
 {
 	open_at(3);
 	move_to(1);
-	say_touch(1, (struct peer_touch){ .generation = 2 });
+	deliver_touch(1, (struct peer_touch){ .generation = 2 });
 	ck_assert_int_eq(time_until_expiry(), 2 * TIMEOUT);
-	say_touch(3, (struct peer_touch){ .generation = 2, .here = true, .ago_ms = TIMEOUT + 1 });
+	deliver_touch(
+		3, (struct peer_touch){ .generation = 2, .here = true, .ago_ms = TIMEOUT + 1 });
 	ck_assert_int_le(time_until_expiry(), TIMEOUT / 16 + 1);
 }
 
@@ -393,17 +394,17 @@ TEST(test_a_former_server_that_has_let_its_client_go_is_not_waited_for, .to = 8)
 	uint32_t to = _i & 4 ? n->config.server_id : 1, generation = returns ? 4 : 2;
 	open_at(3);
 	if (!is_late)
-		say_touch(3, (struct peer_touch){ .generation = 1 });
+		deliver_touch(3, (struct peer_touch){ .generation = 1 });
 	move_to(to);
 	if (returns) {
 		move_to(3);
 		move_to(to);
 	}
 	if (is_late)
-		say_touch(3, (struct peer_touch){ .generation = 1 });
+		deliver_touch(3, (struct peer_touch){ .generation = 1 });
 	live(TIMEOUT / 2);
 	if (to == 1)
-		say_touch(1, (struct peer_touch){ .generation = generation });
+		deliver_touch(1, (struct peer_touch){ .generation = generation });
 	else
 		touch((struct node_touch){ .generation = generation, .heard_ms = now_ms });
 	ck_assert_int_eq(time_until_expiry(), returns ? 2 * TIMEOUT : TIMEOUT + 1);
@@ -438,7 +439,7 @@ TEST(test_a_member_that_is_a_little_late_loses_only_a_little_contact)
 	third_lag_ms = 5000;
 	time_until_question(3);
 	live(third_lag_ms);
-	say_touch(3, (struct peer_touch){ .generation = 1, .here = true });
+	deliver_touch(3, (struct peer_touch){ .generation = 1, .here = true });
 	ck_assert_int_le(granted_ago_ms(), 1000 + TICK);
 	live(1000);
 	ck_assert_int_le(granted_ago_ms(), TICK);
@@ -463,7 +464,7 @@ TEST(test_a_new_connection_repeats_only_unanswered_questions)
 	time_until_question(3);
 	connect_third(1);
 	ck_assert_int_eq(asked[3], 1);
-	say_touch(3, (struct peer_touch){ .generation = 1, .here = true });
+	deliver_touch(3, (struct peer_touch){ .generation = 1, .here = true });
 	connect_third(1);
 	ck_assert_int_eq(asked[3], 0);
 }
@@ -476,11 +477,11 @@ TEST(test_a_copy_of_a_member_does_not_speak_for_the_process_that_returns, .to = 
 	connect_third(2);
 	put_touch((struct peer_touch){ .generation = 1, .ago_ms = 10 });
 	MAKE(&bytes, peer_touched_more, { 5 });
-	say_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	deliver_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
 	connect_third(1);
 	ck_assert_int_eq(asked[3], 1);
 	if (_i)
-		say_touch(3, (struct peer_touch){ .generation = 1, .here = true });
+		deliver_touch(3, (struct peer_touch){ .generation = 1, .here = true });
 	ck_assert_int_eq(time_until_expiry(), 2 * TIMEOUT);
 }
 
@@ -490,7 +491,7 @@ TEST(test_a_former_server_is_waited_for_after_its_removal)
 	move_to(1);
 	live(TIMEOUT / 2);
 	n->left_ms = now_ms;
-	say_touch(1, (struct peer_touch){ .generation = 2 });
+	deliver_touch(1, (struct peer_touch){ .generation = 2 });
 	ck_assert_int_eq(time_until_expiry(), PROMISE + 1);
 }
 
@@ -501,9 +502,9 @@ TEST(test_a_follower_does_not_deny_a_client_while_it_has_an_unapplied_handshake)
 	make_attach(&bytes, 0,
 		&(struct disk_entry_session_attach){ .session_id = session_id, .server_id = 2 });
 	propose_bytes(0);
-	say_ask(2, n->now.term);
+	deliver_ask(2, n->now.term);
 	ck_assert(told(now_ms - n->admitted_ms).here && !told(now_ms - n->admitted_ms).silent);
-	say_ask(1, n->now.term);
+	deliver_ask(1, n->now.term);
 	ck_assert_uint_eq(told(now_ms - n->admitted_ms).generation, 1);
 }
 
@@ -531,7 +532,7 @@ TEST(test_many_sessions_take_several_messages)
 	put_count(MANY);
 	for (int64_t id = 1; id <= MANY; id++)
 		MAKE(&bytes, peer_asked, { id, 1 });
-	say_bytes(1, PEER_MESSAGE_ASK, n->now.term);
+	deliver_bytes(1, PEER_MESSAGE_ASK, n->now.term);
 	ck_assert(names_all(PEER_MESSAGE_TOUCHED, PEER_TOUCH_BYTES, MANY));
 }
 

@@ -107,7 +107,7 @@ TEST(test_a_flush_ends_before_the_next_is_collected)
 
 /* ---- Flushes that saturate the volume ---- */
 
-static void hurry_at(struct flush_pacer *p, int64_t seeks_per_s)
+static void unthrottle_at(struct flush_pacer *p, int64_t seeks_per_s)
 {
 	for (int i = 0; i < 4; i++)
 		pace_note_slice(
@@ -124,19 +124,19 @@ TEST(test_a_flush_shares_only_a_volume_that_has_proved_slow)
 	ck_assert(!pace_shares_volume(&p, &backlog));
 
 	for (int64_t seeks_per_s = 3000; seeks_per_s <= 9000; seeks_per_s += 1500) {
-		hurry_at(&p, seeks_per_s);
+		unthrottle_at(&p, seeks_per_s);
 		ck_assert(pace_shares_volume(&p, &backlog));
 		int64_t taken = 16 * SECOND_US / pace_shared_period_us(&p, &small);
 		ck_assert(taken > seeks_per_s / 4 && taken < seeks_per_s * 2 / 3);
 	}
-	hurry_at(&p, 20000);
+	unthrottle_at(&p, 20000);
 	ck_assert(!pace_shares_volume(&p, &backlog));
 }
 
 TEST(test_a_flush_hurries_before_the_next_outlasts_the_patience_of_a_backup)
 {
 	struct flush_pacer p = { 0 };
-	hurry_at(&p, 3000);
+	unthrottle_at(&p, 3000);
 	ck_assert(pace_shares_volume(
 		&p, &(struct flush_backlog){ 1000, 4 * MIB, 100000, 10000 * MIB }));
 	ck_assert(!pace_shares_volume(

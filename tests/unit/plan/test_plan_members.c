@@ -21,7 +21,7 @@ struct world {
 };
 
 struct run {
-	bool yes, force, begun, is_refused, was_told_of_outage;
+	bool yes, force, begun, is_refused, was_warned_of_outage;
 	uint8_t retired, sent;
 	enum host_install install[HOSTS_MAX];
 };
@@ -29,7 +29,7 @@ struct run {
 static char message[600]; /* with which the last run has failed */
 static long runs;
 
-static bool says(const char *text) { return strstr(message, text) != NULL; }
+static bool mentions(const char *text) { return strstr(message, text) != NULL; }
 
 /* ---- The servers ---- */
 
@@ -134,11 +134,11 @@ static void look(
 		f->listed[f->listed_count++] = line_on(w->listed, i);
 }
 
-static bool may_restart(const struct world *w, int i, bool is_vouched)
+static bool may_restart(const struct world *w, int i, bool is_confirmed)
 {
 	static struct plan_facts facts;
 	struct plan p;
-	look(w, &(struct run){ .yes = is_vouched }, GOAL_RESTART, &facts);
+	look(w, &(struct run){ .yes = is_confirmed }, GOAL_RESTART, &facts);
 	facts.hosts[i].target = true;
 	plan_init(&p, &facts);
 	bool is_safe = strcmp(plan_argument(&p, &p.steps[0]), "--safe") == 0;
@@ -162,7 +162,7 @@ static enum host_install install(
 		w->m.silent &= (uint8_t)~BIT(i);
 		bool is_inevitable = __builtin_popcount(voters) <= 2 && (voters & ~before) == 0;
 		if (before != 0 && serving(w) == 0 && !r->force && !is_inevitable &&
-			!(r->yes && r->was_told_of_outage))
+			!(r->yes && r->was_warned_of_outage))
 			fail_with_plan(p, "P2: a restart costs the quorum unasked");
 	}
 	w->has_new_lines |= BIT(i);
@@ -225,9 +225,9 @@ static void act(struct world *w, struct run *r, const struct plan *p, const stru
 		act_on(w, r, p, step);
 	if (step->kind == STEP_ASK || step->kind == STEP_WAIT || step->kind == STEP_FAIL)
 		(void)snprintf(message, sizeof message, "%s", argument);
-	if (step->kind == STEP_SAY && strstr(argument, "does not serve during") != NULL)
-		r->was_told_of_outage = true;
-	if (step->kind == STEP_SAY && strstr(argument, "rase it") != NULL &&
+	if (step->kind == STEP_PRINT && strstr(argument, "does not serve during") != NULL)
+		r->was_warned_of_outage = true;
+	if (step->kind == STEP_PRINT && strstr(argument, "rase it") != NULL &&
 		(hosts_in(argument) & (hosts_of(w->listed, false) | w->m.foreign)))
 		fail_with_plan(p, "it advises to erase a member, or somebody else's host");
 	if (step->kind == STEP_APPLIED)
@@ -251,7 +251,7 @@ static bool run(struct world *w, struct run r, struct states *found)
 		plan_init(&p, &facts);
 		if (looks > 20)
 			fail_with_plan(&p, "it does not end");
-		last = STEP_SAY;
+		last = STEP_PRINT;
 		for (size_t n = 0; n < p.count && last != STEP_LOOK && *message == 0; n++) {
 			last = p.steps[n].kind;
 			if (last == STEP_WAIT && n > 0)
@@ -288,20 +288,21 @@ static bool follow_advice(struct world *w, struct run *r)
 {
 	uint8_t named = hosts_in(message), members = hosts_of(w->listed, false);
 	uint8_t unwell = (uint8_t)(~serving(w) | w->m.silent | ~w->m.reachable);
-	if (says("--yes")) {
+	if (mentions("--yes")) {
 		r->yes = true;
-	} else if (says("Log in as the super user") || says("stays as it was")) {
+	} else if (mentions("Log in as the super user") || mentions("stays as it was")) {
 		w->reconfig = GRANTED;
-	} else if (says("orrect its server line") || says("Repair it") || says("Start it")) {
+	} else if (mentions("orrect its server line") || mentions("Repair it") ||
+		   mentions("Start it")) {
 		repair(w, named);
-	} else if (says("Stop it")) {
+	} else if (mentions("Stop it")) {
 		w->m.running &= (uint8_t)~named;
-	} else if (says("that are down") && (members & unwell)) {
+	} else if (mentions("that are down") && (members & unwell)) {
 		repair(w, members);
-	} else if (says("change fewer at once") && w->wanted[0].host == 0) {
+	} else if (mentions("change fewer at once") && w->wanted[0].host == 0) {
 		w->wanted[0] = w->applied[0];
 		w->has_new_lines = 0;
-	} else if (says("Run this again later")) {
+	} else if (mentions("Run this again later")) {
 		repair(w, hosts_of(w->wanted, false));
 	} else {
 		return false;

@@ -246,7 +246,7 @@ static bool run(struct world *w, const struct command *c, struct states *found)
 		ASSERT(looks < 3);
 		look(w, c, looks > 0);
 		plan_init(&p, &facts);
-		last = STEP_SAY;
+		last = STEP_PRINT;
 		for (size_t n = 0; n < p.count && last != STEP_LOOK && *message == 0; n++) {
 			last = p.steps[n].kind;
 			if (last == STEP_ASK || last == STEP_WAIT || last == STEP_FAIL)
@@ -267,7 +267,7 @@ static bool run(struct world *w, const struct command *c, struct states *found)
 
 /* ---- An administrator ---- */
 
-static bool says(const char *text) { return strstr(message, text) != NULL; }
+static bool mentions(const char *text) { return strstr(message, text) != NULL; }
 
 static void replace_host(struct world *w, struct command *c)
 {
@@ -281,22 +281,22 @@ static void replace_host(struct world *w, struct command *c)
 static bool follow_advice(struct world *w, struct command *c)
 {
 	uint8_t named = hosts_in(message), one = named & (uint8_t)-named;
-	if (says("--again")) {
+	if (mentions("--again")) {
 		c->again = true;
-	} else if (says("--yes ")) {
+	} else if (mentions("--yes ")) {
 		c->yes = true;
-	} else if (says("add --lost") || says("with --lost")) {
+	} else if (mentions("add --lost") || mentions("with --lost")) {
 		stop(w, one & (uint8_t)~w->m.foreign);
 		c->lost |= one;
-	} else if (says("Stop it") || says("Stop the one")) {
+	} else if (mentions("Stop it") || mentions("Stop the one")) {
 		stop(w, one);
-	} else if (says("Leave it out of --lost")) {
+	} else if (mentions("Leave it out of --lost")) {
 		c->lost &= (uint8_t)~named;
-	} else if (says("restore a backup")) {
+	} else if (mentions("restore a backup")) {
 		c->goal = GOAL_RESTORE;
-	} else if (says("Replace one first")) {
+	} else if (mentions("Replace one first")) {
 		replace_host(w, c);
-	} else if (says("Start its members")) {
+	} else if (mentions("Start its members")) {
 		w->m.reachable |= w->holders[w->zxid];
 		start(w, w->holders[w->zxid]);
 		c->lost &= (uint8_t)~w->holders[w->zxid];

@@ -55,7 +55,7 @@ static inline void end_turn(void)
 	}
 }
 
-#define TURN(call) (raft_tick(r, now, now), (call), end_turn())
+#define ITERATE(call) (raft_tick(r, now, now), (call), end_turn())
 
 static inline unsigned take_count(uint8_t kind)
 {
@@ -84,25 +84,25 @@ static inline void compose(uint32_t from, uint8_t kind)
 static inline bool deliver(void)
 {
 	uint64_t before = st.strange;
-	TURN(raft_receive(r, make_slice(&message)));
+	ITERATE(raft_receive(r, make_slice(&message)));
 	return st.strange == before;
 }
 
-#define SAY(from, KIND, kind, ...)                                                                 \
+#define DELIVER(from, KIND, kind, ...)                                                             \
 	({                                                                                         \
 		compose(from, PEER_MESSAGE_##KIND);                                                \
 		MAKE(&message, peer_##kind, { __VA_ARGS__ });                                      \
 		deliver();                                                                         \
 	})
 
-static inline void sync_log(void) { TURN(raft_durable(r, last_write)); }
+static inline void sync_log(void) { ITERATE(raft_durable(r, last_write)); }
 
 /* It has a turn only when it has asked for one. */
 static inline void pass(int64_t ms)
 {
 	for (; ms > 0; ms--)
 		if (++now >= fx.wake_at_ms)
-			TURN((void)0);
+			ITERATE((void)0);
 }
 
 static inline int64_t due_in(void) { return fx.wake_at_ms - now; }
@@ -150,7 +150,7 @@ static inline void teardown(void)
 
 static inline void heartbeat(uint64_t committed)
 {
-	ASSERT(SAY(2, APPEND, append, st.last_index, st.last_term, committed, .clock = now,
+	ASSERT(DELIVER(2, APPEND, append, st.last_index, st.last_term, committed, .clock = now,
 		.heard = now));
 }
 
@@ -174,7 +174,7 @@ static inline void start_following(int seed)
 
 static inline void acknowledge(uint32_t from, uint64_t index)
 {
-	ASSERT(SAY(from, APPENDED, appended, .prev_index = index, .index = index, .clock = now,
+	ASSERT(DELIVER(from, APPENDED, appended, .prev_index = index, .index = index, .clock = now,
 		.heard = now));
 }
 
@@ -182,7 +182,7 @@ static inline void become_candidate(void)
 {
 	pass(due_in());
 	term = st.term;
-	SAY(2, VOTED, voted, .pre = true, .granted = true);
+	DELIVER(2, VOTED, voted, .pre = true, .granted = true);
 	ck_assert(st.role == RAFT_CANDIDATE && st.term == ++term);
 }
 
@@ -191,7 +191,7 @@ static inline void start_leading(void)
 	start(1, false);
 	become_candidate();
 	sync_log();
-	SAY(2, VOTED, voted, .granted = true);
+	DELIVER(2, VOTED, voted, .granted = true);
 	ck_assert(due_in() == HEARTBEAT && raft_contact_ms(r) == now);
 	sync_log();
 	for (uint32_t id = 2; id <= 4; id++)
@@ -226,7 +226,7 @@ static inline struct raft_peer_status second(void)
 
 static inline bool would_vote(void)
 {
-	SAY(2, VOTE, vote, .pre = true, .last_index = 1000, .last_term = term);
+	DELIVER(2, VOTE, vote, .pre = true, .last_index = 1000, .last_term = term);
 	return LAST(VOTED, voted).granted;
 }
 

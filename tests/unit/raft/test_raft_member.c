@@ -35,20 +35,21 @@ TEST(test_only_the_terms_leader_is_followed)
 	start_following(1);
 	append(100);
 	sync_log();
-	ck_assert(!SAY(3, CAMPAIGN, campaign, 0) && !SAY(3, MEND, mend, 0) &&
-		  !SAY(3, DURABLE, durable, 1));
-	ck_assert(!SAY(3, STATE, state, 1, 5, 1, .last = true, .members = make_slice(&members)));
-	SAY(2, CAMPAIGN, campaign, 2);
+	ck_assert(!DELIVER(3, CAMPAIGN, campaign, 0) && !DELIVER(3, MEND, mend, 0) &&
+		  !DELIVER(3, DURABLE, durable, 1));
+	ck_assert(
+		!DELIVER(3, STATE, state, 1, 5, 1, .last = true, .members = make_slice(&members)));
+	DELIVER(2, CAMPAIGN, campaign, 2);
 	ck_assert(st.leader == 2 && !st.mending && !st.installing && st.committed == 0);
 	term = 2 + TERM_STEP_MAX;
-	ck_assert(!SAY(3, APPEND, append, 0));
+	ck_assert(!DELIVER(3, APPEND, append, 0));
 	term--;
-	ck_assert(SAY(3, APPEND, append, 0) && st.leader == 3);
+	ck_assert(DELIVER(3, APPEND, append, 0) && st.leader == 3);
 	term = 1;
 	SENT(APPENDED);
-	SAY(2, STATE, state, 0);
-	SAY(2, APPEND, append, 0);
-	SAY(2, MEND, mend, 0);
+	DELIVER(2, STATE, state, 0);
+	DELIVER(2, APPEND, append, 0);
+	DELIVER(2, MEND, mend, 0);
 	ck_assert(SENT(APPENDED) == 2 && LAST(APPENDED, appended).refused);
 }
 
@@ -137,18 +138,18 @@ TEST(test_each_step_of_an_election_restarts_the_timer, .to = SEEDS_TRIED)
 	ck_assert(SENT(VOTE) == 1 && !LAST(VOTE, vote).handed_over && has_whole_timeout());
 	pass(due_in() - 1);
 	term++;
-	SAY(3, VOTED, voted, 0);
+	DELIVER(3, VOTED, voted, 0);
 	sync_log();
 	ck_assert(st.role == RAFT_FOLLOWER && has_whole_timeout());
 	pass(due_in());
 	SENT(VOTED);
-	SAY(2, VOTE, vote, 0);
+	DELIVER(2, VOTE, vote, 0);
 	pass(ELECTION);
 	ck_assert(st.role == RAFT_FOLLOWER && SENT(VOTED) == 0);
 	sync_log();
 	ck_assert(SENT(VOTED) == 1 && has_whole_timeout());
 	pass(due_in() - 1);
-	SAY(2, VOTE, vote, 0);
+	DELIVER(2, VOTE, vote, 0);
 	ck_assert(SENT(VOTED) == 1 && LAST(VOTED, voted).granted && has_whole_timeout());
 }
 
@@ -156,16 +157,16 @@ TEST(test_a_leader_is_protected_for_one_timeout, .to = 2)
 {
 	start_following(1);
 	pass(HEARTBEAT - 1);
-	TURN(raft_receiving(r, 2));
+	ITERATE(raft_receiving(r, 2));
 	pass(1);
 	ck_assert_uint_eq(SENT(APPENDED), 0);
 	if (_i)
-		TURN(raft_receiving(r, 2));
+		ITERATE(raft_receiving(r, 2));
 	else
 		heartbeat(0);
 	ck_assert(SENT(APPENDED) == 1 && has_whole_timeout());
 	pass(ELECTION - 1);
-	TURN(raft_receiving(r, 3));
+	ITERATE(raft_receiving(r, 3));
 	ck_assert(!would_vote());
 	pass(1);
 	ck_assert(would_vote());
@@ -178,7 +179,7 @@ TEST(test_a_member_that_was_paused_waits_one_more_heartbeat, .to = 2)
 		if (i == 1)
 			heartbeat(0);
 		if (i == 2)
-			TURN(raft_receiving(r, 2));
+			ITERATE(raft_receiving(r, 2));
 		now = fx.wake_at_ms + HEARTBEAT;
 		pass(1);
 		ck_assert(st.has_leader && due_in() == HEARTBEAT);
@@ -195,24 +196,24 @@ TEST(test_a_broken_connection_hastens_elections_once_a_second, .to = SEEDS_TRIED
 	const int64_t trip_ms = _i % 2 * 40;
 	start_following(_i);
 	raft_round_trip(r, trip_ms);
-	TURN(raft_disconnected(r, 3));
+	ITERATE(raft_disconnected(r, 3));
 	ck_assert(st.has_leader);
 	int64_t broke_ms = now;
-	TURN(raft_disconnected(r, 2));
+	ITERATE(raft_disconnected(r, 2));
 	ck_assert(!st.has_leader && is_due_within(0, 50 + 2 * trip_ms));
 	for (pass(due_in() ?: 1); now < broke_ms + ELECTION; pass(due_in()))
 		ck_assert(SENT(VOTE) == 1 && is_due_within(50 + 2 * trip_ms, 150 + 4 * trip_ms));
 	ck_assert(has_whole_timeout());
 	pass(broke_ms + 999 - now);
 	heartbeat(0);
-	TURN(raft_disconnected(r, 2));
+	ITERATE(raft_disconnected(r, 2));
 	ck_assert(st.has_leader);
 	pass(1);
-	TURN(raft_disconnected(r, 2));
+	ITERATE(raft_disconnected(r, 2));
 	ck_assert(!st.has_leader);
 	term++;
-	SAY(3, APPEND, append, 0);
-	TURN(raft_disconnected(r, 3));
+	DELIVER(3, APPEND, append, 0);
+	ITERATE(raft_disconnected(r, 3));
 	ck_assert(!st.has_leader);
 }
 
@@ -230,11 +231,11 @@ TEST(test_a_member_that_abstains_ends_its_campaign_but_votes)
 	start(1, false);
 	become_candidate();
 	sync_log();
-	TURN(raft_abstain(r));
+	ITERATE(raft_abstain(r));
 	ck_assert(st.role == RAFT_FOLLOWER && fx.wake_at_ms == INT64_MAX && would_vote());
 	heartbeat(0);
-	TURN(raft_abstain(r));
-	SAY(2, CAMPAIGN, campaign, 0);
+	ITERATE(raft_abstain(r));
+	DELIVER(2, CAMPAIGN, campaign, 0);
 	ck_assert(st.has_leader && has_whole_timeout());
 }
 
@@ -276,7 +277,7 @@ TEST(test_failed_terms_add_up_to_four_syncs_to_the_timer)
 		ck_assert(st.election_ms == ELECTION &&
 			  is_due_within(ELECTION, 2 * ELECTION + syncs * sync_ms));
 		int64_t due_ms = due_in();
-		TURN(raft_round_trip(r, 0));
+		ITERATE(raft_round_trip(r, 0));
 		ck_assert_int_eq(due_in(), due_ms);
 		was_staggered |= due_ms > 2 * ELECTION + 3 * sync_ms;
 	}
@@ -290,7 +291,7 @@ TEST(test_the_timeout_follows_round_trips_and_large_entries)
 	raft_round_trip(r, LIMIT_ELECTION_MAX_MS);
 	heartbeat(0);
 	ck_assert_int_eq(st.election_ms, LIMIT_ELECTION_MAX_MS);
-	TURN(raft_round_trip(r, 150));
+	ITERATE(raft_round_trip(r, 150));
 	ck_assert(st.election_ms == 600 && has_whole_timeout());
 	append(LARGE - 1);
 	ck_assert_int_eq(st.election_ms, 600);
@@ -298,8 +299,8 @@ TEST(test_the_timeout_follows_round_trips_and_large_entries)
 	sync_log();
 	ck_assert_int_eq(st.election_ms, 610);
 	pass(due_in() - 1);
-	TURN(raft_forwarding(r, 2 * LARGE));
-	TURN(raft_forwarding(r, LARGE));
+	ITERATE(raft_forwarding(r, 2 * LARGE));
+	ITERATE(raft_forwarding(r, LARGE));
 	ck_assert(has_whole_timeout());
 	for (int i = 0; i < 4 * 620; i++) {
 		ASSERT(st.election_ms == 620);
@@ -309,7 +310,7 @@ TEST(test_the_timeout_follows_round_trips_and_large_entries)
 		heartbeat(2);
 	}
 	ck_assert_int_eq(st.election_ms, 600);
-	TURN(raft_forwarding(r, LARGE));
+	ITERATE(raft_forwarding(r, LARGE));
 	heartbeat(2);
 	ck_assert_int_eq(st.election_ms, 610);
 }
@@ -345,15 +346,15 @@ TEST(test_a_follower_answers_only_what_is_news)
 	sync_log();
 	ck_assert(SENT(APPENDED) == 1 && LAST(APPENDED, appended).index == 1);
 	for (int i = 0; i < 3; i++)
-		SAY(2, APPEND, append, 1, 1, .round = i == 1 ? 4 : 5, .clock = 9,
+		DELIVER(2, APPEND, append, 1, 1, .round = i == 1 ? 4 : 5, .clock = 9,
 			.heard = now + i - 1);
 	ck_assert(SENT(APPENDED) == 1 && LAST(APPENDED, appended).round == 5 &&
 		  raft_contact_ms(r) == now);
-	SAY(2, APPEND, append, 2, 1, .round = 6, .clock = 9);
+	DELIVER(2, APPEND, append, 2, 1, .round = 6, .clock = 9);
 	ck_assert(SENT(APPENDED) == 1 && LAST(APPENDED, appended).refused);
-	ck_assert(!SAY(2, APPEND, append, 1, 0, .round = 7, .clock = 9) && SENT(APPENDED) == 0);
+	ck_assert(!DELIVER(2, APPEND, append, 1, 0, .round = 7, .clock = 9) && SENT(APPENDED) == 0);
 	term++;
-	SAY(2, STATE, state, 1, 1, 1, .members = make_slice(&members));
+	DELIVER(2, STATE, state, 1, 1, 1, .members = make_slice(&members));
 	ck_assert(SENT(APPENDED) == 1 && LAST(APPENDED, appended).round == 0 &&
 		  LAST(APPENDED, appended).heard == 0);
 }
@@ -366,26 +367,26 @@ TEST(test_a_resync_ends_when_its_entry_is_committed_and_durable, .to = 4)
 	uint64_t life = LAST(APPENDED, appended).mending;
 	ck_assert(SENT(APPENDED) == 2 && written.vote == 2 + 1 && written.mend_term == 0);
 	append(100);
-	SAY(2, MEND, mend, life + 1, 1);
+	DELIVER(2, MEND, mend, life + 1, 1);
 	for (int i = 0; i < 3; i++) {
 		ck_assert(st.mending);
 		if ((i + _i) % 3 == 1)
 			sync_log();
 		else if ((i + _i) % 3 == 2 && _i == 3)
-			SAY(2, STATE, state, 1, 1, 1, .members = make_slice(&members));
+			DELIVER(2, STATE, state, 1, 1, 1, .members = make_slice(&members));
 		else if ((i + _i) % 3 == 2)
 			heartbeat(1);
 		else
-			ck_assert(SAY(2, MEND, mend, life, 1) && written.mend_term == st.mending &&
-				  deliver() && fx.write == 0);
+			ck_assert(DELIVER(2, MEND, mend, life, 1) &&
+				  written.mend_term == st.mending && deliver() && fx.write == 0);
 	}
 	ck_assert(!st.mending && written.mend_term == 0);
-	SAY(2, APPEND, append, .round = 1);
+	DELIVER(2, APPEND, append, .round = 1);
 	ck_assert_uint_eq(LAST(APPENDED, appended).mending, life);
 	sync_log();
-	SAY(2, APPEND, append, .round = 2);
+	DELIVER(2, APPEND, append, .round = 2);
 	ck_assert_uint_eq(LAST(APPENDED, appended).mending, 0);
-	SAY(2, MEND, mend, 0);
+	DELIVER(2, MEND, mend, 0);
 	ck_assert(written.mend_index == UINT64_MAX && written.mend_term == 0 && deliver() &&
 		  fx.write == 0);
 }
@@ -394,12 +395,12 @@ TEST(test_a_new_term_voids_the_end_of_a_resync)
 {
 	start(1, true);
 	append(100);
-	SAY(2, MEND, mend, LAST(APPENDED, appended).mending, 1);
+	DELIVER(2, MEND, mend, LAST(APPENDED, appended).mending, 1);
 	term++;
 	heartbeat(1);
 	sync_log();
 	ck_assert(st.mending);
-	SAY(2, MEND, mend, LAST(APPENDED, appended).mending, 1);
+	DELIVER(2, MEND, mend, LAST(APPENDED, appended).mending, 1);
 	ck_assert(!st.mending);
 }
 
@@ -408,7 +409,7 @@ TEST(test_a_read_is_asked_again_until_its_index_is_committed)
 	start_following(1);
 	for (uint64_t number = 1; number <= 3; number++) {
 		append(100);
-		TURN(ASSERT(raft_read(r) == number && raft_read(r) == number));
+		ITERATE(ASSERT(raft_read(r) == number && raft_read(r) == number));
 		ck_assert(SENT(READ) == 1 && SENT(FAST_READ) == 1);
 	}
 	pass(ELECTION - 1);
@@ -417,13 +418,14 @@ TEST(test_a_read_is_asked_again_until_its_index_is_committed)
 	pass(1);
 	heartbeat(0);
 	ck_assert_uint_eq(SENT(READ), 1);
-	TURN(raft_disconnected(r, 2));
+	ITERATE(raft_disconnected(r, 2));
 	heartbeat(0);
 	ck_assert_uint_eq(SENT(READ), 1);
 	static const uint64_t answers[][2] = { { 4, 0 }, { 1, 1 }, { 3, 3 }, { 3, 9 }, { 2, 2 } };
 	for (size_t i = 0; i < 5; i++)
-		ck_assert(SAY(2, READ_INDEX, read_index, r->life, answers[i][0], answers[i][1]) &&
-			  fx.read_number == 0);
+		ck_assert(
+			DELIVER(2, READ_INDEX, read_index, r->life, answers[i][0], answers[i][1]) &&
+			fx.read_number == 0);
 	for (uint64_t index = 1; index <= 3; index++) {
 		heartbeat(index);
 		ck_assert(fx.read_number == (index == 2 ? 0 : index) &&
@@ -440,7 +442,7 @@ static uint64_t send_chunk(uint64_t transfer, uint64_t offset, uint32_t len, boo
 	uint8_t bytes[2 * WINDOW];
 	for (uint32_t i = 0; i < len; i++)
 		bytes[i] = (uint8_t)(offset + i);
-	ASSERT(SAY(2, STATE, state, transfer, 1, 1, offset, last, make_slice(&members),
+	ASSERT(DELIVER(2, STATE, state, transfer, 1, 1, offset, last, make_slice(&members),
 		rt_slice_of(bytes, len)));
 	return LAST(STATE_RECEIVED, state_received).offset;
 }
@@ -457,11 +459,11 @@ TEST(test_chunks_are_checked_and_joined_within_a_window)
 {
 	start_following(1);
 	const struct rt_slice list = make_slice(&members);
-	ck_assert(!SAY(2, STATE, state, 0, 1, 1, .members = list) &&
-		  !SAY(2, STATE, state, 7, 1, 2, .members = list));
-	ck_assert(!SAY(2, STATE, state, 7, TERM_MAX + 1, 1, .members = list) &&
-		  !SAY(2, STATE, state, .transfer = 7));
-	ck_assert(!SAY(2, STATE, state, 7, 1, 1, SNAPSHOT_BYTES_MAX + 1, .members = list) &&
+	ck_assert(!DELIVER(2, STATE, state, 0, 1, 1, .members = list) &&
+		  !DELIVER(2, STATE, state, 7, 1, 2, .members = list));
+	ck_assert(!DELIVER(2, STATE, state, 7, TERM_MAX + 1, 1, .members = list) &&
+		  !DELIVER(2, STATE, state, .transfer = 7));
+	ck_assert(!DELIVER(2, STATE, state, 7, 1, 1, SNAPSHOT_BYTES_MAX + 1, .members = list) &&
 		  SENT(STATE_RECEIVED) == 0);
 	ck_assert(send_chunk(7, 0, 0, false) == 0 && fx.take == NULL && SENT(STATE_TAKEN) == 1);
 	ck_assert(send_chunk(7, 0, 1500, false) == 1500 && is_to_write(0, 1500) &&
@@ -474,10 +476,10 @@ TEST(test_chunks_are_checked_and_joined_within_a_window)
 	ck_assert(send_chunk(7, 1501, 1000, false) == 1501 &&
 		  send_chunk(7, 1501, 999, false) == 2500);
 	ck_assert(LAST(STATE_RECEIVED, state_received).window_bytes == 0 && SENT(STATE_TAKEN) == 0);
-	TURN(raft_taken(r, 7, 1500));
+	ITERATE(raft_taken(r, 7, 1500));
 	ck_assert(is_to_write(1500, 1000) && send_chunk(7, 2500, 5, true) == 2505 &&
 		  send_chunk(7, 2505, 5, false) == 2505);
-	TURN(raft_taken(r, 7, 2000)); /* the driver has lost some */
+	ITERATE(raft_taken(r, 7, 2000)); /* the driver has lost some */
 	ck_assert(fx.take == NULL && LAST(STATE_TAKEN, state_taken).offset == 2000);
 	ck_assert(send_chunk(8, 5, 5, false) == 0 && LAST(STATE_TAKEN, state_taken).offset == 0);
 	ck_assert(send_chunk(7, 2000, 0, true) == 2000 && st.installing);
@@ -487,7 +489,7 @@ TEST(test_chunks_are_checked_and_joined_within_a_window)
 	pass(ELECTION);
 	ck_assert(!would_vote() && append(100) && st.last_index == 0);
 	SENT(APPENDED);
-	TURN(raft_installed(r, true));
+	ITERATE(raft_installed(r, true));
 	ck_assert(
 		SENT(APPENDED) == 1 && LAST(APPENDED, appended).index == 1 && st.state_bytes == 0);
 }
@@ -501,7 +503,7 @@ TEST(test_a_queued_chunk_is_not_installed_by_a_candidate_or_over_its_entry, .to 
 		become_candidate();
 	else
 		append(100);
-	TURN(raft_taken(r, 7, 5));
+	ITERATE(raft_taken(r, 7, 5));
 	ck_assert(
 		fx.take == NULL && !st.installing && (_i ? fx.message_count : st.state_bytes) == 0);
 }
@@ -512,11 +514,11 @@ TEST(test_a_follower_caches_one_window)
 	for (int i = 0; i < 15; i++)
 		append(100);
 	heartbeat(15);
-	TURN(raft_applied(r, 14));
+	ITERATE(raft_applied(r, 14));
 	ck_assert(st.cached_bytes == 1400 && st.bytes == 100);
 	sync_log();
 	ck_assert_uint_eq(st.cached_bytes, WINDOW);
-	TURN(raft_resize_cache(r, 300));
+	ITERATE(raft_resize_cache(r, 300));
 	ck_assert(st.cached_bytes == 300 && raft_pin(r) == UINT64_MAX &&
 		  raft_confirmed_round(r) == 0);
 }
@@ -544,12 +546,12 @@ TEST(test_a_reply_to_what_was_not_sent_is_no_sign_of_life)
 {
 	start_leading();
 	pass(1);
-	ck_assert(!SAY(2, APPENDED, appended, .round = 1) &&
-		  !SAY(2, APPENDED, appended, .prev_index = 2));
-	ck_assert(!SAY(2, APPENDED, appended, .index = 1));
-	SAY(2, APPENDED, appended, .mending = 77, .heard = now - 2); /* of an earlier process */
+	ck_assert(!DELIVER(2, APPENDED, appended, .round = 1) &&
+		  !DELIVER(2, APPENDED, appended, .prev_index = 2));
+	ck_assert(!DELIVER(2, APPENDED, appended, .index = 1));
+	DELIVER(2, APPENDED, appended, .mending = 77, .heard = now - 2); /* of an earlier process */
 	ck_assert_int_eq(second().heard_ms, now - 1);
-	ck_assert(SAY(2, APPENDED, appended, .refused = true, .prev_index = 2) &&
+	ck_assert(DELIVER(2, APPENDED, appended, .refused = true, .prev_index = 2) &&
 		  second().heard_ms == now);
 	propose(2);
 	acknowledge(2, 2);
@@ -561,8 +563,8 @@ TEST(test_a_transfer_waits_for_the_last_entry_and_lasts_one_timeout)
 	start_leading();
 	propose(2);
 	acknowledge(2, 2);
-	TURN(ASSERT(raft_transfer(r, 4) == RAFT_NO_QUORUM &&
-		    raft_transfer(r, RAFT_ANY_VOTER) == RAFT_DONE));
+	ITERATE(ASSERT(raft_transfer(r, 4) == RAFT_NO_QUORUM &&
+		       raft_transfer(r, RAFT_ANY_VOTER) == RAFT_DONE));
 	acknowledge(2, 3);
 	ck_assert(SENT(CAMPAIGN) == 0 && raft_check_change(r, founders, 3) == RAFT_BUSY);
 	sync_log();
@@ -577,15 +579,15 @@ TEST(test_a_transfer_waits_for_the_last_entry_and_lasts_one_timeout)
 TEST(test_a_leader_that_resigns_steps_down_only_if_it_was_ignored, .to = 3)
 {
 	start_leading();
-	TURN((raft_probe_disks(r), raft_probe_disks(r)));
+	ITERATE((raft_probe_disks(r), raft_probe_disks(r)));
 	sync_log();
 	if (_i == 2)
 		acknowledge(2, 2);
-	TURN(ASSERT(st.last_index == 2 && raft_resign(r, 200) == RAFT_DONE));
+	ITERATE(ASSERT(st.last_index == 2 && raft_resign(r, 200) == RAFT_DONE));
 	if (_i == 0) {
-		TURN(raft_cancel_resignation(r));
-		TURN(ASSERT(raft_accepts(r) && raft_transfer(r, 2) == RAFT_DONE));
-		TURN(raft_cancel_resignation(r));
+		ITERATE(raft_cancel_resignation(r));
+		ITERATE(ASSERT(raft_accepts(r) && raft_transfer(r, 2) == RAFT_DONE));
+		ITERATE(raft_cancel_resignation(r));
 	}
 	ck_assert(_i != 2 || raft_resign(r, 0) == RAFT_BUSY);
 	lead_for(ELECTION + (_i == 1 ? 200 : 0) - 1);
@@ -600,7 +602,7 @@ TEST(test_a_transfer_behind_a_backlog_lasts_while_its_voter_catches_up, .to = 2)
 	propose(3);
 	pass(HEARTBEAT); /* since the last contact */
 	ck_assert(raft_transfer_behind_backlog(r, 4) == RAFT_NO_QUORUM);
-	TURN(ASSERT(raft_transfer_behind_backlog(r, 2) == RAFT_DONE));
+	ITERATE(ASSERT(raft_transfer_behind_backlog(r, 2) == RAFT_DONE));
 	lead_for(HEARTBEAT);
 	acknowledge(2, 1 + _i);
 	acknowledge(3, 2);
@@ -613,8 +615,8 @@ TEST(test_a_transfer_behind_a_backlog_lasts_while_its_voter_catches_up, .to = 2)
 TEST(test_a_leader_that_abstains_tries_one_transfer)
 {
 	start_leading();
-	TURN(raft_abstain(r));
-	TURN((void)0);
+	ITERATE(raft_abstain(r));
+	ITERATE((void)0);
 	lead_for(ELECTION - 1);
 	ck_assert(st.role == RAFT_LEADER && SENT(CAMPAIGN) == 1);
 	lead_for(1);
@@ -629,9 +631,9 @@ TEST(test_a_window_streams_and_after_a_loss_one_probe_at_a_time, .to = 3)
 	acknowledge(2, 3);
 	ck_assert(SENT(APPEND) == 1 && second().flight_bytes == WINDOW);
 	if (_i == 0)
-		TURN(raft_disconnected(r, 2));
+		ITERATE(raft_disconnected(r, 2));
 	for (uint64_t prev = 5; _i > 0 && prev < 13; prev += 2)
-		SAY(2, APPENDED, appended, true, prev, 3, 1, .mending = _i == 2 ? 77 : 0,
+		DELIVER(2, APPENDED, appended, true, prev, 3, 1, .mending = _i == 2 ? 77 : 0,
 			.heard = now);
 	ck_assert(SENT(APPEND) == (_i > 0) && second().progress == RAFT_PROBING &&
 		  second().flight_bytes == 0);
@@ -664,12 +666,12 @@ TEST(test_a_member_that_resyncs_counts_for_nothing)
 {
 	start_leading();
 	const int64_t elected_ms = now;
-	TURN(raft_begin_round(r));
+	ITERATE(raft_begin_round(r));
 	for (; st.role == RAFT_LEADER; pass(HEARTBEAT)) {
 		sync_log();
-		SAY(2, APPENDED, appended, false, st.last_index, st.last_index, .round = 1,
+		DELIVER(2, APPENDED, appended, false, st.last_index, st.last_index, .round = 1,
 			.mending = 77, .heard = now);
-		SAY(2, FAST_READ, fast_read, 77, 1);
+		DELIVER(2, FAST_READ, fast_read, 77, 1);
 		ck_assert(SENT(MEND) == 1 && LAST(MEND, mend).index == 2 && SENT(READ_INDEX) == 0);
 		ck_assert(st.committed == 1 && raft_confirmed_round(r) == 0 &&
 			  raft_contact_ms(r) == elected_ms);
@@ -682,17 +684,17 @@ TEST(test_a_member_that_resyncs_counts_for_nothing)
 TEST(test_a_read_takes_a_round_unless_it_was_just_answered)
 {
 	start_leading();
-	SAY(2, FAST_READ, fast_read, 77, 1);
-	SAY(2, READ, read, 77, 1);
+	DELIVER(2, FAST_READ, fast_read, 77, 1);
+	DELIVER(2, READ, read, 77, 1);
 	ck_assert(SENT(READ_INDEX) == 1 && SENT(APPEND) == 0);
-	SAY(2, READ, read, 77, 1);
-	SAY(2, READ, read, 77, 2);
-	SAY(2, READ, read, 77, 0);
-	SAY(9, READ, read, 77, 1);
-	SAY(9, FAST_READ, fast_read, 77, 1);
+	DELIVER(2, READ, read, 77, 1);
+	DELIVER(2, READ, read, 77, 2);
+	DELIVER(2, READ, read, 77, 0);
+	DELIVER(9, READ, read, 77, 1);
+	DELIVER(9, FAST_READ, fast_read, 77, 1);
 	for (uint64_t round = 1; round <= 2; round++) {
 		ck_assert(SENT(APPEND) == 1 && SENT(READ_INDEX) == 0);
-		SAY(3, APPENDED, appended, .round = round, .heard = now + 1);
+		DELIVER(3, APPENDED, appended, .round = round, .heard = now + 1);
 		ck_assert(SENT(READ_INDEX) == 1 && LAST(READ_INDEX, read_index).number == round);
 	}
 	pass(1);
@@ -706,7 +708,7 @@ static void commit_without_second(unsigned entries)
 	sync_log();
 	acknowledge(3, st.last_index);
 	acknowledge(4, st.last_index);
-	TURN(raft_applied(r, st.committed));
+	ITERATE(raft_applied(r, st.committed));
 }
 
 TEST(test_a_leader_caches_what_somebody_lacks_and_fetches_the_rest)
@@ -718,9 +720,9 @@ TEST(test_a_leader_caches_what_somebody_lacks_and_fetches_the_rest)
 	ck_assert(fx.fetch_count == 1 && fx.fetches[0].first == 12 && fx.fetches[0].last == 21);
 	acknowledge(2, 12);
 	ck_assert_uint_eq(fx.fetch_count, 0);
-	TURN(raft_fetched(r, 2, NULL, 0)); /* of an entry that it no longer needs */
+	ITERATE(raft_fetched(r, 2, NULL, 0)); /* of an entry that it no longer needs */
 	ck_assert(fx.fetch_count == 1 && fx.fetches[0].first == 13);
-	TURN(raft_fetched(r, 2, NULL, 0));
+	ITERATE(raft_fetched(r, 2, NULL, 0));
 	ck_assert(want.peer == 2 && want.index == 13);
 	acknowledge(2, 38);
 	sync_log();
@@ -728,7 +730,7 @@ TEST(test_a_leader_caches_what_somebody_lacks_and_fetches_the_rest)
 }
 
 /* The snapshot has that many bytes, and is of entry 21. */
-static void give_piece(uint64_t transfer, uint64_t size)
+static void give_chunk(uint64_t transfer, uint64_t size)
 {
 	ck_assert_uint_eq(want.peer, 2);
 	want.peer = 0;
@@ -736,7 +738,7 @@ static void give_piece(uint64_t transfer, uint64_t size)
 	bool last = offset + want.bytes >= size;
 	const struct raft_piece piece = { 2, transfer, 21, 1, offset, last, make_slice(&members),
 		rt_slice_of(payload, last ? size - offset : want.bytes) };
-	TURN(raft_piece(r, &piece));
+	ITERATE(raft_piece(r, &piece));
 }
 
 static void start_snapshot(uint32_t window_bytes)
@@ -744,7 +746,7 @@ static void start_snapshot(uint32_t window_bytes)
 	start_leading();
 	commit_without_second(20);
 	r->config.window_bytes = window_bytes;
-	TURN(raft_forget(r, 20));
+	ITERATE(raft_forget(r, 20));
 	ck_assert(want.index == 20 && want.transfer == 0 && raft_catch_up_pin(r) == 21);
 }
 
@@ -762,28 +764,28 @@ static int64_t time_until_want(void)
 TEST(test_a_chunk_is_sent_again_only_when_it_is_known_to_be_lost)
 {
 	start_snapshot(WINDOW);
-	give_piece(0, 0);
+	give_chunk(0, 0);
 	ck_assert_int_eq(time_until_want(), 2 * ELECTION);
-	give_piece(7, 9000);
+	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 1 && second().transfer == 7 && raft_catch_up_pin(r) == 22);
-	SAY(2, STATE_RECEIVED, state_received, 8, 250, WINDOW);
-	SAY(2, STATE_RECEIVED, state_received, 7, SNAPSHOT_BYTES_MAX + 1, WINDOW);
-	SAY(2, STATE_TAKEN, state_taken, 7, SNAPSHOT_BYTES_MAX + 1);
-	SAY(2, STATE_RECEIVED, state_received, 7, 0, 499);
-	SAY(2, STATE_TAKEN, state_taken, 7, 250);
+	DELIVER(2, STATE_RECEIVED, state_received, 8, 250, WINDOW);
+	DELIVER(2, STATE_RECEIVED, state_received, 7, SNAPSHOT_BYTES_MAX + 1, WINDOW);
+	DELIVER(2, STATE_TAKEN, state_taken, 7, SNAPSHOT_BYTES_MAX + 1);
+	DELIVER(2, STATE_RECEIVED, state_received, 7, 0, 499);
+	DELIVER(2, STATE_TAKEN, state_taken, 7, 250);
 	ck_assert(second().flight_bytes == 250 && time_until_want() == ELECTION && want.bytes == 0);
-	give_piece(7, 9000);
+	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 1 && LAST(STATE, state).offset == 250 && want.peer == 0);
-	SAY(2, STATE_RECEIVED, state_received, 7, 0, 100);
+	DELIVER(2, STATE_RECEIVED, state_received, 7, 0, 100);
 	ck_assert(want.offset == 0 && want.bytes == 100);
-	SAY(2, STATE_RECEIVED, state_received, 7, 5000, 2 * WINDOW);
-	give_piece(7, 9000);
+	DELIVER(2, STATE_RECEIVED, state_received, 7, 5000, 2 * WINDOW);
+	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 0 && want.offset == 5000 && want.bytes == WINDOW);
-	give_piece(7, 9000);
+	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 4 && second().flight_bytes == WINDOW);
-	SAY(2, STATE_TAKEN, state_taken, 7, 5000);
-	SAY(2, STATE_TAKEN, state_taken, 7, 6000); /* by itself, it is an old release's */
-	give_piece(7, 9000);
+	DELIVER(2, STATE_TAKEN, state_taken, 7, 5000);
+	DELIVER(2, STATE_TAKEN, state_taken, 7, 6000); /* by itself, it is an old release's */
+	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 1 && second().flight_bytes == WINDOW);
 	lead_for(2 * ELECTION);
 	ck_assert_uint_eq(want.peer, 0);
@@ -796,9 +798,9 @@ TEST(test_the_snapshots_window_follows_the_queueing_delay)
 		{ 125, 320 }, { 250, 160 }, { 25, 320 } };
 	start_snapshot(2 * LARGE);
 	for (size_t i = 0; i < sizeof trips / sizeof *trips; i++) {
-		give_piece(7, UINT32_MAX);
+		give_chunk(7, UINT32_MAX);
 		lead_for(trips[i][0]);
-		SAY(2, STATE_RECEIVED, state_received, 7, want.offset + want.bytes, UINT32_MAX);
+		DELIVER(2, STATE_RECEIVED, state_received, 7, want.offset + want.bytes, UINT32_MAX);
 		ck_assert_uint_eq(want.bytes, trips[i][1] << 10);
 	}
 }
@@ -807,11 +809,11 @@ TEST(test_the_log_is_kept_for_half_a_minute_after_any_progress, .to = 5)
 {
 	start_snapshot(1 << 20);
 	lead_for(1000);
-	give_piece(7, _i < 2 ? 100000 : 3000);
+	give_chunk(7, _i < 2 ? 100000 : 3000);
 	commit_without_second(5);
 	lead_for(_i > 0 ? 1000 : 0);
 	if (_i == 1 || _i == 2)
-		SAY(2, STATE_RECEIVED, state_received, 7, 3000, 0);
+		DELIVER(2, STATE_RECEIVED, state_received, 7, 3000, 0);
 	if (_i >= 3)
 		acknowledge(2, 21);
 	if (_i == 4) { /* a round that takes longer than an election timeout is not the last */
@@ -820,9 +822,9 @@ TEST(test_the_log_is_kept_for_half_a_minute_after_any_progress, .to = 5)
 		acknowledge(2, 26);
 	}
 	lead_for((_i == 2 ? 60003 : 30000) - 1); /* a whole snapshot has to be loaded */
-	TURN(ASSERT(raft_catch_up_pin(r) == (_i == 4 ? 27 : 22)));
+	ITERATE(ASSERT(raft_catch_up_pin(r) == (_i == 4 ? 27 : 22)));
 	now++;
-	TURN(ASSERT(raft_catch_up_pin(r) == UINT64_MAX));
+	ITERATE(ASSERT(raft_catch_up_pin(r) == UINT64_MAX));
 }
 
 TEST(test_a_short_round_ends_the_catching_up)

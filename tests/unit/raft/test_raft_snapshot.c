@@ -13,7 +13,7 @@
 static struct world w;
 static struct {
 	int64_t bytes_per_ms, delay_ms; /* between 1 and 3; the delay is one way */
-	int64_t write_ms;               /* of a piece, at 3 */
+	int64_t write_ms;               /* of a chunk, at 3 */
 	bool down;
 	int64_t busy_until_us;
 	uint64_t chunk_bytes, entry_bytes; /* that have reached 3 */
@@ -164,7 +164,7 @@ static const struct {
 
 TEST_CASE("raft snapshot", .teardown = teardown);
 
-TEST(test_a_transfer_fills_the_link_and_leaves_room_for_heartbeats,
+TEST(test_a_transfer_fills_the_link_and_leaves_space_for_heartbeats,
 	.to = sizeof links / sizeof links[0])
 {
 	begin_transfer(links[_i].mib * MIB, links[_i].bytes_per_ms, links[_i].round_trip_ms);

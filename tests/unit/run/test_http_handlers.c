@@ -199,7 +199,7 @@ TEST(test_many_replies_share_their_sends)
 	finish();
 }
 
-TEST(test_stop_tells_the_handler)
+TEST(test_stop_notifies_the_handler)
 {
 	begin("GET /a HTTP/1.1\r\n\r\n");
 	http_server_close(server);

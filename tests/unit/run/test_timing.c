@@ -44,7 +44,7 @@ TEST(test_requests_across_the_clocks_wrap)
 	ck_assert_uint_eq(histogram_count(durations_of(&l, "other")), 0);
 }
 
-TEST(test_no_request_is_lost_in_a_long_turn)
+TEST(test_no_request_is_lost_in_a_long_iteration)
 {
 	static struct latency l = { .now_us = 1000 };
 	for (uint32_t since_us = 0; since_us < 1000; since_us++)
@@ -71,7 +71,7 @@ TEST(test_quorum_stage)
 	turn(&stages, 1200, 10, 10);
 	ck_assert_uint_eq(histogram_count(&stages.quorum), 3);
 	ck_assert_uint_eq(stages.quorum.sum_us, 1000 + 1000 + 100);
-	ck_assert_int_eq(stages.turn_began_us, 0);
+	ck_assert_int_eq(stages.iteration_began_us, 0);
 }
 
 static const struct {
@@ -80,11 +80,11 @@ static const struct {
 	const char *failed; /* the check of readiness, or NULL */
 } health_cases[] = {
 	{ { .started = true,
-		  .core_turn_ms = HEALTH_STUCK_MS - 1,
+		  .core_iteration_ms = HEALTH_STUCK_MS - 1,
 		  .io_wait_ms = HEALTH_STUCK_MS - 1 },
 		true, NULL },
 	{ { .started = false }, true, "serving" },
-	{ { .started = true, .core_turn_ms = HEALTH_STUCK_MS }, false, "core_thread" },
+	{ { .started = true, .core_iteration_ms = HEALTH_STUCK_MS }, false, "core_thread" },
 	{ { .started = true, .io_wait_ms = HEALTH_STUCK_MS }, false, "io_threads" },
 };
 

@@ -51,7 +51,7 @@ static inline void keys_begin_with(struct inproc_config with)
 static inline const char *heard(struct keys_client *c)
 {
 	inproc_settle(p);
-	return keys_told(c);
+	return keys_received(c);
 }
 
 #define ck_heard(client, text) ck_assert_str_eq(heard(client), text)

@@ -509,7 +509,7 @@ TEST(test_events_stop_at_the_zxid_of_the_revocation)
 		"CREATED /t/app/before;CREATED /t/app/x/after;CHILDREN_CHANGED /t/app/x;");
 }
 
-TEST(test_first_request_after_a_start_is_judged)
+TEST(test_first_request_after_a_start_is_checked)
 {
 	ck_ok(write_policy(root, TENANT));
 	inproc_restart(p);

@@ -284,7 +284,7 @@ TEST(test_throttle_stops_floods_and_lets_a_quiet_client_through)
 	zk_free(quiet);
 }
 
-TEST(test_leader_tells_its_own_pending_bytes_from_forwarded_ones)
+TEST(test_leader_separates_its_own_pending_bytes_from_forwarded_ones)
 {
 	struct node_status st;
 	add_flooder(1, LARGE);

@@ -12,7 +12,7 @@ static void begin_read(struct keys_client *c, struct keys_range q)
 	c->space.flags |= KEYS_SPACE_FLAG_STALE;
 	keys_send_range(c, &q);
 	inproc_io(p, 0);
-	ck_assert_str_eq(keys_told(c), "");
+	ck_assert_str_eq(keys_received(c), "");
 }
 
 /* Writes through the other shard, so that the first one stands still. */
@@ -25,7 +25,7 @@ static void put_elsewhere(const char *key, const char *value)
 		keys_send_delete(c, key, NULL);
 	while (inproc_io(p, 1) || inproc_core(p) || inproc_sync(p))
 		continue;
-	ck_assert_str_eq(keys_told(c), "OK\n");
+	ck_assert_str_eq(keys_received(c), "OK\n");
 	keys_client_free(c);
 }
 
@@ -43,14 +43,14 @@ TEST(test_one_barrier_serves_all_reads_that_are_not_stale)
 	keys_send_range(stale, &q);
 	while (inproc_io(p, 0))
 		continue;
-	ck_assert_str_eq(keys_told(stale), "OK /k=1 of 1\n");
-	ck_assert_str_eq(keys_told(ann), "");
-	ck_assert_str_eq(keys_told(other), "");
+	ck_assert_str_eq(keys_received(stale), "OK /k=1 of 1\n");
+	ck_assert_str_eq(keys_received(ann), "");
+	ck_assert_str_eq(keys_received(other), "");
 	inproc_core(p);
 	while (inproc_io(p, 0))
 		continue;
-	ck_assert_str_eq(keys_told(ann), "OK /k=1 of 1\nOK /k=1 of 1\n");
-	ck_assert_str_eq(keys_told(other), "OK /k=1 of 1\n");
+	ck_assert_str_eq(keys_received(ann), "OK /k=1 of 1\nOK /k=1 of 1\n");
+	ck_assert_str_eq(keys_received(other), "OK /k=1 of 1\n");
 }
 
 TEST(test_past_revisions)
@@ -158,8 +158,8 @@ TEST(test_a_long_read_does_not_delay_a_short_one)
 	other->space.flags = KEYS_SPACE_FLAG_STALE;
 	keys_send_range(other, &(struct keys_range){ .span = keys_span_of("/00007", NULL) });
 	inproc_io(p, 0);
-	ck_assert_str_eq(keys_told(other), "OK /00007=v of 1\n");
-	ck_assert_str_eq(keys_told(ann), "");
+	ck_assert_str_eq(keys_received(other), "OK /00007=v of 1\n");
+	ck_assert_str_eq(keys_received(ann), "");
 }
 
 TEST(test_an_answer_has_a_limit)

@@ -9,7 +9,7 @@ static uint64_t sessions(void)
 }
 
 /* Turns of the shard alone: what it proposes stays in flight. */
-static uint64_t in_flight_after_turns(void)
+static uint64_t in_flight_after_iterations(void)
 {
 	while (inproc_io(p, 0))
 		continue;
@@ -29,7 +29,7 @@ TEST(test_writes_are_pipelined_and_answered_in_order)
 	keys_send_put(ann, "", "refused before the log");
 	keys_send_range(ann, &(struct keys_range){ .span = keys_span_of("/k", NULL) });
 	keys_send_put(ann, "/k", "after the read");
-	ck_assert_uint_eq(in_flight_after_turns(), 6);
+	ck_assert_uint_eq(in_flight_after_iterations(), 6);
 	ck_heard(ann, "OK\nOK\nOK\nEMPTY_KEY\nOK /k=ann of 1\nOK\n");
 	ck_heard(other, "OK\nOK\nOK\n");
 }
@@ -86,7 +86,7 @@ TEST(test_an_old_ensemble_refuses_writes)
 	keys_send_put(ann, "/k", "x");
 	while (inproc_io(p, 0))
 		continue;
-	ck_assert_str_eq(keys_told(ann), "");
+	ck_assert_str_eq(keys_received(ann), "");
 	ck_heard(ann, "OLD_ENSEMBLE\n");
 }
 
@@ -137,7 +137,7 @@ TEST(test_a_clients_connections_share_one_allowance)
 	p->given.throttle_writes = true;
 	for (uint32_t i = 0; i < 2 * LIMIT_ALLOWANCE_WRITES; i++)
 		keys_send_put(caller("one client", ANN), "/k", "x");
-	ck_assert_uint_eq(in_flight_after_turns(), LIMIT_ALLOWANCE_WRITES);
+	ck_assert_uint_eq(in_flight_after_iterations(), LIMIT_ALLOWANCE_WRITES);
 	/* It is flooding now, so the next allowance goes to another. */
 	keys_send_put(ann, "/k", "quiet");
 	ck_heard(ann, "OK\n");
@@ -181,7 +181,7 @@ TEST(test_nothing_holds_a_renewal_back, .to = 2)
 	for (int i = 0; i < 50; i++)
 		keys_send_put(eve, "/k", "x");
 	inproc_settle(p);
-	ck_assert_uint_lt(strlen(keys_told(eve)), 5 * strlen("OK\n"));
+	ck_assert_uint_lt(strlen(keys_received(eve)), 5 * strlen("OK\n"));
 
 	p->given.stop_writes = true;
 	p->given.throttle_writes = true;
@@ -190,7 +190,7 @@ TEST(test_nothing_holds_a_renewal_back, .to = 2)
 	p->given.audit_pressure = AUDIT_BEHIND;
 	for (int i = 0; i < 4; i++)
 		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_turns(), in_log ? 1 : 0);
+	ck_assert_uint_eq(in_flight_after_iterations(), in_log ? 1 : 0);
 	ck_heard(renewer, "OK\nOK\nOK\nOK\n");
 	keys_send_put(ann, "/k", "x");
 	ck_heard(ann, "SYSTEM_ERROR\n");
@@ -198,7 +198,7 @@ TEST(test_nothing_holds_a_renewal_back, .to = 2)
 	p->given.stop_writes = false;
 	for (uint32_t i = 0; i < 2 * LIMIT_LEASE_RENEWALS; i++)
 		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_turns(), in_log ? LIMIT_LEASE_RENEWALS : 0);
+	ck_assert_uint_eq(in_flight_after_iterations(), in_log ? LIMIT_LEASE_RENEWALS : 0);
 }
 
 TEST(test_a_lease_is_replaced_while_its_renewals_wait)
@@ -211,7 +211,7 @@ TEST(test_a_lease_is_replaced_while_its_renewals_wait)
 	keys_send_grant(ann, 7, 1000);
 	for (int i = 0; i < 3; i++)
 		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_turns(), 2);
+	ck_assert_uint_eq(in_flight_after_iterations(), 2);
 	ck_heard(renewer, "OK\nOK\nOK\n");
 }
 

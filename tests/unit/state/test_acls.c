@@ -25,7 +25,7 @@ static bool load_list(uint32_t number, int32_t count, struct rt_vec entries)
 
 TEST_CASE("acls", .teardown = teardown);
 
-TEST(test_a_damaged_list_is_not_loaded)
+TEST(test_a_corrupt_list_is_not_loaded)
 {
 	const struct rt_vec open = make_open_acl(), none = { .p = open.p };
 	s = state_new_empty(1);

@@ -134,7 +134,7 @@ TEST(test_the_mapping_is_one_to_one, .to = 2)
 	rt_buf_done(&back);
 }
 
-TEST(test_roles_judge_a_span_by_its_directory)
+TEST(test_roles_check_a_span_by_its_directory)
 {
 	static const char *const cases[][3] = { { "/a/b", "", "/etcd/a/b=" },
 		{ "/a/", "/a0", "/etcd/a" }, { "/a/b/c", "/a0", "/etcd/a" },
@@ -411,7 +411,7 @@ TEST(test_a_closed_root_was_its_first_writers)
 	IS(RUN(PUT("/a/b")), KEYS_STATUS_ROOT_OPEN);
 }
 
-TEST(test_nothing_tells_of_an_unreadable_key)
+TEST(test_nothing_reveals_an_unreadable_key)
 {
 	OK(RUN(PUT("/a/1"), PUT("/a/2"), PUT("/b/1"), PUT("/c/1")));
 	OK(rig_set_acl(&rig, "/etcd/a/2=", WIRE_PERM_WRITE, "al").err);

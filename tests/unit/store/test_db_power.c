@@ -5,7 +5,7 @@
 #include "daemon/disk/store/db/store_copy.h"
 #include "tests/unit/store/db.h"
 
-/* The WAL keeps its commits after a checkpoint. If a start damaged the later ones, the earlier ones
+/* The WAL keeps its commits after a checkpoint. If a start corrupted the later ones, the earlier ones
  * would hide the newer pages of the file, whose entries the log may no longer have. */
 TEST(test_a_start_does_not_endanger_a_checkpoint)
 {

@@ -25,7 +25,7 @@ static int64_t now_ms;
 /* What the core has been told. */
 static uint64_t durable_write;
 static int full_at_first_reply; /* -1 before there is one */
-static int pieces, pieces_before_flush_ended;
+static int pieces, chunks_before_flush_ended;
 
 /* These replace os_clock.c. */
 int64_t run_now_ms(void) { return now_ms; }
@@ -41,7 +41,7 @@ static void post(void *arg, enum data_queue to, struct run_letter *letter)
 	if (to == DATA_TO_CORE && letter->kind == CORE_PIECE)
 		pieces += ((struct core_piece *)letter)->piece.bytes.len > 0;
 	if (to == DATA_TO_CORE && letter->kind == CORE_STORED)
-		pieces_before_flush_ended = pieces;
+		chunks_before_flush_ended = pieces;
 	letter->next = NULL;
 	data_letters_free(to, letter);
 }
@@ -211,7 +211,7 @@ TEST(test_a_flush_waits_only_for_its_share_of_a_merge)
 	ck_assert_uint_ge(st.rows_merged, 2000);
 }
 
-static struct run_letter *request_for_a_piece(void)
+static struct run_letter *request_for_a_chunk(void)
 {
 	struct store_want *want = rt_calloc(1, sizeof *want);
 	*want = (struct store_want){ .letter.kind = STORE_WANT,
@@ -223,11 +223,11 @@ TEST(test_an_open_snapshot_is_read_in_the_middle_of_a_flush)
 {
 	pieces = 0;
 	flush(batch_of(1, CHANGE_CREATED, 2000));
-	OK(store_worker_turn(store_worker, request_for_a_piece(), &err));
+	OK(store_worker_turn(store_worker, request_for_a_chunk(), &err));
 	struct store_write *w = rt_calloc(1, sizeof *w);
-	*w = (struct store_write){ .letter = { .kind = STORE_WRITE, .next = request_for_a_piece() },
+	*w = (struct store_write){ .letter = { .kind = STORE_WRITE, .next = request_for_a_chunk() },
 		.cut = batch_of(2, CHANGE_DELETED, 2000),
 		.live_bytes = 1 };
 	OK(store_worker_turn(store_worker, &w->letter, &err));
-	ck_assert_int_eq(pieces_before_flush_ended, 2);
+	ck_assert_int_eq(chunks_before_flush_ended, 2);
 }

@@ -165,7 +165,7 @@ static void check_names(struct check *k)
 static void report_chain(struct check *k, X509_STORE_CTX *context)
 {
 	char name[TEXT_BYTES];
-	/* Dates are judged separately, so that an expired certificate does not hide a broken chain. */
+	/* Dates are checked separately, so that an expired certificate does not hide a broken chain. */
 	X509_STORE_CTX_set_flags(context, X509_V_FLAG_NO_CHECK_TIME);
 	X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(context), SECURITY_LEVEL);
 	if (X509_verify_cert(context) != 1) {

@@ -138,15 +138,16 @@ static const struct sync_metrics {
 	  "zk_pando_recent_fsync_p99_ms", "zk_pando_recent_fsync_max_ms" };
 
 /* One slow sync of a nearly idle server says little about its disk. */
-static const struct sync_metrics *syncs_to_judge(const struct doctor *d, int server)
+static const struct sync_metrics *syncs_to_check(const struct doctor *d, int server)
 {
 	double count, average, most;
 	doctor_metric(d, server, recent_syncs.count, &count);
 	doctor_metric(d, server, recent_syncs.average, &average);
 	doctor_metric(d, server, recent_syncs.most, &most);
-	bool is_telling = count >= RECENT_SYNCS_MIN || count * average - most >= SYNC_HANGS_MS ||
-			  (count > 0 && average < SYNC_WARN_MS);
-	return is_telling ? &recent_syncs : &all_syncs;
+	bool is_significant = count >= RECENT_SYNCS_MIN ||
+			      count * average - most >= SYNC_HANGS_MS ||
+			      (count > 0 && average < SYNC_WARN_MS);
+	return is_significant ? &recent_syncs : &all_syncs;
 }
 
 void check_log_sync(struct doctor *d)
@@ -169,7 +170,7 @@ void check_log_sync(struct doctor *d)
 				"check the disk of dataDir; " SEE_INCIDENT("Writes are slow"),
 				"the state file is slow or hangs: it has just held up writes for %.0f s",
 				most / 1000);
-		const struct sync_metrics *syncs = syncs_to_judge(d, i);
+		const struct sync_metrics *syncs = syncs_to_check(d, i);
 		if (!doctor_metric(d, i, syncs->count, &count) || count == 0) {
 			doctor_note(d, VERDICT_UNKNOWN, i, "try again after a write",
 				"no sync of the log has been measured");

@@ -1,4 +1,4 @@
-/* Asking the user before something that is hard to take back. */
+/* Asking the user before something that is hard to reverse. */
 #ifndef PANDO_CONFIRM_H
 #define PANDO_CONFIRM_H
 

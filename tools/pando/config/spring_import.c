@@ -188,11 +188,11 @@ static void complete_notes(struct plan *p, struct spring_repository *repository)
 		MUST(pairs_set(after, SPRING_CHECKOUT, label ?: checkout));
 	for (size_t i = 0; index->count > 0 && i < before->count; i++) {
 		const struct pair *note = &before->v[i];
-		if (strncmp(note->key, SPRING_FOLDERS, strlen(SPRING_FOLDERS)) != 0)
+		if (strncmp(note->key, SPRING_DIRECTORIES, strlen(SPRING_DIRECTORIES)) != 0)
 			continue;
 		for (const char *at = note->value; strchr(at, ',') != NULL;
 			at = strchr(at, ',') + 1)
-			spring_note_folder(index, note->key, at);
+			spring_note_directory(index, note->key, at);
 	}
 	for (size_t i = 0; i < index->count; i++)
 		MUST(pairs_set(after, index->v[i].key, index->v[i].value));

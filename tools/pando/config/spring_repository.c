@@ -14,7 +14,7 @@
 #include "tools/pando/config/spring_unserved.h"
 
 #define LAYERS_MAX 10000u
-#define FOLDERS_MAX 100000u
+#define DIRECTORIES_MAX 100000u
 #define DEPTH_MAX 16u
 #define BLANKS " \t\r\n"
 
@@ -30,8 +30,8 @@ struct reading {
 	struct app *app;
 	const char *directory, *label;
 	struct spring_repository *out;
-	size_t files, folders;
-	/* As in spring_search.h, and the depth of the deepest folder that they can match. */
+	size_t files, directories;
+	/* As in spring_search.h, and the depth of the deepest directory that they can match. */
 	char search_paths[SPRING_SEARCH_BYTES_MAX + 1];
 	size_t depth;
 };
@@ -78,7 +78,7 @@ void spring_repository_done(struct spring_repository *repository)
 	rt_free(repository->unserved_file);
 }
 
-void spring_note_folder(struct pairs *notes, const char *key, const char *folder)
+void spring_note_directory(struct pairs *notes, const char *key, const char *folder)
 {
 	const char *list = pairs_get(notes, key) ?: "", *at = list;
 	char *item, *longer;
@@ -165,16 +165,16 @@ static int read_config_file(
 {
 	size_t kind = kind_of(name);
 	char *key;
-	MUST(asprintf(&key, SPRING_FOLDERS "%.*s",
+	MUST(asprintf(&key, SPRING_DIRECTORIES "%.*s",
 		     (int)(strlen(name) - strlen(kinds[kind].extension)), name) >= 0);
-	const char *stem = key + strlen(SPRING_FOLDERS);
+	const char *stem = key + strlen(SPRING_DIRECTORIES);
 	int status = OK;
 	if (in->is_searched) {
 		char *layer = spring_layer_name(in->path, stem, 0, NULL);
 		MUST(layer != NULL);
 		status = read_documents(r, path, layer, kinds[kind].format);
 		if (in->depth > 0)
-			spring_note_folder(&r->out->index, key, in->path);
+			spring_note_directory(&r->out->index, key, in->path);
 		free(layer);
 	} else if (!r->out->has_search_paths) {
 		r->out->unserved_file = r->out->unserved_file ?: rt_strdup(path);
@@ -184,9 +184,9 @@ static int read_config_file(
 	return status;
 }
 
-/* ---- Folders ---- */
+/* ---- Directories ---- */
 
-static int read_folder(struct reading *r, const struct folder *folder, const char *path);
+static int read_directory(struct reading *r, const struct folder *folder, const char *path);
 
 static int read_subfolder(struct reading *r, const struct folder *in, const char *path)
 {
@@ -195,11 +195,11 @@ static int read_subfolder(struct reading *r, const struct folder *in, const char
 		.paths = r->search_paths, .label = r->label, .steps = SPRING_SEARCH_STEPS
 	};
 	folder.is_searched = spring_search_rank(&search, folder.path) != SPRING_NOT_SEARCHED;
-	if (++r->folders > FOLDERS_MAX && !r->out->has_search_paths)
+	if (++r->directories > DIRECTORIES_MAX && !r->out->has_search_paths)
 		return OK;
 	if (r->out->has_search_paths &&
-		(r->folders > FOLDERS_MAX || folder.depth > DEPTH_MAX || search.steps == 0 ||
-			strlen(folder.path) > SPRING_SEARCH_BYTES_MAX)) {
+		(r->directories > DIRECTORIES_MAX || folder.depth > DEPTH_MAX ||
+			search.steps == 0 || strlen(folder.path) > SPRING_SEARCH_BYTES_MAX)) {
 		/* Ends the walk, which a cycle of links would make endless. */
 		r->depth = 0;
 		return app_fail(r->app, FAILED,
@@ -209,7 +209,7 @@ static int read_subfolder(struct reading *r, const struct folder *in, const char
 	if (folder.is_searched && strchr(folder.path, ',') != NULL)
 		return app_fail(
 			r->app, FAILED, "%s: a folder's name cannot have a comma; rename it", path);
-	return read_folder(r, &folder, path);
+	return read_directory(r, &folder, path);
 }
 
 static int read_entry(
@@ -244,7 +244,7 @@ static int weakest_first(const struct dirent **a, const struct dirent **b)
 		       ?: strcmp((*a)->d_name, (*b)->d_name);
 }
 
-static int read_folder(struct reading *r, const struct folder *folder, const char *path)
+static int read_directory(struct reading *r, const struct folder *folder, const char *path)
 {
 	struct dirent **entries;
 	int status = OK, count = scandir(path, &entries, is_visible, weakest_first);
@@ -358,7 +358,7 @@ int spring_repository_read(struct app *a, const char *directory, const char *lab
 	int status = take_branch(&r) ?: take_search_paths(&r, search_paths);
 	if (status != OK)
 		return status;
-	status = read_folder(&r, &(struct folder){ .path = "", .is_searched = true }, directory);
+	status = read_directory(&r, &(struct folder){ .path = "", .is_searched = true }, directory);
 	if (status != OK)
 		return app_fail(a, status, "nothing was changed");
 	if (*r.search_paths != '\0' && out->index.count == 0)

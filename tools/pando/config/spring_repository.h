@@ -9,11 +9,11 @@
 struct spring_repository {
 	struct config_layer *layers;
 	size_t count;
-	/* The SPRING_FOLDERS notes, which are not in a layer yet. */
+	/* The SPRING_DIRECTORIES notes, which are not in a layer yet. */
 	struct pairs index;
 	/* The label of the branch that is checked out, or NULL. */
 	char *checkout;
-	/* If the user gave no search paths, unserved_file is a configuration file in a folder, or NULL. */
+	/* If the user gave no search paths, unserved_file is a configuration file in a directory, or NULL. */
 	bool has_search_paths;
 	char *unserved_file;
 };
@@ -25,8 +25,8 @@ char *spring_label_of(const char *branch);
  * label is from spring_label_of; it and search_paths may be NULL. OK, or a status after a message. */
 int spring_repository_read(struct app *a, const char *directory, const char *label,
 	const char *search_paths, struct spring_repository *out);
-/* Adds a folder, whose path ends at a comma or NUL, to a SPRING_FOLDERS note, in sorted order and only once. */
-void spring_note_folder(struct pairs *notes, const char *key, const char *folder);
+/* Adds a directory, whose path ends at a comma or NUL, to a SPRING_DIRECTORIES note, in sorted order and only once. */
+void spring_note_directory(struct pairs *notes, const char *key, const char *folder);
 /* The layer of that name, which is added without keys if need be. Valid until the next call. */
 struct pairs *spring_repository_layer(struct spring_repository *repository, const char *name);
 void spring_repository_done(struct spring_repository *repository);

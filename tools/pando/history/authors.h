@@ -1,4 +1,4 @@
-/* Naming those whose work a plan takes back. */
+/* Naming those whose work a plan reverses. */
 #ifndef PANDO_TOOL_AUTHORS_H
 #define PANDO_TOOL_AUTHORS_H
 

@@ -276,7 +276,7 @@ static void reverse(struct rt_buf *out, const struct pando_change *change)
 	statements_done(&new);
 }
 
-/* One command takes back both writes of `team add`. */
+/* One command reverses both writes of `team add`. */
 static void reverse_team(struct rt_buf *out, const struct pando_change *change)
 {
 	if (past_system_of(change) != PAST_ACCOUNTS ||

@@ -10,7 +10,7 @@ enum { PROBE_CHANGES = 100, PROBE_CHILDREN = 1000, NAME_SHOWN = 80, CHANGES_READ
 /* ---- Loading ---- */
 
 /* Replays the newest changes of the children, with no zxid cut in two. A standby that keeps giving up would fill that
- * window, so its changes make room for older ones. */
+ * window, so its changes make space for older ones. */
 static int load_tenures(
 	struct app *a, const char *path, struct lock_history *lock, bool *ret_has_semaphore)
 {

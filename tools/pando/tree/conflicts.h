@@ -1,5 +1,5 @@
 /* The check that load and import make before they write: which items would meet a node that the policy does not let
- * them accept or replace. The destination may change afterwards, so a transfer still judges each node itself. */
+ * them accept or replace. The destination may change afterwards, so a transfer still checks each node itself. */
 #ifndef PANDO_CONFLICTS_H
 #define PANDO_CONFLICTS_H
 

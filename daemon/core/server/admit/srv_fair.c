@@ -1,7 +1,7 @@
 /* Fair admission of writes.
  *
  * Every connection has an allowance of a few small writes in flight, which wait for nobody. What
- * goes beyond it needs room in the shard's window (srv_window.h), and connections that wait for
+ * goes beyond it needs space in the shard's window (srv_window.h), and connections that wait for
  * that take turns by cost, in deficit round robin. A connection that has lately gone beyond its
  * allowance is flooding. The others are quiet, and while one of those writes anywhere in the
  * ensemble, the window is enforced.
@@ -143,7 +143,7 @@ static uint64_t writes_without_renewals(const struct srv *s)
 	return s->in_flight - s->fair.renewals;
 }
 
-/* Whether there is room under the limits that hold for every write except a renewal. */
+/* Whether there is space under the limits that hold for every write except a renewal. */
 static bool has_room(const struct srv *s)
 {
 	return !s->given.stop_writes &&
@@ -152,7 +152,7 @@ static bool has_room(const struct srv *s)
 }
 
 /* A flood keeps memory at its limit and the throttle on, so a few writes within allowances may bypass both. */
-static bool allowance_has_room(const struct srv *s)
+static bool allowance_has_capacity(const struct srv *s)
 {
 	return has_room(s) &&
 	       (s->fair.allowance_writes < LIMIT_EXPRESS_WRITES ||
@@ -160,7 +160,7 @@ static bool allowance_has_room(const struct srv *s)
 			       s->in_flight_bytes <= s->given.memory.in_flight_bytes));
 }
 
-static bool share_has_room(const struct srv *s)
+static bool share_has_capacity(const struct srv *s)
 {
 	return has_room(s) && !s->given.throttle_writes &&
 	       s->in_flight_bytes <= s->given.memory.in_flight_bytes;
@@ -186,7 +186,7 @@ enum served fair_admit(struct srv *s, struct srv_conn *c, int32_t op, uint64_t b
 {
 	struct fair *f = &s->fair;
 	if (within_allowance(s, c, bytes))
-		return allowance_has_room(s) ? SERVED : wait_for(s, c, WAIT_ROOM);
+		return allowance_has_capacity(s) ? SERVED : wait_for(s, c, WAIT_ROOM);
 	note_flooding(s, c);
 	if (f->has_heavy && is_heavy(op, bytes)) {
 		conn_note_wait(c, &s->stats.writes_paced);
@@ -194,7 +194,7 @@ enum served fair_admit(struct srv *s, struct srv_conn *c, int32_t op, uint64_t b
 		return WAIT_ANSWER;
 	}
 	c->fair.next_cost = write_cost(bytes);
-	if (!share_has_room(s))
+	if (!share_has_capacity(s))
 		return wait_for(s, c, WAIT_SHARE);
 	if (!window_admits(&f->window, c->fair.next_cost)) {
 		conn_note_wait(c, &s->stats.writes_paced);
@@ -265,19 +265,19 @@ static struct srv_conn *first_of(const struct rt_list *list)
 	return rt_list_entry(list->next, struct srv_conn, ready);
 }
 
-static bool room_is_due(const struct srv *s)
+static bool allowance_is_due(const struct srv *s)
 {
-	return !rt_list_empty(&s->fair.want_room) && allowance_has_room(s);
+	return !rt_list_empty(&s->fair.want_room) && allowance_has_capacity(s);
 }
 
 static bool share_is_due(const struct srv *s)
 {
 	const struct fair *f = &s->fair;
-	return !rt_list_empty(&f->want_share) && share_has_room(s) &&
+	return !rt_list_empty(&f->want_share) && share_has_capacity(s) &&
 	       window_admits(&f->window, first_of(&f->want_share)->fair.next_cost);
 }
 
-bool fair_has_work(const struct srv *s) { return room_is_due(s) || share_is_due(s); }
+bool fair_has_work(const struct srv *s) { return allowance_is_due(s) || share_is_due(s); }
 
 static int64_t quantum_of(const struct srv *s, const struct srv_conn *c)
 {
@@ -318,11 +318,11 @@ void fair_work(struct srv *s, const struct state *view)
 	if (f->wants_view && view != NULL) {
 		f->wants_view = false;
 		if (!rt_list_empty(&f->want_share))
-			serve_share(s, view); /* its read needs no room */
+			serve_share(s, view); /* its read needs no space */
 	}
 	/* Where a limit on all writes is reached, the two kinds alternate, so that neither starves. */
 	for (;;) {
-		bool room = room_is_due(s), share = !f->wants_view && share_is_due(s);
+		bool room = allowance_is_due(s), share = !f->wants_view && share_is_due(s);
 		if (!room && !share)
 			return;
 		f->share_was_last = share && (!room || !f->share_was_last);

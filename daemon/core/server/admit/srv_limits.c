@@ -15,7 +15,7 @@
 #include "schema/runtime/rt_mem.h"
 
 /* A request waits for at most this part of the time after which its client would give up, which
- * leaves room for serving it within a third. */
+ * leaves space for serving it within a third. */
 #define DELAY_DIVISOR 4
 
 /* T2 */

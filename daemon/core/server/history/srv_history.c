@@ -51,7 +51,7 @@ static int32_t prepare_changes(
 		!position_valid(request.from) || !position_valid(request.to) || request.limit < 0 ||
 		request.wait_ms < 0)
 		return ZK_BAD_ARGUMENTS;
-	/* Idle streams must leave room for an administrator's questions. */
+	/* Idle streams must leave space for an administrator's questions. */
 	if (request.wait_ms > 0 && (s->history.count >= LIMIT_HISTORY_QUERIES / 4 * 3 ||
 					   s->history.bytes + history_query_bytes(q) >
 						   LIMIT_HISTORY_QUERY_BYTES / 4 * 3))
@@ -124,7 +124,7 @@ static int32_t prepare(
 	return q->request.len >= WIRE_HISTORY_STATUS_REQUEST_BYTES ? ZK_OK : ZK_MARSHALLING_ERROR;
 }
 
-/* Memory for a page is set aside, unless the query may wait for a change: idle followers would fill the pool. */
+/* Memory for a page is reserved, unless the query may wait for a change: idle followers would fill the pool. */
 static bool has_memory(struct srv *s, struct srv_conn *c, const struct history_query *q)
 {
 	c->history.is_poll = q->wait_until_ms > s->now_ms;

@@ -42,7 +42,7 @@ struct conn_keys {
 
 	struct rt_list watches;
 	uint64_t watch_bytes;
-	struct rt_list due; /* in its client's list while it has notices to come, and room */
+	struct rt_list due; /* in its client's list while it has notices to come, and space */
 	/* The watches that may have something to send, in the order in which they will be served. */
 	struct rt_list due_watches;
 	struct rt_list page_watches; /* that wait for pages[PAGE_OF_WATCH], its owner first */
@@ -118,7 +118,7 @@ void conn_keys_begin(struct srv *s, struct srv_conn *c);
 void conn_keys_end_reads(struct conn_keys *keys);
 
 /* srv_keys_access.c */
-/* The path by which roles judge the span. Valid until the next call. */
+/* The path by which roles check the span. Valid until the next call. */
 struct rt_slice pass_path(struct key_pass *pass, struct keys_span span);
 /* access_decide for a znode, charged to the slice. */
 bool pass_node_permits(

@@ -39,7 +39,7 @@ static void note_forgotten(struct key_pass *pass, int64_t revision)
 		pass->forgotten = revision;
 }
 
-/* Changes are judged in order, so one parsed policy serves a long run of them. */
+/* Changes are checked in order, so one parsed policy serves a long run of them. */
 static void see_roles(struct visibility *k, struct key_pass *pass, struct rt_slice text)
 {
 	struct shard_keys *keys = pass->s->keys;

@@ -1,4 +1,4 @@
-/* The watches of keyspaces: their life, which of them a change concerns, and whose turn it is.
+/* The watches of keyspaces: their life cycle, which of them a change concerns, and whose turn it is.
  * Clients take turns, within a client its connections, and within a connection its watches.
  *
  * Progress is sent when a watch has caught up, or all of a connection's at once. A request for it is dropped while a
@@ -103,7 +103,7 @@ void srv_keys_output_sent(struct srv *s, struct srv_conn *c) { schedule_conn(s, 
 
 bool srv_keys_wants_view(const struct srv *s) { return !rt_list_empty(&s->keys->due_clients); }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static uint32_t id_hash(const struct srv *s, const struct srv_conn *c, int64_t id)
 {
@@ -308,7 +308,7 @@ struct hit {
 	struct srv *s;
 	struct key_place place;
 	bool deleted;
-	struct key_watch *full; /* the list of watches that had no room for the hit */
+	struct key_watch *full; /* the list of watches that had no space for the hit */
 };
 
 static void note_hit(void *arg, struct span_node *node)

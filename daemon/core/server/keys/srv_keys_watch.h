@@ -2,7 +2,7 @@
  * which reads the key history for them.
  *
  * A watch that has caught up is in an interval tree. The feed finds it there and notes the places of
- * its next few events. When there is no room for another, it leaves the tree and reads the key history
+ * its next few events. When there is no space for another, it leaves the tree and reads the key history
  * from that place on, until it has caught up again. So a watch costs a write nothing unless the write
  * concerns it, a slow one costs nothing at all, and one that is rarely concerned does not walk
  * through everybody else's changes.

@@ -2,7 +2,7 @@
  * leases it has granted or renewed, and the leader then starts their time.
  *
  * D1  a deadline is at least the lease's TTL after the moment at which this member applied or served its last renewal
- * D2  an expiry that was given out stands until a renewal in the log has made it void, or this member leads anew */
+ * D2  an expiry that was given out stands until a renewal in the log has made it void, or this member leads again */
 #include "daemon/core/state/keys/keyspace_int.h"
 
 /* How soon an expiry is proposed again, since its entry may have been lost. */

@@ -19,7 +19,7 @@ static int may_delete(struct keys_call *call, const struct keys_delete *q)
 		&call->context, call_charge(call, keyspace_count(call->keyspace, q->span), 0));
 }
 
-/* Charges for the answer, and checks that there is room for the values, which are charged as they go. */
+/* Charges for the answer, and checks that there is space for the values, which are charged as they go. */
 static int price_pairs(struct keys_call *call, const struct keys_delete *q,
 	struct keyspace_scan scan, uint64_t *ret_value_bytes)
 {

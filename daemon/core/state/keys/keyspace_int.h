@@ -262,7 +262,7 @@ void leases_done(struct state *s, struct keyspace *ks);
 /* What a key counts for against KEYS_LEASE_KEY_BYTES. */
 uint64_t lease_key_bytes(const struct lease *l, uint32_t directory, uint32_t name_bytes);
 /* Whether the lease can take one more such key. */
-bool lease_has_room(const struct lease *l, uint32_t directory, uint32_t name_bytes);
+bool lease_has_capacity(const struct lease *l, uint32_t directory, uint32_t name_bytes);
 /* Whether the lease can hold a key with a value of that size. Both l and `before`, the key's block, may be NULL. */
 bool lease_takes_value(const struct op_context *c, const struct lease *l,
 	const struct rt_blob *before, uint32_t bytes);

@@ -134,7 +134,7 @@ uint64_t lease_key_bytes(const struct lease *l, uint32_t directory, uint32_t nam
 	return bytes + (l->lock_delay_ms > 0 ? delay_bytes : 0);
 }
 
-bool lease_has_room(const struct lease *l, uint32_t directory, uint32_t name_bytes)
+bool lease_has_capacity(const struct lease *l, uint32_t directory, uint32_t name_bytes)
 {
 	return l->keys < KEYS_LEASE_KEYS &&
 	       l->key_bytes + lease_key_bytes(l, directory, name_bytes) <= KEYS_LEASE_KEY_BYTES;

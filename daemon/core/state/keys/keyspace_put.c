@@ -1,6 +1,6 @@
 /* Puts of KEYS_WRITE. They become creates and sets of znodes, through write_run.
  *
- * Directories are the server's own doing: roles judge only the key, since a role on /etcd/a/b has to be able to put
+ * Directories are the server's own doing: roles check only the key, since a role on /etcd/a/b has to be able to put
  * the first key there. Their ACL is that of the nearest existing one, which is thereby checked for all. */
 #include "daemon/core/state/keys/keyspace_int.h"
 
@@ -153,7 +153,7 @@ static int write_key(struct putting *p)
 	if (outcome == ZK_OK && !p->has_parent)
 		outcome = add_directories(p);
 	if (outcome == ZK_OK && attaches &&
-		!lease_has_room(lease, p->directory, path_name(p->path).len))
+		!lease_has_capacity(lease, p->directory, path_name(p->path).len))
 		outcome = KEYS_STATUS_LEASE_FULL;
 	if (outcome == ZK_OK &&
 		!lease_takes_value(&c, lease, key != NULL ? znode_block(key) : NULL, p->value.len))

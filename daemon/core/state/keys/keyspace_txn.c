@@ -301,7 +301,7 @@ static int run_after_dry_run(struct keys_call *call, const struct keys_txn *q)
 	struct txn_start start = txn_begin(c);
 	call->dry_run.is_on = true;
 	int outcome = run_once(call, q);
-	/* The deletions may make room in a quota or a lease. */
+	/* The deletions may make space in a quota or a lease. */
 	bool is_final = outcome != ZK_OK && outcome != UNDECIDED && outcome != ZK_QUOTA_EXCEEDED &&
 			outcome != KEYS_STATUS_LEASE_FULL;
 	if (is_final || call->dry_run.first.len == 0)

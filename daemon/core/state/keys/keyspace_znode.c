@@ -51,7 +51,7 @@ static int take_attributes(const struct op_context *c, const struct keyspace *ks
 			return err;
 		if (is_consul && (put->lease != NULL || lock_is_delayed(c, ks, q->path)))
 			return cost_refuse(c, COST_KEY_NO_LEASE);
-		if (!lease_has_room(lease, directory, path_name(q->path).len))
+		if (!lease_has_capacity(lease, directory, path_name(q->path).len))
 			return cost_refuse(c, COST_KEY_LEASE_FULL);
 		put->lock_index += is_consul;
 	}

@@ -57,7 +57,7 @@ struct channel {
 	struct rt_list loans; /* of to_client */
 	uint64_t undelivered; /* its bytes, and those that copies of the loans would take */
 	uint64_t charged;     /* to the pool, for what the client will make of them */
-	bool shard_waits;     /* for room in to_client */
+	bool shard_waits;     /* for space in to_client */
 	bool client_left;
 
 	/* Only the client's thread uses these. */

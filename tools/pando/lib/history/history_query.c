@@ -175,7 +175,7 @@ static int ask_member(struct app *a, struct pando *client, struct question *q)
 			(q->result == PANDO_THROTTLED_OP && app_now() < give_up_ms))) {
 		if (q->result == PANDO_BAD_ARGUMENTS)
 			continue;
-		/* The server has less room for queries that wait, so wait here instead. */
+		/* The server has less space for queries that wait, so wait here instead. */
 		int wait_ms = q->query != NULL ? q->query->wait_ms : 0;
 		if (wait_ms > 0)
 			q->query->wait_ms = 0;

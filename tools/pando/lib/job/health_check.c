@@ -51,7 +51,7 @@ static void start_check(struct health_check *h, struct job *job)
 	h->next_ms = job_now() + h->options.interval_ms;
 }
 
-static void judge_check(struct health_check *h, struct job *job)
+static void evaluate_check(struct health_check *h, struct job *job)
 {
 	bool timed_out = job->check_pid != 0;
 	job_kill_check(job);
@@ -80,7 +80,7 @@ bool health_check_poll(struct health_check *h, struct job *job)
 {
 	bool due = job_now() >= h->next_ms;
 	if (h->pending && (due || job->check_pid == 0))
-		judge_check(h, job);
+		evaluate_check(h, job);
 	if (h->failures >= FAILURES_MAX)
 		return false;
 	if (due)

@@ -18,7 +18,7 @@ struct health_check {
 	/* The check runs with this command's environment. */
 	const struct job_command *command;
 	int64_t next_ms, counts_from_ms;
-	/* Whether a check has been started and has yet to be judged. */
+	/* Whether a check has been started and has yet to be evaluated. */
 	bool pending;
 	int failures;
 };
@@ -27,7 +27,7 @@ struct health_check {
 void health_check_init(struct health_check *h, const struct health_check_options *options,
 	const struct job_command *command);
 
-/* After job_reap: judges a check that has exited or timed out, and starts one that is due. Returns false, after a
+/* After job_reap: evaluates a check that has exited or timed out, and starts one that is due. Returns false, after a
  * message, when too many in a row have failed. Otherwise call it again by h->next_ms. */
 bool health_check_poll(struct health_check *h, struct job *job);
 

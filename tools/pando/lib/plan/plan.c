@@ -67,7 +67,7 @@ static void plan_contact(struct plan *p)
 	struct survey s = survey_of(p->facts, NULL);
 	const struct plan_host *contact = survey_contact(p->facts, &s, -1);
 	if (contact != NULL)
-		plan_addf(p, STEP_SAY, NULL, "%s", contact->name);
+		plan_addf(p, STEP_PRINT, NULL, "%s", contact->name);
 }
 
 void plan_init(struct plan *plan, const struct plan_facts *facts)
@@ -105,7 +105,7 @@ static const struct {
 	const char *name;
 	const char *would; /* what a dry run says that it would do on the host */
 } kinds[] = {
-	[STEP_SAY] = { "say", NULL },
+	[STEP_PRINT] = { "say", NULL },
 	[STEP_ASK] = { "ask", NULL },
 	[STEP_LOOK] = { "look", NULL },
 	[STEP_WAIT] = { "wait", NULL },
@@ -129,7 +129,8 @@ static const struct {
 
 static bool is_in_dry_run(enum step_kind kind)
 {
-	return kind == STEP_SAY || kind == STEP_FAIL || kind == STEP_CHECK || kind == STEP_INSTALL;
+	return kind == STEP_PRINT || kind == STEP_FAIL || kind == STEP_CHECK ||
+	       kind == STEP_INSTALL;
 }
 
 void plan_print(const struct plan *plan, struct rt_buf *out)

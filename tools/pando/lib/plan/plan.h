@@ -12,7 +12,7 @@
 
 /* The comments give the host that a step needs, if any, and its argument. */
 enum step_kind {
-	STEP_SAY, /* TEXT */
+	STEP_PRINT, /* TEXT */
 	STEP_ASK, /* OPTION QUESTION: end the run unless the answer is yes, which counts as --yes */
 	STEP_LOOK, /* gather new facts, add `begun`, and plan again; the later steps are a forecast */
 	STEP_WAIT, /* SECONDS TEXT: pause, and plan with new facts; fail once it has recurred for so long */

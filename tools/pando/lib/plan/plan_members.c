@@ -136,10 +136,10 @@ void plan_lines(struct plan *p)
 			continue;
 		const char *at = memmem(value, strlen(value), role, strlen(role));
 		if (at != NULL && is_promoted(&c, m))
-			plan_addf(p, STEP_SAY, NULL, "server.%d=%.*s:participant%s", m->id,
+			plan_addf(p, STEP_PRINT, NULL, "server.%d=%.*s:participant%s", m->id,
 				(int)(at - value), value, at + strlen(role));
 		else
-			plan_addf(p, STEP_SAY, NULL, "server.%d=%s", m->id, value);
+			plan_addf(p, STEP_PRINT, NULL, "server.%d=%s", m->id, value);
 	}
 }
 
@@ -185,7 +185,7 @@ static void check_other_changes(const struct change *c)
 			hold(c, "the member list has been changed without this directory.%s",
 				(const char *)text.p);
 		else
-			plan_addf(c->p, STEP_SAY, NULL,
+			plan_addf(c->p, STEP_PRINT, NULL,
 				"The member list has been changed without this directory, and is left as it is.%s",
 				(const char *)text.p);
 	}
@@ -286,7 +286,7 @@ static void ask(const struct change *c, bool has_outage)
 {
 	bool has_asked = false;
 	if (has_outage)
-		plan_addf(c->p, STEP_SAY, NULL,
+		plan_addf(c->p, STEP_PRINT, NULL,
 			"Without reconfigEnabled, each member that stays needs a restart. With a voter down, the "
 			"ensemble does not serve during each of these.");
 	FOR_MEMBERS (m, c) {
@@ -394,10 +394,10 @@ static void model_edit(struct change *c, const struct member *m)
 	if (!m->wanted.votes)
 		check_links_without(c, m->id);
 	if (c->f->dry_run && m->to == NULL)
-		plan_addf(c->p, STEP_SAY, NULL, "server %d: would be removed", m->id);
+		plan_addf(c->p, STEP_PRINT, NULL, "server %d: would be removed", m->id);
 	else if (c->f->dry_run)
-		plan_addf(
-			c->p, STEP_SAY, NULL, "server %d: would become %s", m->id, m->wanted.value);
+		plan_addf(c->p, STEP_PRINT, NULL, "server %d: would become %s", m->id,
+			m->wanted.value);
 }
 
 /* Only now that the list no longer has the old host may anybody be told to erase it. */
@@ -406,11 +406,11 @@ static void dismiss_old_host(const struct change *c, const struct member *m)
 	if (must_retire(c, m))
 		plan_add(c->p, STEP_RETIRE, m->from);
 	if (m->from->unreachable)
-		plan_addf(c->p, STEP_SAY, NULL,
+		plan_addf(c->p, STEP_PRINT, NULL,
 			"%s: cannot be reached; if it comes back, stop its pandod and erase it",
 			m->from->name);
 	else if (owns_old_host(c, m))
-		plan_addf(c->p, STEP_SAY, NULL,
+		plan_addf(c->p, STEP_PRINT, NULL,
 			"%s: is no longer a member. Erase it, since it has the data and private keys",
 			m->from->name);
 }
@@ -433,9 +433,9 @@ static void confirm(const struct change *c, const struct member *m)
 	if (arrives(m) && !survey_serves(&c->now, m->to))
 		plan_await(c->p, m->to, CATCH_UP_S);
 	if (m->to == NULL)
-		plan_addf(c->p, STEP_SAY, NULL, "server %d: removed", m->id);
+		plan_addf(c->p, STEP_PRINT, NULL, "server %d: removed", m->id);
 	else
-		plan_addf(c->p, STEP_SAY, NULL, "server %d: %s %s", m->id, m->to->name,
+		plan_addf(c->p, STEP_PRINT, NULL, "server %d: %s %s", m->id, m->to->name,
 			m->wanted.votes ? "votes" : "is an observer");
 	if (departs(m) && !keeps_machine(m))
 		dismiss_old_host(c, m);
@@ -598,7 +598,7 @@ static void begin(struct change *c)
 	if (can_edit)
 		apply_edits(c);
 	else if (c->is_edited && c->f->dry_run)
-		plan_addf(c->p, STEP_SAY, NULL,
+		plan_addf(c->p, STEP_PRINT, NULL,
 			"Not checked: the edited server lines, since no member serves.");
 }
 

@@ -271,7 +271,7 @@ static void continue_after_stop(struct restore *r)
 	else if (newest == NULL)
 		plan_refuse(r->p, "No survivor has usable data; restore a backup.");
 	else
-		plan_addf(r->p, STEP_SAY, NULL, "%s has the newest data.", newest->name);
+		plan_addf(r->p, STEP_PRINT, NULL, "%s has the newest data.", newest->name);
 	replace_data(r);
 }
 
@@ -322,7 +322,7 @@ static void confirm(struct restore *r)
 	}
 	r->zxid = r->first->zxid ?: r->zxid;
 	record(r, "done");
-	plan_addf(r->p, STEP_SAY, NULL, "The ensemble serves.");
+	plan_addf(r->p, STEP_PRINT, NULL, "The ensemble serves.");
 }
 
 /* ---- Where a run begins ---- */
@@ -424,7 +424,7 @@ static void begin(struct restore *r)
 	add_for_members(r, STEP_STOP, NULL);
 	plan_add(r->p, STEP_LOOK, NULL);
 	if (from_survivors(r))
-		plan_addf(r->p, STEP_SAY, NULL,
+		plan_addf(r->p, STEP_PRINT, NULL,
 			"The member with the newest data would begin a new ensemble. The others would have their "
 			"data quarantined, and join it.");
 	else
@@ -449,7 +449,7 @@ void plan_restore(struct plan *p)
 	} else if (needs_only_start(r)) {
 		r.keeps_lost = true;
 		check_members(&r);
-		plan_addf(p, STEP_SAY, NULL,
+		plan_addf(p, STEP_PRINT, NULL,
 			"An earlier run has replaced the data already. This one only finishes it, and keeps the "
 			"writes since.");
 		add_for_members(&r, STEP_CHECK, NULL);
@@ -483,7 +483,7 @@ static bool must_rejoin(const struct restore *r, const struct survey *s, const s
 	       (h->state == HOST_SERVING && h->tree == NULL && !serves_new_zxids(r, h));
 }
 
-static void take_back(const struct restore *r, const struct survey *s)
+static void rejoin_hosts(const struct restore *r, const struct survey *s)
 {
 	/* All are quarantined first, or an empty one might join the others in the old ensemble. They are installed
 	 * because they may have missed a revocation or a new CA. */
@@ -530,14 +530,14 @@ void plan_rejoin(struct plan *p)
 	}
 	struct survey s = survey_of(f, model);
 	if (!f->begun) {
-		take_back(&r, &s);
+		rejoin_hosts(&r, &s);
 		return;
 	}
 	FOR_HOSTS (h, f)
 		if (must_rejoin(&r, &s, h))
 			await_new_tree(&r, h, model);
 	record(&r, "done");
-	plan_addf(p, STEP_SAY, NULL, "The hosts have joined");
+	plan_addf(p, STEP_PRINT, NULL, "The hosts have joined");
 	const char *separator = ", except ";
 	FOR_HOSTS (h, f)
 		if (h->lost && h->was_lost) {

@@ -9,12 +9,12 @@ static bool bootstrap_is_pending(struct plan *p)
 	if (f->begun) {
 		FOR_HOSTS (h, f)
 			plan_await(p, h, BOOTSTRAP_S);
-		plan_addf(p, STEP_SAY, NULL, "The ensemble serves.");
+		plan_addf(p, STEP_PRINT, NULL, "The ensemble serves.");
 		return false;
 	}
 	if (survey_of(f, NULL).witness == NULL)
 		return true;
-	plan_addf(p, STEP_SAY, NULL, "The ensemble exists already.");
+	plan_addf(p, STEP_PRINT, NULL, "The ensemble exists already.");
 	return false;
 }
 
@@ -58,7 +58,7 @@ static bool may_restart(struct plan *p, const struct survey *s, const struct pla
 		plan_addf(p, STEP_WAIT, NULL, "%d the other members are still connecting",
 			ELECTION_S);
 	else
-		plan_addf(p, STEP_SAY, NULL,
+		plan_addf(p, STEP_PRINT, NULL,
 			"The link between servers %d and %d is down, so there is no quorum without server %d.",
 			link.from, link.to, host_id(host));
 	return false;

@@ -19,7 +19,7 @@ struct fetched_host {
 
 struct fetched {
 	struct setup_dir *dir;
-	/* Room for the hosts of an outdated list, and for those of the present one. */
+	/* Space for the hosts of an outdated list, and for those of the present one. */
 	struct fetched_host hosts[2 * SETUP_HOSTS_MAX];
 	int count;
 };
