@@ -298,3 +298,25 @@ UNCOMMENTED = {
 # Options of test scripts that add no case, so that no tier needs to give them.
 MANUAL_OPTIONS = {"--archive", "--buildtype", "--flushed", "--kazoo", "--no-etcd", "--no-sasl", "--record", "--rewrite",
                   "--screenshots", "--seconds", "--seed"}
+
+# Words of architecture.md's vocabulary that have no ordinary technical meaning, and what a new name has in their place.
+PRIVATE_WORDS = {
+    "anew": "again, reinitialise",
+    "aside": "quarantine, reserve",
+    "damaged?": "corrupt",
+    "folders?": "directory",
+    "gives?_way": "yield",
+    "hurry": "urgent, unthrottle",
+    "judge[sd]?": "check, validate",
+    "lets?_go": "release, disconnect, compact",
+    "mend(s|ing)?": "repair, resync",
+    "pokes?": "wake",
+    "puts?_off": "defer",
+    "room": "space, capacity",
+    "says?|said|tells?|told": "log, send, notify",
+    "stands?_in": "inline",
+    "strange": "invalid",
+    "takes?_back": "roll back, truncate",
+    "vouch(es|ed)?": "confirm, lease",
+    "wish(es)?": "request",
+}

@@ -129,6 +129,22 @@ def banned_calls(path, text, used=None):
             yield path, line_of(code, m.start()), "banned call", "%s; take instead: %s" % (m[1], instead)
 
 
+def names_in(text):
+    return set(re.findall(r"\w+", strip_c(text)))
+
+
+PRIVATE_WORD = re.compile(r"(?:^|_)(%s)(?:_|$)" % "|".join(layers.PRIVATE_WORDS))
+
+
+def private_words(path, text, established):
+    """New names use standard terms. established: the names that have to stay, in lower case."""
+    for name in sorted(names_in(text)):
+        if name.lower() not in established and (m := PRIVATE_WORD.search(name.lower())):
+            instead = next(terms for words, terms in layers.PRIVATE_WORDS.items() if re.fullmatch(words, m[1]))
+            line = line_of(text, re.search(r"\b%s\b" % name, text).start())
+            yield path, line, "private word", "%s: replace '%s' by a standard term: %s" % (name, m[1], instead)
+
+
 def left_over(path, text):
     for m in re.finditer(r"\b(TO" "DO|FIX" "ME|XX" "X)\\b", text):
         yield path, line_of(text, m.start()), "left over", "%s: do it, or say in words why it is as it is" % m[1]

@@ -163,6 +163,14 @@ def check_generated(build):
             yield from rules.includes("schema/" + name, text.replace('#include "schema/kind.h"', ""))
 
 
+def established_names(build, texts, older):
+    """The names that the older files use, and those of the schema, which are public."""
+    schema = os.path.join(build, "schema")
+    sources = [read(schema, name) for name in os.listdir(schema) if name.endswith("_gen.h")]
+    sources += [text for path, text in texts.items() if path in older and path.endswith((".c", ".h"))]
+    return {name.lower() for text in sources for name in rules.names_in(text)}
+
+
 def check_tiers(root, build, texts):
     tests, targets = (json.loads(read(build, "meson-info/intro-%s.json" % name)) for name in ("tests", "targets"))
     programs = {target["filename"][0]: [path for some in target["target_sources"] for path in some.get("sources", [])]
@@ -193,10 +201,12 @@ def main():
     texts = {path: read(args.source, path) for path in sources(args.source)}
     used_calls = set()
     unformatted = set(read(args.source, "tools/lint-exempt.txt").splitlines())
+    established = established_names(args.build, texts, unformatted)
     for path, text in texts.items():
         findings += check_text(path, text, used_calls)
         if path.endswith((".c", ".h")) and path not in unformatted:
             findings += rules.torn_declarations(path, text)
+            findings += rules.private_words(path, text, established)
     findings += stale_exceptions(texts, used_calls)
     headers = [p for p in texts if p.endswith(".h")]
     findings += check_headers(args.cc.split(), args.source, args.build, headers)
