@@ -34,8 +34,8 @@ static inline bool lookup_has_only_link_local_ipv6(void)
 	return has_link_local && !has_other;
 }
 
-/* Such a name needs no name server. And glibc would turn its address ::1 into 127.0.0.1, if asked for IPv4 alone. */
-static inline bool lookup_is_in_hosts_file(const char *host)
+/* Whether /etc/hosts gives it the address ::1, which glibc would turn into 127.0.0.1 if asked for IPv4 alone. */
+static inline bool lookup_is_ipv6_loopback(const char *host)
 {
 	FILE *file = fopen("/etc/hosts", "re");
 	if (file == NULL)
@@ -43,7 +43,10 @@ static inline bool lookup_is_in_hosts_file(const char *host)
 	bool is_found = false;
 	for (char line[1024]; !is_found && fgets(line, sizeof line, file) != NULL;) {
 		line[strcspn(line, "#\r\n")] = '\0';
-		for (const char *word = line; !is_found && *word != '\0';) {
+		const char *word = line + strspn(line, " \t");
+		if (strcspn(word, " \t") != 3 || strncmp(word, "::1", 3) != 0)
+			continue;
+		while (!is_found && *word != '\0') {
 			size_t len = strcspn(word, " \t");
 			is_found = len == strlen(host) && strncasecmp(word, host, len) == 0;
 			word += len + strspn(word + len, " \t");
@@ -55,11 +58,11 @@ static inline bool lookup_is_in_hosts_file(const char *host)
 
 /* getaddrinfo for TCP, with its result and its rule of ownership. It asks only for the address families that this host
  * has, because some name servers never answer the other queries. Loopback addresses do not count towards those families
- * but can be reached, so localhost, names in /etc/hosts and hosts without an address in them get all families. */
+ * but can be reached, so localhost, other names for ::1 and hosts without an address in them get all families. */
 static inline int lookup_host(const char *host, const char *port, struct addrinfo **ret)
 {
 	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG };
-	if (!lookup_is_localhost(host) && !lookup_is_in_hosts_file(host)) {
+	if (!lookup_is_localhost(host) && !lookup_is_ipv6_loopback(host)) {
 		hints.ai_family = lookup_has_only_link_local_ipv6() ? AF_INET : AF_UNSPEC;
 		int err = getaddrinfo(host, port, &hints, ret);
 		if (err != EAI_NONAME && err != EAI_NODATA && err != EAI_ADDRFAMILY)
