@@ -1,5 +1,5 @@
 /* pando doctor: verdicts and remedies from what the servers say about themselves. It sends only
- * srvr, mntr, conf and cons, so it opens no session and writes nothing. */
+ * srvr, mntr, conf and cons, so it changes no data. */
 #ifndef PANDO_DOCTOR_H
 #define PANDO_DOCTOR_H
 
