@@ -167,6 +167,14 @@ static int measure(struct app *a, const char *path, struct usage *u)
 	return r;
 }
 
+/* Scripts find the path by counting columns, so only a terminal gets the third. */
+static void show_figures(struct out *o, const char *bytes, const char *nodes, const char *memory)
+{
+	out_fmt(o, "%10s  %11s  ", bytes, nodes);
+	if (o->terminal)
+		out_fmt(o, "%10s  ", memory);
+}
+
 static void show_subtree(struct out *o, const struct subtree *s)
 {
 	if (o->json) {
@@ -185,15 +193,17 @@ static void show_subtree(struct out *o, const struct subtree *s)
 	text_bytes(bytes, s->sums.bytes);
 	text_bytes(memory, memory_bytes(s));
 	text_count(nodes, s->sums.nodes);
-	out_fmt(o, "%10s  %11s  %10s  ", bytes, nodes, memory);
+	show_figures(o, bytes, nodes, memory);
 	out_name(o, s->path);
 	out_str(o, s->unreadable > 0 ? "  (incomplete)\n" : "\n");
 }
 
 static int show(struct app *a, const struct call *c, const struct usage *u)
 {
-	if (!a->out.json)
-		out_fmt(&a->out, "%10s  %11s  %10s  PATH\n", "SIZE", "NODES", "MEMORY");
+	if (!a->out.json) {
+		show_figures(&a->out, "SIZE", "NODES", "MEMORY");
+		out_str(&a->out, "PATH\n");
+	}
 	for (size_t i = 0; i < u->largest.count && out_pace(&a->out) == 0; i++)
 		show_subtree(&a->out, &u->largest.v[i]);
 	if (u->omitted > 0 && !call_has(c, 'n'))
