@@ -59,7 +59,7 @@ CHECKS = [
     ({"JAVA_TOOL_OPTIONS": "-XX:VMOptionsFile=/conf/options"}, 1, "-XX:VMOptionsFile may restrict"),
     ({"JVMFLAGS": "-Djava.security.properties=/conf/java.security"}, 1, "may restrict"),
     ({"JAVA_TOOL_OPTIONS": "-javaagent:/agent.jar", "KAFKA_OPTS": "-Xmx1g", "ZOOKEEPER_HOME": "/opt",
-      "ZOOKEEPER_PORT": "tcp://192.0.2.1:2181", "ZOOKEEPER_TICK_TIME": "2000"}, 0, "is good"),
+      "ZOOKEEPER_PORT": "tcp://192.0.2.1:2181", "ZOOKEEPER_TICK_TIME": "2000"}, 0, "see the warnings"),
     ({"KAFKA_OPTS": "-Dzookeeper.enforce.auth.enabled=true"}, 1, "KAFKA_OPTS sets enforce.auth.enabled"),
     ({"ZOOKEEPER_SERVERS": "zoo1:2888:3888;zoo2:2888:3888"}, 1, "ZOOKEEPER_SERVERS: pandod does not read"),
     ({"ZOOKEEPER_SSL_CLIENT_AUTH": "need"}, 1, "does not read"),
