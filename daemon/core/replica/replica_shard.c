@@ -44,6 +44,7 @@ void shard_begin(struct replica_shard *sh)
 	c->election_ms = atomic_load(&r->election_ms);
 	c->session_floor_ms = atomic_load(&r->session_floor_ms);
 	c->protect_quiet = atomic_load(&r->protect_quiet);
+	c->feed_is_full = atomic_load(&r->is_full);
 	c->refuse_sessions = atomic_load(&r->sessions) >= r->budget->sessions;
 	pool_resize(&r->pool,
 		budget_pool(r->budget, r->max_client_bytes, c->tree_bytes, c->tls_connections));

@@ -126,6 +126,7 @@ struct srv_conditions {
 	int64_t contact_ms, election_ms, session_floor_ms;
 	bool protect_quiet;   /* some member has quiet clients, so floods get few writes in flight */
 	bool refuse_sessions; /* there are too many: handshakes for a new one are closed */
+	bool feed_is_full;    /* apply waits for a shard */
 
 	/* From the driver. */
 	int64_t wall_ms;      /* only for the time that a lease has left */

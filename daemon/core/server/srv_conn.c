@@ -39,6 +39,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->borrowers);
 	rt_list_init(&s->deferred.due);
 	rt_list_init(&s->deferred.sliced);
+	rt_list_init(&s->deferred.paused);
 	rt_list_init(&s->deferred.syncing);
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
@@ -174,6 +175,7 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	rt_list_init(&c->watches.list);
 	rt_list_init(&c->deferred.queue);
 	rt_list_init(&c->deferred.link);
+	rt_list_init(&c->deferred.pause);
 	rt_list_init(&c->loans.all);
 	rt_list_init(&c->loans.link);
 	rt_list_init(&c->fair.quiet);
@@ -696,6 +698,7 @@ void srv_work(struct srv *s, const struct state *view)
 	if (view != NULL && !s->policy_known)
 		access_load(s, view);
 	listings_answer(s);
+	defer_resume(s);
 	limits_work(s);
 	memory_work(s);
 	if (!rt_list_empty(&s->carrier.dirty))

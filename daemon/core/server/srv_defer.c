@@ -147,12 +147,34 @@ static uint64_t own_growth_bytes(
 				     : cost->values * min_u64(largest, BLOCK_PINNABLE_BYTES);
 }
 
+/* While apply waits for the shards, deferring more would save no fsync. It would only put more large replies ahead of
+ * other clients' writes in the log. A paused connection still goes on when one of its writes is answered. */
+static bool must_pause(struct srv *s, struct srv_conn *c)
+{
+	if (!s->given.feed_is_full || c->deferred.load.bytes <= LIMIT_TURN_REPLY_BYTES)
+		return false;
+	rt_list_remove(&c->deferred.pause);
+	rt_list_append(&s->deferred.paused, &c->deferred.pause);
+	return true;
+}
+
+void defer_resume(struct srv *s)
+{
+	while (!s->given.feed_is_full && !rt_list_empty(&s->deferred.paused)) {
+		struct srv_conn *c =
+			rt_list_entry(s->deferred.paused.next, struct srv_conn, deferred.pause);
+		rt_list_remove(&c->deferred.pause);
+		conn_mark_ready(s, c);
+	}
+}
+
 enum served defer_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_slice body, const struct state *view)
 {
 	struct deferred_load load = { .nodes = 1,
 		.bytes = sizeof(struct deferred_read) + 2 * (uint64_t)body.len };
-	if (c->deferred.is_too_costly || !can_defer(s, c, h->op, body) || !has_room(s, c, load))
+	if (c->deferred.is_too_costly || !can_defer(s, c, h->op, body) || !has_room(s, c, load) ||
+		must_pause(s, c))
 		return WAIT_WRITES;
 	bool captures = state_can_capture(h->op);
 	if (view == NULL && (captures || !s->policy_known))
@@ -213,6 +235,7 @@ void defer_discard(struct srv *s, struct srv_conn *c)
 	rt_list_each (&c->deferred.queue, link, next)
 		drop_read(s, c, read_of(link));
 	rt_list_remove(&c->deferred.link);
+	rt_list_remove(&c->deferred.pause);
 	c->deferred.is_stalled = false;
 	c->deferred.unattached = 0;
 }

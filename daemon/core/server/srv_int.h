@@ -201,6 +201,7 @@ struct srv_conn {
 		struct rt_list link; /* in a list of srv.deferred, or in none */
 		struct deferred_load load;
 		uint32_t unattached;
+		struct rt_list pause; /* in deferred.paused, until the feed has space */
 		bool is_too_costly; /* the request at the head of the input, which is not priced again */
 		bool is_stalled;    /* the first waits for memory, or goes on in slices */
 		const struct deferred_read *answering;
@@ -346,7 +347,7 @@ struct srv {
 	uint64_t barrier_passed;
 	bool needs_barrier;
 	struct {
-		struct rt_list due, sliced, syncing;
+		struct rt_list due, sliced, syncing, paused;
 		uint64_t bytes;
 	} deferred;
 	struct rt_list dirty;
@@ -572,6 +573,8 @@ void defer_work(struct srv *s, const struct state *view);
 /* After a write of the connection has been answered, and after a barrier. */
 void defer_schedule(struct srv *s, struct srv_conn *c);
 void defer_barrier_passed(struct srv *s);
+/* Lets the connections that a full feed has paused go on, once it has space. */
+void defer_resume(struct srv *s);
 /* Drops the reads of a connection that ends. */
 void defer_discard(struct srv *s, struct srv_conn *c);
 /* The first was a long listing, and has been answered. */

@@ -3,6 +3,7 @@
 
 #include "daemon/base/minmax.h"
 #include "daemon/core/state/state_int.h"
+#include "daemon/core/state/state_pin.h"
 #include "schema/runtime/rt_hash.h"
 
 #define PAGE_FLAGS (PAGE_DETAIL_FLAGS | WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE)
@@ -21,6 +22,7 @@ struct walk {
 	uint32_t max_children;
 	bool has_failed;
 	struct capture_cost cost;
+	uint64_t lent_bytes;  /* of cost.shared_bytes: a reply does not copy large values */
 	struct rt_set listed; /* of struct listed */
 
 	/* Of the current request. */
@@ -98,8 +100,11 @@ static struct node_image *add_node(struct walk *w, const struct znode *n, bool w
 {
 	struct node_image *image = NULL;
 	w->cost.values += with_data;
-	if (n != NULL && with_data)
-		w->cost.shared_bytes += znode_block(n)->len;
+	if (n != NULL && with_data) {
+		uint64_t bytes = znode_block(n)->len;
+		w->cost.shared_bytes += bytes;
+		w->lent_bytes += bytes - min_u64(bytes, BLOCK_PINNABLE_BYTES);
+	}
 	if (!spend(w, sizeof *image) || w->batch == NULL)
 		return NULL;
 	if (n != NULL) {
@@ -296,7 +301,7 @@ void state_capture(const struct state *s, struct rt_slice requests, struct feed_
 	if (w.has_failed)
 		result->captures = NULL;
 
-	fb->captured_bytes += w.cost.copied_bytes + w.cost.shared_bytes;
+	fb->captured_bytes += w.cost.copied_bytes + w.cost.shared_bytes - w.lent_bytes;
 	fb->expanded_bytes += w.cost.copied_bytes;
 	rt_buf_done(&w.nodes);
 	rt_buf_done(&w.names);

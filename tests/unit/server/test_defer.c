@@ -323,3 +323,22 @@ TEST(test_a_small_read_waits_for_few_large_ones, .to = 4)
 		zk_free(readers[i]);
 	finish();
 }
+
+TEST(test_no_more_is_deferred_while_apply_waits_for_a_shard)
+{
+	enum { ROUNDS = 10 };
+	begin_with_node();
+	zk_set(b, "/n", big(LIMIT_TURN_REPLY_BYTES));
+	inproc_settle(p);
+	atomic_store(&p->replica.is_full, true);
+	for (int i = 0; i < ROUNDS; i++) {
+		zk_set(a, "/", "");
+		zk_get(a, "/n", false);
+	}
+	ck_assert_uint_eq(writes_in_flight(), 2);
+	atomic_store(&p->replica.is_full, false);
+	inproc_io(p, 0);
+	ck_assert_uint_eq(writes_in_flight(), ROUNDS); /* without waiting for a sync */
+	inproc_settle(p);
+	finish();
+}
