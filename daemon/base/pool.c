@@ -166,9 +166,11 @@ void pool_add_socket_growth(struct pool *pool, uint64_t bytes)
 		ADD(pool->socket_growth_bytes, bytes);
 }
 
+/* A large buffer takes no memory while it is empty, so idle clients that once were busy must not slow down the next. */
 bool pool_lets_sockets_grow(const struct pool *pool)
 {
-	return LOAD(pool->socket_growth_bytes) < pool_receive_buffer_bytes(pool) / 2;
+	return LOAD(pool->socket_growth_bytes) < pool_receive_buffer_bytes(pool) / 2 ||
+	       less(sum(pool->bytes), pool_watch_bytes(pool)) < pool_limit_bytes(pool) / 4;
 }
 
 /* ---- Counting ---- */
@@ -497,13 +499,6 @@ static bool has_large_part(const struct pool_branch *branch)
 	       LOAD(pool->bytes[POOL_HELD]);
 }
 
-/* Whether M8 applies. What fits into the last quarter is not to blame. */
-static bool holds_back_much(const struct pool *pool)
-{
-	return pool->process.measure != NULL && pool_level(pool) >= POOL_FULL &&
-	       LOAD(pool->bytes[POOL_HELD]) > pool_limit_bytes(pool) / 4;
-}
-
 static uint64_t lasting_bytes(const struct pool_surge *surge, int64_t now_ms)
 {
 	return now_ms < LOAD(surge->until_ms) ? LOAD(surge->bytes) : 0;
@@ -517,12 +512,27 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
+/* Whether M8 applies. What fits into the last quarter is not to blame. A surge of half the container needs the pool's
+ * own memory too. */
+static bool holds_back_much(const struct pool *pool, int64_t now_ms)
+{
+	return pool->process.measure != NULL &&
+	       LOAD(pool->bytes[POOL_HELD]) > pool_limit_bytes(pool) / 4 &&
+	       (pool_level(pool) >= POOL_FULL ||
+		       pool_surge_bytes(pool, now_ms) > pool->process.limit_bytes / 2);
+}
+
 static uint64_t excess_bytes(const struct pool *pool, int64_t now_ms)
 {
 	/* The size of a surge is a worst case, and the budget has a working space for a part of it. */
-	uint64_t surge = min_u64(pool_surge_bytes(pool, now_ms), pool->process.limit_bytes / 4);
+	uint64_t surge = min_u64(pool_surge_bytes(pool, now_ms), pool->process.limit_bytes / 2);
 	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, max_u64(MARGIN_BYTES, surge));
 	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
+}
+
+bool pool_fits_surge(const struct pool *pool, int64_t now_ms)
+{
+	return pool->process.measure == NULL || excess_bytes(pool, now_ms) == 0;
 }
 
 bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
@@ -531,7 +541,14 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 	struct pool_surge *surge = &pool->surges[(uint64_t)period % POOL_SURGE_PERIODS];
 	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
 	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
-	return !holds_back_much(pool) || excess_bytes(pool, now_ms) == 0;
+	return !holds_back_much(pool, now_ms) || pool_fits_surge(pool, now_ms);
+}
+
+/* Evicted clients leave small holes in the heap. They stay resident, and a surge's large arrays cannot use them. */
+void pool_begin_surge(const struct pool *pool, int64_t now_ms)
+{
+	if (pool->process.trim != NULL && !pool_fits_surge(pool, now_ms))
+		pool->process.trim();
 }
 
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
@@ -541,11 +558,12 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 	bool is_due = now_ms - branch->measured_ms >= MEASURE_MS ||
 		      LOAD(pool->socket_bytes) >
 			      branch->measured_socket_bytes + MEASURE_SOCKET_BYTES;
-	if (!is_due || !holds_back_much(pool))
+	if (!is_due || !holds_back_much(pool, now_ms))
 		return;
 	branch->measured_ms = now_ms;
 	uint64_t kept = less(branch->bytes[POOL_HELD], (excess_bytes(pool, now_ms) + 1) / 2);
-	while (branch->bytes[POOL_HELD] > kept && holds_back_much(pool) && has_large_part(branch))
+	while (branch->bytes[POOL_HELD] > kept && holds_back_much(pool, now_ms) &&
+		has_large_part(branch))
 		evict_largest(branch, POOL_MOST_BUFFERS);
 	branch->measured_socket_bytes = LOAD(pool->socket_bytes);
 }

@@ -98,6 +98,7 @@ struct pool_size {
 struct pool_process {
 	uint64_t limit_bytes;
 	uint64_t (*measure)(void);
+	void (*trim)(void); /* returns the free parts of the heap to the kernel; may be NULL */
 };
 
 /* Starts as zeros, needs pool_resize before any use, and has nothing to free. Its members are private. */
@@ -128,6 +129,10 @@ void pool_protect(struct pool *pool, struct pool_process process);
 /* Has it leave space, for the next seconds, for the process to grow by so much. Returns false while the branches have
  * yet to evict claims for that; call it again until then. Only one thread may call it at a time. */
 bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms);
+/* Whether the process, as measured, has that space. */
+bool pool_fits_surge(const struct pool *pool, int64_t now_ms);
+/* Call it when the surge begins, whether or not the evictions are complete. */
+void pool_begin_surge(const struct pool *pool, int64_t now_ms);
 /* The space that it leaves at that time. */
 uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms);
 /* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */

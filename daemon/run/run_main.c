@@ -338,7 +338,7 @@ static int run_server(struct run_conf *conf, char **argv)
 		return 1;
 	}
 	run_init(&run, conf);
-	pool_protect(&run.replica.pool, (struct pool_process){ os_memory_bytes(), os_anonymous_bytes });
+	pool_protect(&run.replica.pool, (struct pool_process){ os_memory_bytes(), os_anonymous_bytes, heap_rest });
 	run.argv = argv;
 	run.logins = logins;
 	read_setup_revision(&run);

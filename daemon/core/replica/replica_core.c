@@ -110,13 +110,22 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 static bool has_memory_for_batch(struct replica *r)
 {
 	uint64_t bytes = node_next_surge_bytes(r->node);
-	if (bytes == 0 || pool_prepare_surge(&r->pool, bytes, now_ms(r)))
+	if (bytes == 0)
 		return true;
+	bool may_begin = pool_prepare_surge(&r->pool, bytes, now_ms(r));
+	/* The pool counts a connection as gone before its shard has freed it, so only a measurement ends a wait. */
+	if (r->surge_deadline_ms != 0)
+		may_begin = pool_fits_surge(&r->pool, now_ms(r)) ||
+			    now_ms(r) >= r->surge_deadline_ms;
+	if (may_begin) {
+		pool_begin_surge(&r->pool, now_ms(r));
+		return true;
+	}
 	if (r->surge_deadline_ms == 0)
 		r->surge_deadline_ms = now_ms(r) + SURGE_WAIT_MS;
 	for (uint32_t i = 0; i < r->shard_count; i++)
 		r->hooks.wake_shard(r->shards[i], false);
-	return now_ms(r) >= r->surge_deadline_ms;
+	return false;
 }
 
 /* Bounded, since a start may leave very many entries, and the other members must hear from this one meanwhile. */

@@ -212,7 +212,8 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 {
 	const uint64_t limit_mib[] = { 1024, 256, 320 };
 	begin();
-	pool_protect(&pool, (struct pool_process){ limit_mib[_i] * MIB, measure_process });
+	pool_protect(
+		&pool, (struct pool_process){ limit_mib[_i] * MIB, .measure = measure_process });
 	ck_assert(pool_prepare_surge(&pool, _i == 1 ? 0 : 730 * MIB, now_ms));
 	const uint64_t mib[] = { [A] = 60, [B] = 90, [C] = 0, [D] = 1 };
 	for (int who = A; who <= D; who++)
@@ -228,7 +229,7 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 TEST(test_space_for_a_surge_is_kept_while_it_lasts, .to = 2)
 {
 	begin();
-	pool_protect(&pool, (struct pool_process){ 320 * MIB, measure_process });
+	pool_protect(&pool, (struct pool_process){ 320 * MIB, .measure = measure_process });
 	ck_assert(pool_prepare_surge(&pool, 80 * MIB, now_ms));
 	hold(B, POOL_HELD, 150);
 	run(1000);
@@ -245,7 +246,7 @@ TEST(test_space_for_a_surge_is_kept_while_it_lasts, .to = 2)
 TEST(test_sockets_that_fill_at_once_are_noticed_at_once)
 {
 	begin();
-	pool_protect(&pool, (struct pool_process){ 256 * MIB, measure_process });
+	pool_protect(&pool, (struct pool_process){ 256 * MIB, .measure = measure_process });
 	now_ms += 100;
 	for (uint64_t bytes = 100 * MIB; bytes <= 150 * MIB; bytes += 50 * MIB) {
 		ck_assert_str_eq(calls, "");
@@ -259,7 +260,7 @@ TEST(test_sockets_that_fill_at_once_are_noticed_at_once)
 TEST(test_a_surge_waits_for_the_evictions_that_only_it_needs)
 {
 	begin();
-	pool_protect(&pool, (struct pool_process){ 320 * MIB, measure_process });
+	pool_protect(&pool, (struct pool_process){ 320 * MIB, .measure = measure_process });
 	pool_set(&claims[E],
 		&(struct pool_usage){ .bytes[POOL_HELD] = 150 * MIB, .socket_bytes = 150 * MIB });
 	ck_assert(pool_prepare_surge(&pool, 40 * MIB, now_ms));
@@ -271,10 +272,36 @@ TEST(test_a_surge_waits_for_the_evictions_that_only_it_needs)
 	ck_assert(pool_prepare_surge(&pool, 80 * MIB, now_ms));
 }
 
+static unsigned trims;
+static void count_trim(void) { trims++; }
+
+TEST(test_a_huge_surge_takes_the_memory_of_a_pool_that_is_not_full, .to = 2)
+{
+	begin();
+	trims = 0;
+	pool_protect(&pool, (struct pool_process){ 200 * MIB, measure_process, count_trim });
+	hold(B, POOL_HELD, 40);
+	ck_assert(pool_prepare_surge(&pool, (_i ? 150 : 20) * MIB, now_ms) == !_i);
+	run(1000);
+	ck_assert_str_eq(calls, _i ? "B" : "");
+	pool_begin_surge(&pool, now_ms);
+	ck_assert_int_eq(trims, _i);
+}
+
+TEST(test_idle_sockets_do_not_keep_others_from_growing)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ 256 * MIB, .measure = measure_process });
+	pool_add_socket_growth(&pool, 100 * MIB);
+	ck_assert(pool_lets_sockets_grow(&pool));
+	hold(B, POOL_HELD, 40);
+	ck_assert(!pool_lets_sockets_grow(&pool));
+}
+
 TEST(test_admitted_work_is_not_evicted_to_save_the_process)
 {
 	begin();
-	pool_protect(&pool, (struct pool_process){ 120 * MIB, measure_process });
+	pool_protect(&pool, (struct pool_process){ 120 * MIB, .measure = measure_process });
 	hold(A, POOL_ACTIVE, 60);
 	hold(B, POOL_HELD, 30);
 	run(1000);

@@ -105,7 +105,7 @@ TEST(test_a_mass_deletion_waits_for_its_memory_but_not_for_ever, .to = 4)
 	inproc_settle(p);
 	process_bytes = GIB;
 	p->budget.client_bytes = GIB / 8;
-	pool_protect(pool, (struct pool_process){ GIB, measure_process });
+	pool_protect(pool, (struct pool_process){ GIB, .measure = measure_process });
 	pool_add(pool, POOL_HELD, GIB / 2);
 	write_root(writer);
 	ck_told(writer, "1 OK\n");
