@@ -15,26 +15,28 @@
  * - Waiting costs memory too: each waiting connection has a full socket buffer. M8 disconnects some, as a last resort.
  *
  * A "claim" is one connection's account. A "branch" is the account of one event loop: either a shard, which serves
- * requests, or an HTTP port, which translates its requests and forwards them to a shard.
+ * requests, or an HTTP port, which translates its requests and forwards them to a shard. Admitted work is "half done"
+ * while it needs more memory to finish. Its memory is "active" once it needs no more, like a reply that is being sent.
  *
  * M1  Work is admitted, whatever its size, while less than three quarters of the limit is in use. So large work cannot
  *     starve, and the last quarter is left for what cannot wait.
  * M2  Watches or half-done work can keep the pool above that mark for good. So work is also admitted while active
- *     memory is below an eighth of the limit. Memory is active if its work needs nothing more, like a reply that is
- *     being sent. It always drains, or its client is evicted as too slow, so the first waiter always gets its turn.
- * M3  Half-done work goes first, beginning with the one that holds most. Otherwise M2 would start ever more work that
+ *     memory is below an eighth of the limit. Active memory always drains, or its client is evicted as too slow, so the
+ *     first waiter always gets its turn.
+ * M3  Half-done work goes first, beginning with the claim that holds most. Otherwise M2 would start ever more work that
  *     stops half way. Other work goes in the order of its arrival, which between branches is only approximate.
  * M4  A forwarded request is half done too: its memory is freed only once a shard has had the memory to answer. So
  *     while forwarded requests take half of the limit, HTTP ports admit no large work, and the shards go first.
  * M5  The pool's sums have each branch's bytes rounded down to GRAIN_BYTES. So small requests rarely write to shared
  *     memory, and the few bytes of an idle branch count as none.
- * M6  A claim skips the queue if it needs far less than the busy claims hold: at most a third of their average, and at
- *     most an equal share of the last quarter. In the example that is about 0.9 MB, so a read of 500 kB passes, and
- *     another listing does not. One step ("slice") of a very long listing never skips: many such listings would begin,
- *     outgrow their shares, and wait half done.
- * M7  The share of M6 shrinks as more claims are busy, so it promises nothing. "Modest" work, up to about 64 KiB, gets
- *     a promise: it has its own queue, and may always hold a quarter of the limit, even if that overfills the pool. M2
- *     does not count this memory. For more, it competes with large work under M3, so neither starves the other.
+ * M6  A claim skips the queue if it needs far less than the admitted claims hold: at most a third of their average, and
+ *     at most an equal share of the last quarter. In the example that is 12 MB among 13 claims, so a read of 500 kB
+ *     passes, and another listing does not. One step ("slice") of a very long listing never skips: many such listings
+ *     would begin, outgrow their shares, and wait half done.
+ * M7  The share of M6 shrinks as more claims are admitted, so it promises nothing. "Modest" work, up to about 64 KiB,
+ *     gets a promise: it has its own queue, and may always hold a quarter of the limit, even if that overfills the
+ *     pool. M2 does not count this memory. Beyond that quarter, modest work competes with large work under M3, so
+ *     neither starves the other.
  * M8  A waiting connection holds memory that it never asked for, above all in its socket. If the pool is over its limit
  *     and the container is nearly out of memory, the waiting connections that hold most are evicted. Admitted work
  *     stays, since other work would only take its place. */

@@ -24,14 +24,16 @@
  *     could cost the lease
  * D2  handshakes are costly: the session's is a write, and that of TLS takes CPU time. So while either is under way and
  *     not yet late, nothing more is dialled. A second session handshake waits until the first fails or is late
- * D3  a handshake moves the session, and closing its connection does not recall it. So an answer that arrives while
- *     a rival is unanswered only renews the lease. The client gives the rival time to commit, and then dials the server
- *     that answered again. If the lease is too short for that, it uses the connection, and dials again only if the
- *     rival does take the session. It risks this only with pandod, where a refused write can safely be sent again
+ * D3  a handshake that has been sent may still commit after its connection is closed. So if C answers while a rival is
+ *     unanswered, the answer renews the lease, but the connection is not used. The client gives the rival time to
+ *     commit, and then sends C a new handshake. If the lease is too short for that, the client uses the connection, and
+ *     dials again only if the rival does take the session. It risks this only with pandod, where a refused write can
+ *     safely be sent again
  * D4  once a connection carries the session, all others are closed. The server takes the close of that connection as a
  *     sign that the client may be dead (G1 in daemon/core/node/node_grace.c)
  * D5  a receipt shows that a handshake is on its way into the log. Another handshake to that address would only queue
- *     up behind it. And a rival whose receipt came later will take the session, so its answer is the one to wait for */
+ *     up behind it. And if the rival's receipt came after C's, the rival will take the session, so the client waits for
+ *     the rival's answer */
 #include "libclient/core/cl_int.h"
 
 enum {

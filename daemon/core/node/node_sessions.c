@@ -12,7 +12,8 @@
  * A member may also be half alive. On a path with a wrong MTU, heartbeats pass and long lists of sessions do not. If
  * heartbeats renewed its lease, the leader would wait for good. So the leader renews a lease only while its questions
  * get through, with a patience of P = max(L, 4 s). If the client dies at 0 s and the path fails at the deadline, 30 s,
- * the lease is last renewed at 40 s, and the session ends at 80 s. That is the worst case: 2T + L + P.
+ * the lease is last renewed at 40 s and ends at 50 s. A promise made then would last until 80 s, so the session ends
+ * only then. That is the worst case: 2T + L + P.
  *
  * S1 to S8 keep expiry from coming early:
  *
@@ -48,8 +49,8 @@
  * S11 a member that receives questions may still not answer, for example if an I/O thread hangs. Once a session is P
  *     overdue, a member that owes an answer about it gets no contact
  * S12 a restart adds no time. The new process cannot say what the old one promised, but the leader knows what contact
- *     it granted. And if the old one had said "gone", it promised nothing more. The new process is asked all the same,
- *     since it may be an older one that has got its address back, and still has the client
+ *     it granted. And if the old one had said "gone", it promised nothing more. The member is asked all the same. What
+ *     looks like a restart may be an earlier process that has got its address back, and still has the client
  *
  * S12 assumes that two live processes with one id do not take turns repeatedly, and do not both take handshakes of one
  * session. */

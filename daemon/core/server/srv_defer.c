@@ -16,12 +16,13 @@
  *
  * The capture is not always needed. If the first set has been answered and z has not been applied yet, the shard
  * answers the get from the tree. That is safe because a shard drains the feed whenever it locks the tree: had z been
- * applied, the get would have been answered already. A large reply from the tree may have to wait for memory, or be
- * built in slices; the connection is then "stalled". A reply from a capture never waits, since that would block apply.
+ * applied, the shard would have found the capture there, and answered the get already. A large reply from the tree may
+ * have to wait for memory, or be built in slices; the connection is then "stalled". A reply from a capture never waits,
+ * since that would block apply.
  *
  * A ping, a sync or a request about watches can stand where the get does, and gets an empty capture. A sync is answered
- * when z is applied, at the latest: the second set was proposed after the sync came, so it follows everything that was
- * committed by then.
+ * when z is applied, at the latest. The second set was proposed after the sync arrived, so z comes after every write
+ * that was committed before the sync.
  *
  * D1  The queue is in the order of arrival. Each write in flight counts the requests that are attached to it (`reads`).
  *     The last ones in the queue have no later write yet, and are counted in `unattached`.
