@@ -211,6 +211,7 @@ static uint64_t measure_process(void) { return 100 * MIB; }
 TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 {
 	const uint64_t limit_mib[] = { 1024, 256, 320 };
+	const char *const evicted[] = { "", "B", "BA" }; /* a surge gets half of the container */
 	begin();
 	pool_protect(
 		&pool, (struct pool_process){ limit_mib[_i] * MIB, .measure = measure_process });
@@ -222,7 +223,7 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 	now_ms += 100;
 	pool_evict_slow(branches[1], now_ms);
 	run(1000);
-	ck_assert_str_eq(calls, _i ? "B" : "");
+	ck_assert_str_eq(calls, evicted[_i]);
 }
 
 /* The keys are gone from the tree at once, and their copies only later. */
