@@ -25,7 +25,8 @@ struct past_extent {
 	const void *selects_arg;
 	/* the subtree whose listing gave the id, if `selects` does not say; or NULL */
 	const char *listed_path;
-	bool has_gap_elsewhere; /* outside `subtrees`; it counts as one unseen change */
+	bool has_gap_elsewhere;  /* outside `subtrees`; it counts as one unseen change */
+	bool is_part_on_request; /* the user has given both the id and the paths that `selects` */
 
 	/* The query to run. Its scope is COMMAND if the id is a command's, and otherwise WRITER. */
 	struct past_extent_query {

@@ -156,11 +156,16 @@ static size_t count_creations(struct past_half *const *singles, size_t count)
 	return creations;
 }
 
+static bool is_balanced(struct past_half *const *singles, size_t count)
+{
+	return 2 * count_creations(singles, count) == count;
+}
+
 /* The best evidence goes first, so that a transaction with several moves gives each node its own partner. Among equals,
  * a selected half prefers a selected one: if two equal nodes were deleted, the return of either keeps the value. */
 static void pair_group(struct past_half **singles, size_t count, bool may_guess)
 {
-	bool is_mv = singles[0]->is_of_mv, is_couple = count == 2;
+	bool is_mv = singles[0]->is_of_mv;
 	size_t creations = count_creations(singles, count);
 	if (creations == 0 || creations == count)
 		return;
@@ -170,8 +175,7 @@ static void pair_group(struct past_half **singles, size_t count, bool may_guess)
 	for (int is_atomic = !is_mv; is_atomic >= 0; is_atomic--) {
 		for (size_t i = 0; i < sizeof evidence / sizeof *evidence; i++) {
 			/* Any two empty nodes have the same data, which means little unless all else fits. */
-			if (evidence[i] == DATA &&
-				(!is_atomic || 2 * count_creations(singles, count) != count))
+			if (evidence[i] == DATA && (!is_atomic || !is_balanced(singles, count)))
 				continue;
 			unsigned traits = evidence[i] | KIND | (is_atomic ? ZXID : 0U);
 			count = pair_by(singles, count, traits | SELECTION);
@@ -182,7 +186,7 @@ static void pair_group(struct past_half **singles, size_t count, bool may_guess)
 	if (is_mv)
 		(void)pair_by(singles, pair_by(singles, count, SELECTION), 0);
 	else
-		pair_by_length(singles, count, may_guess && is_couple);
+		pair_by_length(singles, count, may_guess && is_balanced(singles, count));
 }
 
 void past_halves_pair(struct past_halves *halves, bool may_guess)

@@ -240,7 +240,9 @@ bool past_moves_next(struct past_moves *m, const struct past_plan *plan)
 	if (next_lookup(m, plan))
 		return true;
 	/* A mere guess does not overrule somebody who has picked one part of the very transaction. */
-	past_halves_pair(&m->halves, m->extent == NULL || m->extent->elsewhere_count == 0);
+	const struct past_extent *e = m->extent;
+	past_halves_pair(
+		&m->halves, e == NULL || !e->is_part_on_request || e->elsewhere_count == 0);
 	return look_at_destinations(m);
 }
 

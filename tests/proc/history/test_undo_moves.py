@@ -259,6 +259,18 @@ def a_move_that_edits_its_node(t):
         expect(t, pando(server, "undo", "-y", "/far/x"), 2, "may have moved them")
 
 
+def edited_moves_without_an_id(t):
+    with serve(t, "nothing") as server, server.client() as client:
+        for count in 1, 2:
+            start = hex(client.call("multi", [("create", f"/b/{count}{i}", b"open %d" % i) for i in range(count)]).zxid)
+            with server.client() as mover:
+                mover.must("multi", [part for i in range(count) for part in (
+                    ("create", f"/a/done{count}{i}", b"done %d" % i), ("delete", f"/b/{count}{i}"))])
+                for words in ["--since", start], ["--by", hex(mover.session.id)]:
+                    for path in "/a", "/b":
+                        expect(t, pando(server, "undo", "-y", *words, path), 5, "may have been moved")
+
+
 def unrelated_empty_nodes(t):
     with serve(t, "nothing") as server, server.client() as client:
         zxid = client.call("multi", [("create", "/a/d", b""), ("create", "/a/d/k", b"v"), ("delete", "/b")]).zxid
@@ -292,7 +304,7 @@ def main():
     for obstacle in CHEAP + (COSTLY if t.options.gaps else ()):
         t.run("generated histories: " + obstacle, generated, obstacle)
     for case in (beside_an_exclusion, a_moved_node_that_was_brought_back, a_move_that_edits_its_node,
-                 unrelated_empty_nodes, a_moved_node_that_was_deleted):
+                 edited_moves_without_an_id, unrelated_empty_nodes, a_moved_node_that_was_deleted):
         t.run(case.__name__.replace("_", " "), case)
     t.finish()
 

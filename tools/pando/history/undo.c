@@ -156,8 +156,8 @@ static int aim_at_id(struct undo *u, struct past_id id, const struct area *area)
 			"%s: some of its changes are hidden from you or excluded from the history, "
 			"so nothing was changed; to undo only a part, use `pando undo %s PATH`",
 			u->rest, u->rest);
-	bool is_part_on_request = area != NULL && u->chosen == NULL;
-	if (e->system_count > 0 && (e->region_count == 0 || !is_part_on_request))
+	e->is_part_on_request = area != NULL && u->chosen == NULL;
+	if (e->system_count > 0 && (e->region_count == 0 || !e->is_part_on_request))
 		return reversal_refuse(a, e);
 	if (e->region_count == 0)
 		return fail_no_change(u);
