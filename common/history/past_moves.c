@@ -128,12 +128,9 @@ static bool needs_lookups(const struct past_moves *m, const struct past_plan *pl
 	return false;
 }
 
-static bool begin_lookup(struct past_moves *m, size_t first)
+/* Where the lookup that begins with this surveyed half ends. */
+static size_t lookup_end(const struct past_moves *m, size_t first)
 {
-	if (first == m->surveyed_count || m->lookups_left == 0 || is_full(m))
-		return false;
-	m->lookups_left--;
-
 	const struct past_half *all = m->halves.all, *half = &all[first];
 	bool may_batch = !half->group.is_command && half->key != 0 && first >= m->unbatched_end;
 	size_t end = first + 1;
@@ -141,11 +138,39 @@ static bool begin_lookup(struct past_moves *m, size_t first)
 		all[end].group.after_zxid - all[end - 1].group.after_zxid <=
 			(may_batch ? BATCH_DISTANCE : 0))
 		end++;
+	return end;
+}
 
-	m->lookup = (struct past_lookup){ .first = first, .end = end };
-	m->query = (struct past_move_query){ m->roots[0], half->group.is_command, half->key,
+static struct past_move_query query_of(const struct past_moves *m, const struct past_lookup *l)
+{
+	const struct past_half *half = &m->halves.all[l->first], *last = &m->halves.all[l->end - 1];
+	return (struct past_move_query){ m->roots[l->root], half->group.is_command, half->key,
 		half->group.after_zxid,
-		.last_zxid = half->group.is_command ? m->base : all[end - 1].group.last_zxid };
+		.last_zxid = half->group.is_command ? m->base : last->group.last_zxid };
+}
+
+static bool begin_lookup(struct past_moves *m, size_t first)
+{
+	if (first == m->surveyed_count || m->lookup_count == m->lookups_max || is_full(m))
+		return false;
+	m->lookup_count++;
+	m->lookup = (struct past_lookup){ .first = first, .end = lookup_end(m, first) };
+	m->query = query_of(m, &m->lookup);
+	return true;
+}
+
+bool past_moves_peek(const struct past_moves *m, size_t ahead, struct past_move_query *ret)
+{
+	if (m->destinations != NULL || ahead > m->lookups_max - m->lookup_count)
+		return false;
+	struct past_lookup l = m->lookup;
+	for (; ahead > 0; ahead--) {
+		if (l.end == m->surveyed_count)
+			return false;
+		l.first = l.end;
+		l.end = lookup_end(m, l.first);
+	}
+	*ret = query_of(m, &l);
 	return true;
 }
 

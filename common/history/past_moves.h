@@ -42,7 +42,7 @@ struct past_moves {
 	const struct past_extent *extent; /* of an undo by id, or NULL */
 	int64_t base;                     /* the newest zxid */
 	size_t bytes_max;                 /* beyond it, moves count as unseen */
-	size_t lookups_left;              /* beyond it, moves are not looked for */
+	size_t lookups_max;               /* beyond it, moves are not looked for */
 	bool is_survey_partial;
 
 	/* The query to run: newest first, with data and folds. Its scope is COMMAND or WRITER. */
@@ -57,6 +57,8 @@ struct past_moves {
 		size_t hidden_count;
 		int64_t fold_zxid; /* the first of a fold that has ended the answer; or 0 */
 	} query;
+
+	size_t lookup_count; /* so far, with that of the query */
 
 	/* Private. */
 	struct past_halves halves; /* the surveyed ones are first */
@@ -82,6 +84,8 @@ void past_moves_survey(struct past_moves *m, const struct pando_change *change, 
 	bool is_moved_back);
 /* Sets the next query. False if no more are needed. */
 bool past_moves_next(struct past_moves *m, const struct past_plan *plan);
+/* Sets *ret to the query that the lookup `ahead` places later is likely to make at the same root. False for none. */
+bool past_moves_peek(const struct past_moves *m, size_t ahead, struct past_move_query *ret);
 /* Takes a change that the query has found. */
 void past_moves_take(struct past_moves *m, const struct pando_change *change, bool is_undone);
 /* The gravest risk of the plan. Call it once. */

@@ -453,17 +453,21 @@ static void on_looked_up(struct past_restore *x)
 	look_up_moves(x);
 }
 
+static struct past_read read_of_lookup(const struct past_move_query *q)
+{
+	enum past_scope scope = q->is_command ? PAST_OF_COMMAND : PAST_OF_WRITER;
+	return (struct past_read){ q->path, q->after_zxid, q->last_zxid,
+		q->is_of_anybody ? PAST_OF_SUBTREE : scope, q->key,
+		.with_values = !q->is_of_anybody, .is_survey = true };
+}
+
 static void look_up_moves(struct past_restore *x)
 {
-	const struct past_move_query *q = &x->moves.query;
 	if (!past_moves_next(&x->moves, &x->plan)) {
 		read_records(x);
 		return;
 	}
-	enum past_scope scope = q->is_command ? PAST_OF_COMMAND : PAST_OF_WRITER;
-	x->read = (struct past_read){ q->path, q->after_zxid, q->last_zxid,
-		q->is_of_anybody ? PAST_OF_SUBTREE : scope, q->key,
-		.with_values = !q->is_of_anybody, .is_survey = true };
+	x->read = read_of_lookup(&x->moves.query);
 	x->take = take_looked_up;
 	need(x, PAST_NEED_CHANGES, on_looked_up);
 }
@@ -536,7 +540,7 @@ static void on_planned(struct past_restore *x)
 	x->at = 0;
 	x->moves = (struct past_moves){ x->options.roots, x->options.root_count, x->options.extent,
 		x->base, .bytes_max = x->options.undo_bytes_max,
-		.lookups_left = x->options.is_undo ? SIZE_MAX : RESTORE_LOOKUPS_MAX };
+		.lookups_max = x->options.is_undo ? SIZE_MAX : RESTORE_LOOKUPS_MAX };
 	/* The conditions cover the time since the base, and the history the time before. */
 	if (!allows_writers(x) && x->checked_zxid < x->base)
 		check_unchanged(x, survey);
@@ -696,10 +700,22 @@ void past_restore_continue(struct past_restore *x)
 
 bool past_restore_peek(const struct past_restore *x, size_t ahead, struct past_read *ret)
 {
-	/* The first subtree of each batch stands for the others, so no read is named twice. */
+	/* The first subtree or lookup of each batch stands for the others, so no read is named twice. */
 	enum { BATCH = 128 };
 	ASSERT(ahead > 0);
-	if (x->at % BATCH != 0 || ahead >= BATCH || x->at + ahead >= x->options.path_count ||
+	if (ahead >= BATCH)
+		return false;
+
+	if (x->next == on_looked_up) {
+		struct past_move_query query;
+		if (x->moves.lookup_count % BATCH != 1 ||
+			!past_moves_peek(&x->moves, ahead, &query))
+			return false;
+		*ret = read_of_lookup(&query);
+		return true;
+	}
+
+	if (x->at % BATCH != 0 || x->at + ahead >= x->options.path_count ||
 		x->read.path != x->options.paths[x->at])
 		return false;
 	*ret = x->read;

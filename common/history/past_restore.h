@@ -138,8 +138,8 @@ void past_restore_aim(struct past_restore_options *options, struct past_extent *
 void past_restore_init(struct past_restore *x, const struct past_restore_options *options);
 /* Call this once x->need has been met. It sets the next need. */
 void past_restore_continue(struct past_restore *x);
-/* Sets *ret to the read that is likely to follow for the subtree `ahead` places after the current one, so that the
- * caller can ask early. False if there is none. */
+/* Sets *ret to the read that is likely to follow for the subtree or lookup `ahead` places after the current one, so
+ * that the caller can ask early. False if there is none. */
 bool past_restore_peek(const struct past_restore *x, size_t ahead, struct past_read *ret);
 /* Returns whether more changes are wanted. */
 bool past_restore_take(struct past_restore *x, const struct pando_change *change);

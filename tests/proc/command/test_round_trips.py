@@ -68,6 +68,7 @@ COMMANDS = """
 50 undo -n --since {start} /tree
 50 undo -n --since {start} /tree/*
 50 undo -n {sets}
+50 undo -n --since {start} /jobs
 40 delete -r -f /etcd/locks
 """
 
@@ -126,7 +127,7 @@ def measure(t, server, most, words):
 
 
 def fill_tree(tool, client):
-    for top in "/tree", "/locks", "/election", "/services", "/services/web", "/limited":
+    for top in "/tree", "/locks", "/election", "/services", "/services/web", "/jobs", "/limited":
         start = client.call("create", top, b"").zxid
     for i in range(COUNT):
         client.must("multi", [("create", path, b"") for path in
@@ -136,6 +137,8 @@ def fill_tree(tool, client):
         for name in "web", f"s{i}":
             instance = {"name": name, "id": str(i), "address": "127.0.0.1", "port": 80, "serviceType": "DYNAMIC"}
             client.must("create", f"/services/{name}/{i}", json.dumps(instance).encode())
+        with tool.server.client() as writer:
+            writer.must("multi", [("create", f"/jobs/{i}", b"")])
     sets = client.call("multi", [("set", f"/limited/{i}", b"v") for i in range(COUNT)]).zxid
     tool.must("shell", data="".join(f"quota set -N 9 /limited/{i}\nconfig set layer{i % 100} k={i}\n"
                                     for i in range(COUNT)).encode())

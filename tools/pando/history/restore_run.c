@@ -60,7 +60,7 @@ static void prefetch(const struct restore_run *run)
 {
 	struct past_read read;
 	for (size_t ahead = 1; past_restore_peek(&run->x, ahead, &read); ahead++)
-		if (read.zxid == run->x.base)
+		if (read.is_survey || read.zxid == run->x.base)
 			history_prefetch(run->app, query_of(run, &read), read.state != NULL);
 }
 
