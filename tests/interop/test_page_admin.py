@@ -153,6 +153,9 @@ def search(t, page, site):
         input.dispatchEvent(new KeyboardEvent('keydown', {key: 'Enter', bubbles: true}));""")
     page.find(".results", "matches under /")
     page.press(ESCAPE)
+    t.ok(page.run("""const input = document.querySelector('[type=search]'), before = location.hash;
+        input.dispatchEvent(new KeyboardEvent('keydown', {key: 'Enter', bubbles: true}));
+        return location.hash === before;"""), "Enter in the empty box opens no result of an earlier search")
 
 
 def undo_on_the_spot(t, page, site):

@@ -264,7 +264,7 @@ function searchBox(outline, signal) {
     if (by) stops[stops.indexOf(event.target) + by]?.focus();
     else if (event.key === 'Escape') end();
     else if (event.key !== 'Enter' || event.target !== input) return;
-    else if (input.value[0] !== '/') results.querySelector('a, .continues button')?.click();
+    else if (input.value[0] !== '/') stops.find(stop => stop.matches('a, .continues button'))?.click();
     else {
       location.hash = treeHref(input.value.replace(/(?<=.)\/$/, ''));
       end();
