@@ -46,8 +46,9 @@
  *     such reply has come P after a question, it gets no contact until one does. Disks play no part in that
  * S10 a new connection, either way, loses that order. So the unanswered questions are repeated on it, and only later
  *     heartbeats count. Asking about all sessions would swamp a thin link that is often reset
- * S11 a member that receives questions may still not answer, for example if an I/O thread hangs. Once a session is P
- *     overdue, a member that owes an answer about it gets no contact
+ * S11 a member that receives questions may still not settle them. If an I/O thread hangs, it gives no answer, or stops
+ *     applying and only repeats a claim (S2, S8). So once a session is P overdue, a member that is still waited for
+ *     gets no contact
  * S12 a restart adds no time. The new process cannot say what the old one promised, but the leader knows what contact
  *     it granted. And if the old one had said "gone", it promised nothing more. The member is asked all the same. What
  *     looks like a restart may be an earlier process that has got its address back, and still has the client
@@ -344,7 +345,7 @@ static void handle_due(struct node *n, struct questions **q, struct clock_sessio
 	if (((int64_t)s->asked - 1) * again_ms >= patience_ms(s)) { /* S11 */
 		again_ms = min_i64(again_ms, OVERDUE_AGAIN_MS);
 		for (uint32_t i = 0; i < n->member_count; i++)
-			if ((open & s->owing) >> i & 1)
+			if (open >> i & 1)
 				raft_deny_contact(n->raft, n->members[i], 2 * again_ms);
 	}
 	/* Also while the client is here: a former server that fails later then costs no wait. */

@@ -7,7 +7,9 @@ holders have been, and when they die. --known runs scripted cases instead, which
 """
 
 import contextlib
+import ctypes
 import os
+import pathlib
 import random
 import shutil
 import sys
@@ -31,6 +33,7 @@ from slow_links import SMALL_LOG  # noqa: E402
 
 WORST = 2.8  # timeouts, from 12 s up
 SLACK = 2.0  # seconds for the commit of an expiry, and for noticing it
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WALL = 17, 0x4206, 0x4207, 0x40000000
 
 
 class World(contextlib.ExitStack):
@@ -190,6 +193,24 @@ class World(contextlib.ExitStack):
         self.disk.set("")
 
     @contextlib.contextmanager
+    def hung_io_threads(self):
+        """The writes fill the change feed, so the member applies nothing more."""
+        ptrace = ctypes.CDLL(None).ptrace
+        ptrace.argtypes = [ctypes.c_long] * 4
+        threads = [int(path.parent.name) for path in pathlib.Path(f"/proc/{self.sick.process.pid}/task").glob("*/comm")
+                   if path.read_text().startswith("io")]
+        assert threads
+        with contextlib.ExitStack() as stack:
+            for thread in threads:
+                if ptrace(PTRACE_SEIZE, thread, 0, 0) != 0 or ptrace(PTRACE_INTERRUPT, thread, 0, 0) != 0:
+                    pandotest.lacks_privilege("ptrace is not permitted")
+                os.waitpid(thread, WALL)
+                stack.callback(ptrace, PTRACE_DETACH, thread, 0, 0)
+            for _ in range(200):
+                self.writer.must(("set", "/", b""))
+            yield
+
+    @contextlib.contextmanager
     def slow_resync(self):
         """Needs SMALL_LOG."""
         self.e.part([1], [2, 3])
@@ -273,6 +294,16 @@ def sick_former_member(t, fault):
             w.judge(1)
 
 
+def hung_former_member(t):
+    with World(t) as w:
+        holders = w.hold(w.sick, w.healthy, 20)
+        with w.hung_io_threads():
+            wait_until(lambda: all(h.member is not w.sick for h in holders), "their move", pause=0.2)
+            w.wait(0.3)
+            w.kill(holders)
+            w.judge()
+
+
 def lost_answers(t):
     with World(t) as w:
         holders = w.hold(w.sick, [w.sick], 400)
@@ -316,6 +347,7 @@ KNOWN = [
     ("holders at a member whose copy has its address for a while", confined_holders, World.copy_at_its_address, 4),
     ("a former member gets no large packets", sick_former_member, World.large_packets_to_it_are_lost),
     ("a former member is far behind on a thin link", sick_former_member, World.thin_link),
+    ("a former member never applies the move", hung_former_member),
     ("a member's large answers are lost", lost_answers),
     ("a drained member starts before the deadline", late_restart),
     ("the holders' host reboots quickly", rebooted_host, 0.6),

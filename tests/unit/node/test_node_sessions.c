@@ -432,6 +432,26 @@ TEST(test_a_member_that_sends_only_heartbeats_is_not_waited_for_without_end, .to
 	ck_assert_int_le(granted_ago_ms(), TICK);
 }
 
+/* It never applies the handshake, so each of its answers is a claim. With _i, the client has moved away from it. */
+TEST(test_a_member_that_only_claims_a_client_is_not_waited_for_without_end, .to = 2)
+{
+	open_at(_i ? 3 : 1);
+	move_to(_i ? 1 : 3);
+	deliver_touch(1, (struct peer_touch){ .generation = 2 });
+	const int64_t worst_ms = now_ms + TIMEOUT + 4000 + PROMISE + TIMEOUT / 2;
+	while (n->expired_sessions == 0 && now_ms < worst_ms) {
+		asked[3] = 0;
+		live(1);
+		if (asked[3] == 0)
+			continue;
+		put_touch((struct peer_touch){ .generation = 2, .here = true });
+		MAKE(&bytes, peer_touched_more, { .admitted_ago_ms = 10 * TIMEOUT });
+		deliver_bytes(3, PEER_MESSAGE_TOUCHED, n->now.term);
+	}
+	ck_assert_uint_eq(n->expired_sessions, 1);
+	ck_assert_int_ge(granted_ago_ms(), PROMISE);
+}
+
 /* Its clients with longer timeouts depend on that. */
 TEST(test_a_member_that_is_a_little_late_loses_only_a_little_contact)
 {
