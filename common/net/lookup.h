@@ -2,6 +2,7 @@
 #ifndef PANDO_COMMON_LOOKUP_H
 #define PANDO_COMMON_LOOKUP_H
 
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -43,8 +44,13 @@ static inline bool lookup_is_ipv6_loopback(const char *host)
 	bool is_found = false;
 	for (char line[1024]; !is_found && fgets(line, sizeof line, file) != NULL;) {
 		line[strcspn(line, "#\r\n")] = '\0';
-		const char *word = line + strspn(line, " \t");
-		if (strcspn(word, " \t") != 3 || strncmp(word, "::1", 3) != 0)
+		char *address = line + strspn(line, " \t"),
+		     *word = address + strcspn(address, " \t");
+		if (*word == '\0')
+			continue;
+		*word++ = '\0';
+		struct in6_addr parsed;
+		if (inet_pton(AF_INET6, address, &parsed) != 1 || !IN6_IS_ADDR_LOOPBACK(&parsed))
 			continue;
 		while (!is_found && *word != '\0') {
 			size_t len = strcspn(word, " \t");

@@ -69,10 +69,12 @@ def hosts_file(t):
         t.skip("this kernel has no IPv6")
     with contextlib.closing(wires.Wires()), tempfile.NamedTemporaryFile("w") as hosts, t.server(start=False) as server:
         add_address([], "fe80::9/64", wires.BRIDGE)
-        print("::1 other\tonly6 # loopback", file=hosts, flush=True)
+        print("::1 other\tonly6 # loopback\n 0:0:0:0:0:0:0:1 long6", file=hosts, flush=True)
         subprocess.run(["mount", "--bind", hosts.name, "/etc/hosts"], check=True)
         server.host = "[::1]"
-        expect(t, pando("-s", "only6:%d" % server.start().port, "ls", "/"), 0)
+        server.start()
+        for name in "only6", "long6":
+            expect(t, pando("-s", "%s:%d" % (name, server.port), "ls", "/"), 0)
 
 
 def main():
