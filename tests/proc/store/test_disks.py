@@ -21,7 +21,7 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 
 import pandotest  # noqa: E402
 from datadir import BUSY, LAZY, MIB, SYSTEMERROR, check, log_files, run, serve_options  # noqa: E402
-from disks import Faults, small_disk, spawn, take_room  # noqa: E402
+from disks import Faults, small_disk, spawn  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
 from zkwire import NODEEXISTS, OK, PATIENCE, Closed  # noqa: E402
 
@@ -160,6 +160,15 @@ def fill(path):
             os.fsync(out.fileno())
 
 
+def leave_free(disk, size):
+    """btrfs reports used space only after a sync, so a ballast that grew until then would take the reserve too."""
+    subprocess.run(["sync", "-f", disk], check=True)
+    if (extra := shutil.disk_usage(disk).free - size) > 0:
+        with tempfile.NamedTemporaryFile(dir=disk, delete=False) as ballast:
+            os.posix_fallocate(ballast.fileno(), 0, extra)
+        subprocess.run(["sync", "-f", disk], check=True)
+
+
 def full_btrfs(t):
     with btrfs() as disk, t.server(BUSY, folder=disk) as s:
         ballast = os.path.join(disk, "ballast")
@@ -193,8 +202,7 @@ def scattered_deletes_on_a_full_btrfs(t):
             return metric(s, "zk_pando_state_index") >= zxid
 
         wait_until(is_checkpointed, "the state file to have them")
-        take_room(disk, 4 * MIB)
-        wait_until(lambda: metric(s, "zk_pando_disk_full") == 1 or take_room(disk, 4 * MIB) is None, "a full disk")
+        wait_until(lambda: metric(s, "zk_pando_disk_full") == 1 or leave_free(disk, 4 * MIB), "a full disk")
         c.must("multi", [("delete", "/n%d" % n) for n in range(0, 20000, 8)])
         t.eq(s.terminate(), 0, "exit status")
         t.ok("is waiting for disk space" not in s.stderr(), "the state file has taken them")
