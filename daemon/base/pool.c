@@ -168,11 +168,10 @@ void pool_add_socket_growth(struct pool *pool, uint64_t bytes)
 		ADD(pool->socket_growth_bytes, bytes);
 }
 
-/* A large buffer takes no memory while it is empty, so idle clients that once were busy must not slow down the next. */
+/* Also while the pool is idle: no buffer ever shrinks, and all of them may fill at once later. */
 bool pool_lets_sockets_grow(const struct pool *pool)
 {
-	return LOAD(pool->socket_growth_bytes) < pool_receive_buffer_bytes(pool) / 2 ||
-	       less(sum(pool->bytes), pool_watch_bytes(pool)) < pool_limit_bytes(pool) / 4;
+	return LOAD(pool->socket_growth_bytes) < pool_receive_buffer_bytes(pool) / 2;
 }
 
 /* ---- Counting ---- */
@@ -514,21 +513,26 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
-/* Whether M8 applies. What fits into the last quarter is not to blame. A surge of half the container needs the pool's
- * own memory too. */
+/* Whether M8 applies. What fits into the last quarter is not to blame. A surge may need the pool's own memory too. */
 static bool holds_back_much(const struct pool *pool, int64_t now_ms)
 {
 	return pool->process.measure != NULL &&
 	       LOAD(pool->bytes[POOL_HELD]) > pool_limit_bytes(pool) / 4 &&
-	       (pool_level(pool) >= POOL_FULL ||
-		       pool_surge_bytes(pool, now_ms) > pool->process.limit_bytes / 2);
+	       (pool_level(pool) >= POOL_FULL || pool_surge_bytes(pool, now_ms) > 0);
+}
+
+/* Until a surge begins, it needs all of its size. Afterwards the measurement includes most of it, so only a part is kept
+ * for later copies, and only from claims that overfill the pool. */
+static uint64_t reserve_bytes(const struct pool *pool, int64_t now_ms)
+{
+	uint64_t later = pool_level(pool) >= POOL_FULL ? pool->process.limit_bytes / 4 : 0;
+	uint64_t most = max_u64(LOAD(pool->imminent_bytes), later);
+	return max_u64(MARGIN_BYTES, min_u64(pool_surge_bytes(pool, now_ms), most));
 }
 
 static uint64_t excess_bytes(const struct pool *pool, int64_t now_ms)
 {
-	/* The size of a surge is a worst case, and the budget has a working space for a part of it. */
-	uint64_t surge = min_u64(pool_surge_bytes(pool, now_ms), pool->process.limit_bytes / 2);
-	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, max_u64(MARGIN_BYTES, surge));
+	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, reserve_bytes(pool, now_ms));
 	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
 }
 
@@ -543,14 +547,16 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 	struct pool_surge *surge = &pool->surges[(uint64_t)period % POOL_SURGE_PERIODS];
 	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
 	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
+	STORE(pool->imminent_bytes, bytes);
 	return !holds_back_much(pool, now_ms) || pool_fits_surge(pool, now_ms);
 }
 
 /* Evicted clients leave small holes in the heap. They stay resident, and a surge's large arrays cannot use them. */
-void pool_begin_surge(const struct pool *pool, int64_t now_ms)
+void pool_begin_surge(struct pool *pool, int64_t now_ms)
 {
 	if (pool->process.trim != NULL && !pool_fits_surge(pool, now_ms))
 		pool->process.trim();
+	STORE(pool->imminent_bytes, 0);
 }
 
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */

@@ -112,6 +112,7 @@ struct pool {
 		uint64_t bytes;
 		int64_t until_ms;
 	} surges[POOL_SURGE_PERIODS];
+	uint64_t imminent_bytes; /* of a surge that has yet to begin */
 	struct pool_process process;
 	/* A bit for each branch whose first waiter competes for memory, and that waiter's rank. */
 	uint32_t waiting[POOL_CLASSES];
@@ -132,8 +133,8 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms);
 /* Whether the process, as measured, has that space. */
 bool pool_fits_surge(const struct pool *pool, int64_t now_ms);
 /* Call it when the surge begins, whether or not the evictions are complete. */
-void pool_begin_surge(const struct pool *pool, int64_t now_ms);
-/* The space that it leaves at that time. */
+void pool_begin_surge(struct pool *pool, int64_t now_ms);
+/* The largest surge that lasts at that time. */
 uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms);
 /* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */
 uint64_t pool_receive_buffer_bytes(const struct pool *pool);

@@ -150,10 +150,12 @@ uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
 	return less(rest_bytes(b), tree_bytes + budget_work_bytes(b, tree_bytes));
 }
 
-/* The history gives up on ephemeral nodes where memory is short, so they have fewer copies. */
+/* The feed, the key history and the history each copy a key. The history gives up on ephemeral nodes where memory is
+ * short, so they have fewer copies. */
 uint64_t budget_deletion_bytes(struct state_deletions deletions)
 {
-	return deletions.keys * DELETION_BYTES + deletions.ephemerals * (DELETION_BYTES / 4);
+	return deletions.keys * (DELETION_BYTES / 2) + 3 * deletions.key_bytes +
+	       deletions.ephemerals * (DELETION_BYTES / 4);
 }
 
 uint32_t budget_recorded_deletions(const struct budget *b, uint64_t tree_bytes)

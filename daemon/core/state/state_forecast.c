@@ -23,7 +23,7 @@ static struct state_deletions of_write(
 	if (op == WIRE_OP_PANDO_TERMINATE_SESSION &&
 		wire_terminate_request_decode(body, &terminate) == 0 && terminate.now)
 		return of_session(s, terminate.session_id);
-	return (struct state_deletions){ .keys = keyspace_forecast_write(s, op, body) };
+	return keyspace_forecast_write(s, op, body);
 }
 
 static struct state_deletions of_request(
@@ -55,9 +55,7 @@ static struct state_deletions of_entry(const struct state *s, struct rt_slice pa
 		return of_session(s, session.session_id);
 	if (h.kind == DISK_ENTRY_KIND_LEASE_EXPIRE &&
 		disk_entry_lease_expire_decode(&r, &lease) == 0)
-		return (struct state_deletions){
-			.keys = keyspace_lease_keys(keyspace_at(s, lease.keyspace), lease.lease_id)
-		};
+		return keyspace_forecast_lease(keyspace_at(s, lease.keyspace), lease.lease_id);
 	return (struct state_deletions){ 0 };
 }
 

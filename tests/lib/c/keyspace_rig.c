@@ -102,7 +102,7 @@ static void apply(struct keyspace_rig *r, struct rt_buf *payload)
 	struct state_entry e = { .index = ++r->zxid, .payload = make_slice(payload) };
 	feed_clear(&r->fb);
 	r->fb.provenance = true;
-	r->forecast_keys = state_forecast_deletions(r->state, e.payload, 0).keys;
+	r->forecast = state_forecast_deletions(r->state, e.payload, 0);
 	int rc = state_apply(r->state, &e, &r->fb);
 	ASSERT(rc == 0);
 	if (r->replica != NULL) {

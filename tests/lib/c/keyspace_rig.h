@@ -11,12 +11,12 @@
 
 struct keyspace_rig {
 	struct state *state;
-	struct state *replica;       /* NULL after rig_go_alone */
-	struct feed_batch fb;        /* of the last entry, with provenance */
-	struct keys_space space;     /* of the requests that follow */
-	struct make_list identities; /* likewise */
-	uint8_t level;               /* likewise */
-	uint64_t forecast_keys;      /* by state_forecast_deletions, for the last entry */
+	struct state *replica;           /* NULL after rig_go_alone */
+	struct feed_batch fb;            /* of the last entry, with provenance */
+	struct keys_space space;         /* of the requests that follow */
+	struct make_list identities;     /* likewise */
+	uint8_t level;                   /* likewise */
+	struct state_deletions forecast; /* for the last entry */
 	int64_t zxid;
 	int64_t time_ms;
 	int64_t session_id;

@@ -211,11 +211,10 @@ static uint64_t measure_process(void) { return 100 * MIB; }
 TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 {
 	const uint64_t limit_mib[] = { 1024, 256, 320 };
-	const char *const evicted[] = { "", "B", "BA" }; /* a surge gets half of the container */
 	begin();
 	pool_protect(
 		&pool, (struct pool_process){ limit_mib[_i] * MIB, .measure = measure_process });
-	ck_assert(pool_prepare_surge(&pool, _i == 1 ? 0 : 730 * MIB, now_ms));
+	ck_assert(pool_prepare_surge(&pool, _i == 1 ? 0 : 80 * MIB, now_ms));
 	const uint64_t mib[] = { [A] = 60, [B] = 90, [C] = 0, [D] = 1 };
 	for (int who = A; who <= D; who++)
 		pool_set(&claims[who], &(struct pool_usage){ .bytes[POOL_HELD] = mib[who] * MIB,
@@ -223,7 +222,7 @@ TEST(test_held_requests_are_evicted_only_to_save_the_process, .to = 3)
 	now_ms += 100;
 	pool_evict_slow(branches[1], now_ms);
 	run(1000);
-	ck_assert_str_eq(calls, evicted[_i]);
+	ck_assert_str_eq(calls, _i ? "B" : "");
 }
 
 /* The keys are gone from the tree at once, and their copies only later. */
@@ -289,14 +288,17 @@ TEST(test_a_huge_surge_takes_the_memory_of_a_pool_that_is_not_full, .to = 2)
 	ck_assert_int_eq(trims, _i);
 }
 
-TEST(test_idle_sockets_do_not_keep_others_from_growing)
+/* The measurement includes the surge by then. */
+TEST(test_a_surge_that_has_begun_is_not_counted_twice, .to = 2)
 {
 	begin();
-	pool_protect(&pool, (struct pool_process){ 256 * MIB, .measure = measure_process });
-	pool_add_socket_growth(&pool, 100 * MIB);
-	ck_assert(pool_lets_sockets_grow(&pool));
+	pool_protect(
+		&pool, (struct pool_process){ (_i ? 120 : 200) * MIB, .measure = measure_process });
+	ck_assert(pool_prepare_surge(&pool, 150 * MIB, now_ms));
+	pool_begin_surge(&pool, now_ms);
 	hold(B, POOL_HELD, 40);
-	ck_assert(!pool_lets_sockets_grow(&pool));
+	run(1000);
+	ck_assert_str_eq(calls, _i ? "B" : "");
 }
 
 TEST(test_admitted_work_is_not_evicted_to_save_the_process)

@@ -66,7 +66,7 @@ TEST(test_every_way_to_delete_many_keys_is_foreseen, .to = 4)
 {
 	struct keys_op range =
 		rig_remove((struct keys_delete){ .span = { rig_text("/k/1"), rig_text("/k/2") } });
-	ck_assert_uint_eq(rig.forecast_keys, 0);
+	ck_assert_uint_eq(rig.forecast.keys, 0);
 	if (_i == 0)
 		run(range);
 	else if (_i == 1)
@@ -78,5 +78,14 @@ TEST(test_every_way_to_delete_many_keys_is_foreseen, .to = 4)
 		rig_expire(&rig, &(struct disk_entry_lease_expire){
 					 .lease_id = LEASE, .renewed_zxid = granted_zxid });
 	ck_assert_uint_eq(counts().keyspace_keys, KEYS - LEASED_KEYS);
-	ck_assert_uint_eq(rig.forecast_keys, LEASED_KEYS);
+	ck_assert_uint_eq(rig.forecast.keys, LEASED_KEYS);
+}
+
+TEST(test_the_length_of_the_deleted_keys_is_foreseen)
+{
+	for (int i = 0; i < 640; i++)
+		run(rig_put((struct keys_put){
+			.key = rig_text(i < 320 ? "/long/%04d" : "/long/x%093d", i) }));
+	run(rig_remove((struct keys_delete){ .span = { rig_text("/long/"), rig_text("/long0") } }));
+	ck_assert_uint_eq(rig.forecast.key_bytes, 320 * 10 + 320 * 100);
 }

@@ -59,10 +59,11 @@ struct rt_slice keyspace_first_put_path(struct rt_reader *body, struct path_scra
 
 /* --- keyspace_forecast.c */
 
-/* The keys that end with that lease; 0 if it does not exist, or ks is NULL. */
-uint64_t keyspace_lease_keys(const struct keyspace *ks, int64_t id);
-/* The most keys that any write may delete; 0 for one that is marked as small. Its body may be malformed. */
-uint64_t keyspace_forecast_write(const struct state *s, int32_t op, struct rt_reader *body);
+/* The keys that end with that lease; none if it does not exist, or ks is NULL. */
+struct state_deletions keyspace_forecast_lease(const struct keyspace *ks, int64_t id);
+/* The most keys that any write may delete; none if it is marked as small. Its body may be malformed. */
+struct state_deletions keyspace_forecast_write(
+	const struct state *s, int32_t op, struct rt_reader *body);
 
 /* --- keyspace_list.c */
 

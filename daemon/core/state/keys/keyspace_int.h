@@ -183,6 +183,8 @@ int call_permit(
 
 /* The summary of the span's keys and of the directories inside it. */
 struct index_summary span_summary(const struct keyspace *ks, struct keys_span span);
+/* The total length of the span's keys, from a sample. `keys` is their number. A few dozen keys count as 0. */
+uint64_t span_estimate_key_bytes(const struct keyspace *ks, struct keys_span span, uint32_t keys);
 /* The blocks of all that the scan has left, for rt_free: a change of a key would invalidate the scan. */
 const struct rt_blob **scan_all(struct keyspace_scan *scan);
 /* As keyspace_may_read, for any permission, and for the directories at the span's start alone. */
