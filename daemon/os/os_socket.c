@@ -72,8 +72,6 @@ void os_socket_fix_buffer(int fd, uint64_t all_bytes)
 		set_option(fd, SOL_SOCKET, SO_BUF_LOCK, RCVBUF_LOCK);
 }
 
-void os_socket_release_buffer(int fd) { set_option(fd, SOL_SOCKET, SO_BUF_LOCK, 0); }
-
 /* SO_RCVBUF stops at net.core.rmem_max, which is often 208 KiB. But a buffer that is not fixed grows to hold
  * SO_RCVLOWAT, and stays that large. */
 void os_socket_widen(int fd, int window_bytes)

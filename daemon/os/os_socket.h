@@ -14,8 +14,6 @@ void os_socket_limit_buffers(int fd, uint64_t all_bytes);
 #define OS_SOCKET_WINDOW_BYTES (128u << 10)
 /* Keeps the receive buffer from growing. One that has not grown yet becomes that of a near client. */
 void os_socket_fix_buffer(int fd, uint64_t all_bytes);
-/* Lets it grow again, on Linux 5.15 or later. */
-void os_socket_release_buffer(int fd);
 struct os_socket_buffer {
 	uint32_t bytes;
 	bool is_narrow;       /* it is that of a near client */

@@ -6,17 +6,14 @@
 /* The kernel sizes a buffer by what is read in one round trip. Less than this fits the buffer that it starts with. */
 #define MEASURE_BYTES (16u << 10)
 
-/* A client that has only sent a little, such as pings, is left alone. */
+/* A client that has only sent a little, such as pings, keeps the chance to grow when the others have gone. */
 void receive_buffer_before_read(struct receive_buffer *b, struct pool *pool, int fd)
 {
-	if (!b->is_distant || b->is_fixed != pool_lets_sockets_grow(pool))
+	if (b->is_fixed || b->bytes == 0 || pool_lets_sockets_grow(pool))
 		return;
-	b->is_fixed = !b->is_fixed;
-	if (b->is_fixed)
-		os_socket_fix_buffer(fd, pool_receive_buffer_bytes(pool));
-	else
-		os_socket_release_buffer(fd);
+	os_socket_fix_buffer(fd, pool_receive_buffer_bytes(pool));
 	b->bytes = os_socket_buffer(fd).bytes;
+	b->is_fixed = true;
 }
 
 static void measure(struct receive_buffer *b, struct pool *pool, int fd)
@@ -25,8 +22,7 @@ static void measure(struct receive_buffer *b, struct pool *pool, int fd)
 	pool_add_socket_growth(pool, (uint64_t)now.grown_bytes - b->grown_bytes);
 	b->grown_bytes = now.grown_bytes;
 	b->unmeasured_bytes = 0;
-	b->is_distant |= !now.is_narrow;
-	b->is_fixed = !b->is_distant;
+	b->is_fixed = now.is_narrow;
 	b->bytes = now.bytes;
 }
 

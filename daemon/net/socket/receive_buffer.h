@@ -3,7 +3,7 @@
  * A request that waits for memory stays in its socket, and cgroup v2 charges that to the container. So 500 waiting
  * writers of 500 kB would take 250 MB, unless their buffers are small. A near client gets a small, fixed buffer when it
  * is accepted. A distant client needs a large one to be fast, so the kernel may enlarge its buffer as usual, until all
- * such buffers have used up the pool's allowance. Beyond that, they grow only while the pool is nearly idle.
+ * such buffers have used up the pool's allowance. From then on, each is fixed before it can grow further.
  *
  * No buffer ever shrinks, since TCP cannot withdraw a window that it has offered. */
 #ifndef PANDO_RECEIVE_BUFFER_H
@@ -18,7 +18,7 @@ struct receive_buffer {
 	uint32_t bytes;            /* its size; 0 until enough has been read to measure it */
 	uint32_t grown_bytes;      /* what it has of the allowance */
 	uint32_t unmeasured_bytes; /* read since that was measured */
-	bool is_distant, is_fixed; /* known to be */
+	bool is_fixed;             /* known to be */
 	bool is_wide;              /* it has one of the pool's windows */
 };
 
