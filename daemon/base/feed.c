@@ -35,7 +35,7 @@ void feed_clear(struct feed_batch *b)
 	while (b->held_count > 0)
 		rt_blob_unref(b->held[--b->held_count]);
 	b->change_count = 0;
-	b->provenance = false;
+	b->provenance = b->spares_key_pasts = false;
 	b->entry_count = b->max_pasts = 0;
 	b->captured_bytes = 0;
 	b->last_zxid = 0;

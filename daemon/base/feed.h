@@ -290,6 +290,8 @@ struct feed_batch {
 	/* Unless it is 0: once the batch has so many changes, the deletions of ephemeral nodes get no change_node.past,
 	 * to save memory. Nobody could undo them anyway. */
 	uint32_t max_pasts;
+	/* Recording a mass deletion of keys would get the member killed, so most of them get no change_node.past. */
+	bool spares_key_pasts;
 	uint64_t captured_bytes; /* about what the replies to its captured reads take */
 	struct feed_entry *entries;
 	uint32_t entry_count;

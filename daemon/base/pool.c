@@ -530,10 +530,15 @@ static uint64_t reserve_bytes(const struct pool *pool, int64_t now_ms)
 	return max_u64(MARGIN_BYTES, min_u64(pool_surge_bytes(pool, now_ms), most));
 }
 
+static uint64_t bytes_above_ceiling(const struct pool *pool, uint64_t reserved_bytes)
+{
+	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, reserved_bytes);
+	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
+}
+
 static uint64_t excess_bytes(const struct pool *pool, int64_t now_ms)
 {
-	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, reserve_bytes(pool, now_ms));
-	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
+	return bytes_above_ceiling(pool, reserve_bytes(pool, now_ms));
 }
 
 bool pool_fits_surge(const struct pool *pool, int64_t now_ms)
@@ -552,11 +557,16 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 }
 
 /* Evicted clients leave small holes in the heap. They stay resident, and a surge's large arrays cannot use them. */
-void pool_begin_surge(struct pool *pool, int64_t now_ms)
+bool pool_begin_surge(struct pool *pool, int64_t now_ms)
 {
 	if (pool->process.trim != NULL && !pool_fits_surge(pool, now_ms))
 		pool->process.trim();
+	uint64_t bytes = LOAD(pool->imminent_bytes);
 	STORE(pool->imminent_bytes, 0);
+	if (pool->process.measure == NULL || bytes <= pool->process.limit_bytes / 2)
+		return true;
+	return bytes_above_ceiling(pool, bytes / 4 * 3) ==
+	       0; /* without the forecast's safety margin */
 }
 
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */

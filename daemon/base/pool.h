@@ -132,8 +132,9 @@ void pool_protect(struct pool *pool, struct pool_process process);
 bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms);
 /* Whether the process, as measured, has that space. */
 bool pool_fits_surge(const struct pool *pool, int64_t now_ms);
-/* Call it when the surge begins, whether or not the evictions are complete. */
-void pool_begin_surge(struct pool *pool, int64_t now_ms);
+/* Call it when the surge begins, whether or not the evictions are complete. Returns false if the surge is above half of
+ * the container, and would probably get the process killed. */
+bool pool_begin_surge(struct pool *pool, int64_t now_ms);
 /* The largest surge that lasts at that time. */
 uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms);
 /* What the kernel may keep in the receive buffers of sockets before new ones get smaller buffers. */

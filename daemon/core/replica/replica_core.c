@@ -5,8 +5,9 @@
 
 #define CONTACT_OLD_MS 500
 #define CONTACT_CHECK_MS 100
-/* R4. Clients that return as fast as they are disconnected must not stop apply for good. */
-#define SURGE_WAIT_MS 1000
+/* R4. Clients that return as fast as they are disconnected must not stop apply for good. But a busy member needs more
+ * than a second to close thousands of connections. */
+#define SURGE_WAIT_MS 3000
 
 static int64_t now_ms(const struct replica *r) { return r->hooks.now_us(r->arg) / 1000; }
 
@@ -74,7 +75,7 @@ static void add_to_caches(struct replica *r, const struct feed_batch *b)
 	key_history_add(r->key_history, b, node_state(r->node));
 }
 
-static void apply_batch(struct replica *r, bool is_snapshot)
+static void apply_batch(struct replica *r, bool is_snapshot, bool is_short_of_memory)
 {
 	uint64_t tail = atomic_load(&r->tail);
 	struct feed_batch *b = &r->batches[tail % LIMIT_FEED_BATCHES];
@@ -83,6 +84,7 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 		*b = r->spares[--r->spare_count];
 	else
 		feed_init(b);
+	b->spares_key_pasts = is_short_of_memory;
 	uint64_t applied = node_applied_index(r->node);
 	r->hooks.begin_batch(r->arg, b, is_snapshot);
 	/* A swap changes no data, so only the shards are told. The key history would keep the old values alive. */
@@ -107,7 +109,7 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 }
 
 /* R4 */
-static bool has_memory_for_batch(struct replica *r)
+static bool may_apply(struct replica *r, bool *ret_is_short_of_memory)
 {
 	uint64_t bytes = node_next_surge_bytes(r->node);
 	if (bytes == 0)
@@ -118,7 +120,7 @@ static bool has_memory_for_batch(struct replica *r)
 		may_begin = pool_fits_surge(&r->pool, now_ms(r)) ||
 			    now_ms(r) >= r->surge_deadline_ms;
 	if (may_begin) {
-		pool_begin_surge(&r->pool, now_ms(r));
+		*ret_is_short_of_memory = !pool_begin_surge(&r->pool, now_ms(r));
 		return true;
 	}
 	if (r->surge_deadline_ms == 0)
@@ -140,10 +142,11 @@ static void apply_ready(struct replica *r, bool has_snapshot)
 				return;
 		}
 		atomic_store(&r->is_full, false);
-		if (!has_snapshot && !has_memory_for_batch(r))
+		bool is_short_of_memory = false;
+		if (!has_snapshot && !may_apply(r, &is_short_of_memory))
 			return;
 		r->surge_deadline_ms = 0;
-		apply_batch(r, has_snapshot);
+		apply_batch(r, has_snapshot, is_short_of_memory);
 		has_snapshot = false;
 	}
 }

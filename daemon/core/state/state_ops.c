@@ -339,6 +339,13 @@ int op_create(const struct op_context *c, struct write *w)
 	return ZK_OK;
 }
 
+static bool has_memory_for_past(const struct feed_batch *fb, const struct znode *n)
+{
+	if (fb->spares_key_pasts && znode_part(n) != PART_NONE)
+		return fb->change_count < LIMIT_APPLY_CHANGES;
+	return !znode_is_ephemeral(n) || fb->max_pasts == 0 || fb->change_count < fb->max_pasts;
+}
+
 void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice path)
 {
 	struct state *s = c->s;
@@ -346,7 +353,7 @@ void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice
 	uint32_t parent = n->parent;
 	struct kids *k = tree_kids(s, parent);
 	struct change_past *past = NULL;
-	if (!znode_is_ephemeral(n) || c->fb->max_pasts == 0 || c->fb->change_count < c->fb->max_pasts)
+	if (has_memory_for_past(c->fb, n))
 		past = provenance_parent(c, parent, provenance_past(c, handle));
 	if (c->undo)
 		undo_keep_parent(undo_push(s, UNDO_DELETE, handle), k);

@@ -36,6 +36,7 @@ class Crowd(typing.NamedTuple):
     arrival_s: float = 0  # over which they begin
     stalled: int = 0  # of the clients, which never read
     watches: int = 0  # that each sets first, and that never fire; only on ZooKeeper's port
+    warms_up: bool = False  # each first has the member to itself for one request, which enlarges its socket's buffer
 
 
 async def skip(reader, count):
@@ -153,7 +154,7 @@ REQUESTS = {
 SIZED_SETS = {f"sets of {kb} kB": ZooKeeper(("set", "/", bytes(kb * 1000))) for kb in (12, 500)}
 
 
-async def client(host, crowd, number, start, counts):
+async def client(host, crowd, number, start, turn, counts):
     request, has_begun = (REQUESTS | SIZED_SETS)[crowd.request], False
     while True:
         writer = None
@@ -165,6 +166,9 @@ async def client(host, crowd, number, start, counts):
                 await watches.exchange(reader, writer, state, 1)
             if not has_begun:
                 has_begun = True
+                if crowd.warms_up:
+                    async with turn:
+                        await request.exchange(reader, writer, state, 1)
                 await start.wait()
                 await asyncio.sleep(crowd.arrival_s * number / crowd.clients)
             if number < crowd.stalled:
@@ -188,7 +192,8 @@ async def main(host, crowds):
         os._exit(0)
 
     counts, start = collections.Counter(), asyncio.Barrier(sum(crowd.clients for crowd in crowds) + 1)
-    await asyncio.gather(report(), *(client(host, crowd, number, start, counts)
+    turn = asyncio.Lock()
+    await asyncio.gather(report(), *(client(host, crowd, number, start, turn, counts)
                                      for crowd in crowds for number in range(crowd.clients)))
 
 

@@ -55,6 +55,8 @@ LASTING_TICKS = 5
 BASE_BYTES = 24 * MIB
 # No gauge has the state of a connection on ZooKeeper's port. The base covers that of so many.
 BASE_CLIENTS, CONNECTION_BYTES = 1500, 4096
+# Nor has any the slots that deleted keys leave in the tree's tables and in the lists for rolling a write back.
+BASE_KEYS, DELETED_KEY_BYTES = 40000, 256
 ACCOUNTS = ("memory_tree", "client", "feed", "dirty_set", "entry_cache", "unapplied", "watch_history", "key_history",
             "history_queued", "http_state", "child_index")
 # Of the container. A member means to evict at 7/8 of 256 MiB, and up to a quarter lower for a mass deletion.
@@ -62,11 +64,18 @@ EVICTION_PEAK_MIN, DELETION_SHARE = 0.8, 0.25
 # The tree's charge over its heap after a restart. It must allow for the allocator's headers, and for rewritten nodes.
 OVERCHARGE_MAX = 1.5
 PAUSE_S = 2
-DOOMED_KEYS, TXN_OPS = 40000, 125
+TXN_OPS = 125
 SETTINGS = {"electionTimeoutMs": 5000, "logSegmentBytes": "16m", "ioThreads": 2, "httpMaxConnectionsPerAddress": 0,
             **{name + "Address": f"0.0.0.0:{traffic.PORTS[name]}" for name in ("http", "etcd", "consul")}}
 FAULTS = ("none", "member down", "member frozen", "member restarts", "slow disk", "link lost", "sessions end",
           "prefix deleted")
+
+
+class Keys(typing.NamedTuple):
+    count: int = 40000
+    digits: int = 200
+    value_bytes: int = 100
+    can_be_undone: bool = True  # the member's survival comes first
 
 
 class Situation(typing.NamedTuple):
@@ -80,6 +89,7 @@ class Situation(typing.NamedTuple):
     idle: str = ""  # "keys" or "ephemerals", of which the tree has many that nobody deletes
     round_trip_us: int = 0  # between the crowds and their member
     all_stay: bool = False  # no client may be disconnected, whatever the peak
+    keys: Keys = Keys()  # that are deleted, or idle
 
 
 WATCHERS = Crowd("sets of 12 kB", 5000, watches=50)
@@ -100,7 +110,12 @@ KNOWN = {
     "watchers beside idle keys": Situation([WATCHERS], "sync pauses", 0, 3000, idle="keys"),
     "watchers beside idle ephemerals": Situation([WATCHERS], "sync pauses", 0, 3000, idle="ephemerals"),
     "watchers beside a deletion": Situation([WATCHERS], "prefix deleted", 0, 3000),
-    "distant writers": Situation([Crowd("sets of 500 kB", 500)], filling_bytes=3000, round_trip_us=2000, all_stay=True),
+    "watchers beside the largest deletion": Situation([WATCHERS], "prefix deleted", 0, 3000,
+                                                      keys=Keys(100000, 320, 0, can_be_undone=False)),
+    "writers beside a deletion of short keys": Situation([Crowd("sets of 12 kB", 2000)], "prefix deleted",
+                                                         all_stay=True, keys=Keys(70000, 20, 10)),
+    "distant writers": Situation([Crowd("sets of 500 kB", 500, warms_up=True)], filling_bytes=3000, round_trip_us=2000,
+                                 all_stay=True),
 }
 
 
@@ -129,9 +144,9 @@ def port(server, name):
     return web.Port(traffic.PORTS[name], host=server.host, patience=PATIENCE)
 
 
-def etcd_call(etcd, method, message):
+def etcd_call(etcd, method, message, tries=TRIES):
     """The port's deadline depends on the machine's speed, so a call that misses it is repeated, and ticks judge."""
-    for _ in range(TRIES):
+    for _ in range(tries):
         stream = etcd.call("/etcdserverpb.KV/" + method, message)
         if stream.status[0] == 0 or "timed out" not in stream.status[1]:
             break
@@ -175,14 +190,14 @@ class Meter:
             sockets = self.group.socket_bytes()
             self.charges |= collections.Counter(sockets=sockets, charged=self.group.anonymous_bytes() + sockets)
 
-    def check(self, t, clients):
+    def check(self, t, clients, keys):
         peaks, share = self.peaks | self.charges, self.peaks["memory_budget"] // 32
         shown = ("charged", "sockets", "unexplained", "client_limit", *ACCOUNTS)
         print(f"# server {self.server.number}, peak MiB:", ", ".join(f"{name} {peaks[name] >> 20}" for name in shown))
         t.ok(0 < peaks["charged"] < t.options.mib * MIB, "with its sockets, a member fits its container")
         # The queues to other members, and the history's queries, have a share each but no gauge.
-        connections = max(clients - BASE_CLIENTS, 0) * CONNECTION_BYTES
-        t.ok(peaks["unexplained"] <= BASE_BYTES + 2 * share + connections, "the gauges explain the heap")
+        more = max(clients - BASE_CLIENTS, 0) * CONNECTION_BYTES + max(keys - BASE_KEYS, 0) * DELETED_KEY_BYTES
+        t.ok(peaks["unexplained"] <= BASE_BYTES + 2 * share + more, "the gauges explain the heap")
         t.ok(peaks["entry_cache"] <= 3 * share, "the entry cache keeps to its share and that of unapplied writes")
 
 
@@ -253,8 +268,9 @@ def plant(stack, server, situation, paths):
                 bulk.write(client, "create", batch)
 
         has_keys = situation.fault == "prefix deleted" or situation.idle == "keys"
-        for first in range(0, DOOMED_KEYS if has_keys else 0, TXN_OPS):
-            etcd_call(etcd, "Txn", [(2, [(2, [(1, b"/doomed/%0200d" % n), (2, b"v" * 100)])])
+        count, digits, value_bytes, _ = situation.keys
+        for first in range(0, count if has_keys else 0, TXN_OPS):
+            etcd_call(etcd, "Txn", [(2, [(2, [(1, b"/doomed/%0*d" % (digits, n)), (2, b"v" * value_bytes)])])
                                     for n in range(first, first + TXN_OPS)])
         limit = server.metric("zk_pando_memory_tree_limit_bytes")
         while (situation.idle == "ephemerals" and not owners or
@@ -293,7 +309,7 @@ def strike(fault, e, target, other, owners):
             owner.send("close")
     elif fault == "prefix deleted":
         with grpc_wire.Connection(port(target, "etcd")) as etcd:
-            etcd_call(etcd, "DeleteRange", [(1, b"/doomed/"), (2, b"/doomed0")])
+            etcd_call(etcd, "DeleteRange", [(1, b"/doomed/"), (2, b"/doomed0")], int(PATIENCE / TICK_S))
 
 
 def start_members(t, stack):
@@ -399,14 +415,14 @@ def endure(t, situation):
         bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds),
                          situation.crowds[0].request == WATCHERS.request and has_run_out(target))
         for server in e:
-            server.meter.check(t, sum(one.clients for one in situation.crowds) * (server is target))
+            server.meter.check(t, sum(one.clients for one in situation.crowds) * (server is target), situation.keys.count)
         check_disconnections(t, target, situation, counts["lost"])
 
         target.meter.faults_file.write_text("")
-        if situation.fault == "prefix deleted":
+        if situation.fault == "prefix deleted" and situation.keys.can_be_undone:
             expect(t, pando(target, "undo", "--yes", "/etcd/doomed"), 0)
             with connect(target) as client:
-                t.eq(len(client.must("children", "/etcd/doomed")), DOOMED_KEYS, "the keys that have come back")
+                t.eq(len(client.must("children", "/etcd/doomed")), situation.keys.count, "the keys that came back")
         target.kill9()
         target.start()
         wait_until(lambda: target.process.poll() is not None or target.mode(), "the restart", PATIENCE, pause=0.1)

@@ -284,7 +284,7 @@ TEST(test_a_huge_surge_takes_the_memory_of_a_pool_that_is_not_full, .to = 2)
 	ck_assert(pool_prepare_surge(&pool, (_i ? 150 : 20) * MIB, now_ms) == !_i);
 	run(1000);
 	ck_assert_str_eq(calls, _i ? "B" : "");
-	pool_begin_surge(&pool, now_ms);
+	ck_assert(pool_begin_surge(&pool, now_ms) == !_i);
 	ck_assert_int_eq(trims, _i);
 }
 

@@ -120,7 +120,7 @@ TEST(test_a_mass_deletion_waits_for_its_memory_but_not_for_ever, .to = 4)
 	ck_assert_uint_eq(ephemerals(), NODES);
 	ck_assert_int_eq(replica_wake_at_ms(&p->replica), p->now_ms + POOL_POLL_MS);
 	process_bytes = _i < 2 ? GIB / 2 : GIB;
-	inproc_live(p, _i < 2 ? POOL_POLL_MS : 500);
+	inproc_live(p, _i < 2 ? POOL_POLL_MS : 2500);
 	ck_assert_uint_eq(ephemerals(), 0);
 	zk_free(owner);
 	zk_free(writer);
