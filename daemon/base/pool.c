@@ -39,7 +39,8 @@
  *     neither starves the other.
  * M8  A waiting connection holds memory that it never asked for, above all in its socket. If the pool is over its limit
  *     and the container is nearly out of memory, the waiting connections that hold most are evicted. Admitted work
- *     stays, since other work would only take its place. */
+ *     stays, since other work would only take its place. Before a "surge", the sudden growth that a mass deletion
+ *     causes, they are evicted until the surge fits. If it needs half of the container, so are clients with watches. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -513,6 +514,13 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
+static bool awaits_huge_surge(const struct pool *pool, int64_t now_ms)
+{
+	return pool->process.measure != NULL &&
+	       min_u64(LOAD(pool->imminent_bytes), pool_surge_bytes(pool, now_ms)) >
+		       pool->process.limit_bytes / 2;
+}
+
 /* Whether M8 applies. What fits into the last quarter is not to blame. A surge may need the pool's own memory too. */
 static bool holds_back_much(const struct pool *pool, int64_t now_ms)
 {
@@ -521,8 +529,15 @@ static bool holds_back_much(const struct pool *pool, int64_t now_ms)
 	       (pool_level(pool) >= POOL_FULL || pool_surge_bytes(pool, now_ms) > 0);
 }
 
-/* Until a surge begins, it needs all of its size. Afterwards the measurement includes most of it, so only a part is kept
- * for later copies, and only from claims that overfill the pool. */
+/* M8. Clients that are idle, or whose writes are in the log, hold nothing back. Thousands still take much memory. */
+static bool has_too_many_watches(const struct pool *pool, int64_t now_ms)
+{
+	return awaits_huge_surge(pool, now_ms) &&
+	       pool_watch_bytes(pool) > pool_limit_bytes(pool) / 8;
+}
+
+/* Until a surge begins, it needs all of its size. Afterwards the measurement includes most of it, so only a part is
+ * kept for later copies, and only from claims that overfill the pool. */
 static uint64_t reserve_bytes(const struct pool *pool, int64_t now_ms)
 {
 	uint64_t later = pool_level(pool) >= POOL_FULL ? pool->process.limit_bytes / 4 : 0;
@@ -553,7 +568,8 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
 	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
 	STORE(pool->imminent_bytes, bytes);
-	return !holds_back_much(pool, now_ms) || pool_fits_surge(pool, now_ms);
+	return !(holds_back_much(pool, now_ms) || has_too_many_watches(pool, now_ms)) ||
+	       pool_fits_surge(pool, now_ms);
 }
 
 /* Evicted clients leave small holes in the heap. They stay resident, and a surge's large arrays cannot use them. */
@@ -561,12 +577,11 @@ bool pool_begin_surge(struct pool *pool, int64_t now_ms)
 {
 	if (pool->process.trim != NULL && !pool_fits_surge(pool, now_ms))
 		pool->process.trim();
-	uint64_t bytes = LOAD(pool->imminent_bytes);
+	/* A quarter of the forecast is a safety margin. */
+	bool is_fatal = awaits_huge_surge(pool, now_ms) &&
+			bytes_above_ceiling(pool, LOAD(pool->imminent_bytes) / 4 * 3) > 0;
 	STORE(pool->imminent_bytes, 0);
-	if (pool->process.measure == NULL || bytes <= pool->process.limit_bytes / 2)
-		return true;
-	return bytes_above_ceiling(pool, bytes / 4 * 3) ==
-	       0; /* without the forecast's safety margin */
+	return !is_fatal;
 }
 
 /* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
@@ -586,12 +601,21 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 	branch->measured_socket_bytes = LOAD(pool->socket_bytes);
 }
 
+static void evict_watchers(struct pool_branch *branch, int64_t now_ms)
+{
+	const struct pool *pool = branch->pool;
+	if (has_too_many_watches(pool, now_ms) && excess_bytes(pool, now_ms) > 0)
+		while (branch->bytes[POOL_WATCHES] > pool_limit_bytes(pool) / 32)
+			evict_largest(branch, POOL_MOST_WATCHES);
+}
+
 void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
 	if (!pool_may_evict(branch))
 		return;
 	protect_process(branch, now_ms);
+	evict_watchers(branch, now_ms);
 	if (now_ms - branch->checked_ms < CHECK_MS)
 		return;
 	uint32_t elapsed_ms =

@@ -46,7 +46,7 @@ from pandotest import wait_until  # noqa: E402
 from slow_links import preloaded  # noqa: E402
 from traffic import Crowd  # noqa: E402
 
-MIB, PATIENCE, TRIES = 1 << 20, 600, 20
+MIB, PATIENCE, TRIES = 1 << 20, 600, 600
 CROWD_WIRE = 9
 # A tick is a pause and a round of monitoring, so ticks are as slow as the machine.
 TICK_S, LOAD_TICKS, WAIT_TICKS_MAX = 0.1, 100, 50
@@ -144,9 +144,9 @@ def port(server, name):
     return web.Port(traffic.PORTS[name], host=server.host, patience=PATIENCE)
 
 
-def etcd_call(etcd, method, message, tries=TRIES):
+def etcd_call(etcd, method, message):
     """The port's deadline depends on the machine's speed, so a call that misses it is repeated, and ticks judge."""
-    for _ in range(tries):
+    for _ in range(TRIES):
         stream = etcd.call("/etcdserverpb.KV/" + method, message)
         if stream.status[0] == 0 or "timed out" not in stream.status[1]:
             break
@@ -309,7 +309,7 @@ def strike(fault, e, target, other, owners):
             owner.send("close")
     elif fault == "prefix deleted":
         with grpc_wire.Connection(port(target, "etcd")) as etcd:
-            etcd_call(etcd, "DeleteRange", [(1, b"/doomed/"), (2, b"/doomed0")], int(PATIENCE / TICK_S))
+            etcd_call(etcd, "DeleteRange", [(1, b"/doomed/"), (2, b"/doomed0")])
 
 
 def start_members(t, stack):

@@ -280,10 +280,11 @@ TEST(test_a_huge_surge_takes_the_memory_of_a_pool_that_is_not_full, .to = 2)
 	begin();
 	trims = 0;
 	pool_protect(&pool, (struct pool_process){ 200 * MIB, measure_process, count_trim });
+	hold(A, POOL_WATCHES, 20);
 	hold(B, POOL_HELD, 40);
 	ck_assert(pool_prepare_surge(&pool, (_i ? 150 : 20) * MIB, now_ms) == !_i);
 	run(1000);
-	ck_assert_str_eq(calls, _i ? "B" : "");
+	ck_assert_str_eq(calls, _i ? "AB" : "");
 	ck_assert(pool_begin_surge(&pool, now_ms) == !_i);
 	ck_assert_int_eq(trims, _i);
 }
