@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""The ensemble that `pando setup` makes, beside three ZooKeepers with TLS for clients and between members.
+"""The ensemble that `pando setup` makes, beside three ZooKeepers with TLS for clients and between members, and beside
+three pandods without TLS, logins or roles.
 
-Each member has a network namespace of its own. A run takes about three minutes.
+The ensembles share three network namespaces, with one member of each in every one. A run takes about four minutes.
 """
 
 import contextlib
@@ -50,33 +51,44 @@ class SecureZooKeeper(ensemble.ZooKeeperMember):
         return f"{self.host}:{ZOOKEEPER_TLS_PORT}"
 
 
-class ZooKeepers(ensemble.Ensemble):
-    """On the hosts of a deployment, with their certificates."""
+class Neighbours(ensemble.Ensemble):
+    """Another ensemble on the hosts of a deployment, whose ports are higher by `offset`."""
 
-    def __init__(self, site: Deployment) -> None:
-        self.site = site
-        # The hosts' networks exist already.
-        ensemble.uncuttable = "the deployment has the wires"
-        super().__init__(pandotest.ZooKeeper, 0, {
-            **figures.USUAL, "secureClientPort": ZOOKEEPER_TLS_PORT, "sslQuorum": "true",
-            "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
-            # The application's certificate names no host.
-            "ssl.hostnameVerification": "false"}, start=False)
-        self.kind = SecureZooKeeper
-        for host in site:
-            server = self.add(host.number)
-            store = pathlib.Path(server.folder, "server.pem")
-            store.write_bytes(b"".join(pathlib.Path(host.folder, "server." + it).read_bytes() for it in ("key", "crt")))
-            for prefix in "ssl.", "ssl.quorum.":
-                server.own |= {prefix + "keyStore.location": store, prefix + "trustStore.type": "PEM",
-                               prefix + "trustStore.location": pathlib.Path(host.folder, "ca.crt")}
+    def __init__(self, site: Deployment, offset: int, server_class: type, settings: dict[str, object]) -> None:
+        self.site, self.offset = site, offset
+        super().__init__(server_class, 0, {**figures.USUAL, **settings}, start=False, wired=False)
 
     def place(self, number: int) -> tuple[str, tuple[int, ...]]:
         host, ports = self.site.place(number)
-        return host, tuple(port + 1 for port in ports)
+        return host, tuple(port + self.offset for port in ports)
 
     def prefix(self, number: int) -> list[str]:
         return list(self.site.prefix(number))
+
+
+def secure_zookeepers(site: Deployment) -> Neighbours:
+    """They use the certificates of their hosts."""
+    servers = Neighbours(site, 1, pandotest.ZooKeeper, {
+        "secureClientPort": ZOOKEEPER_TLS_PORT, "sslQuorum": "true",
+        "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+        # The application's certificate names no host.
+        "ssl.hostnameVerification": "false"})
+    servers.kind = SecureZooKeeper
+    for host in site:
+        server = servers.add(host.number)
+        store = pathlib.Path(server.folder, "server.pem")
+        store.write_bytes(b"".join(pathlib.Path(host.folder, "server." + it).read_bytes() for it in ("key", "crt")))
+        for prefix in "ssl.", "ssl.quorum.":
+            server.own |= {prefix + "keyStore.location": store, prefix + "trustStore.type": "PEM",
+                           prefix + "trustStore.location": pathlib.Path(host.folder, "ca.crt")}
+    return servers
+
+
+def plain_pandods(site: Deployment) -> Neighbours:
+    servers = Neighbours(site, 2, pandotest.Pandod, {})
+    for host in site:
+        servers.add(host.number)
+    return servers
 
 
 def start(stack: contextlib.ExitStack) -> dict[str, Group]:
@@ -84,14 +96,15 @@ def start(stack: contextlib.ExitStack) -> dict[str, Group]:
     site.run("pando setup prod " + " ".join(host.host for host in site))
     site.bootstrap(list(site))
     site.run(APPLICATION)
-    theirs = stack.enter_context(ZooKeepers(site))
-    for server in theirs:
-        server.start()
-    theirs.wait_whole()
+    theirs, plain = stack.enter_context(secure_zookeepers(site)), stack.enter_context(plain_pandods(site))
+    for servers in theirs, plain:
+        for server in servers:
+            server.start()
+        servers.wait_whole()
     keys = site.directory
     login = ["--ca", keys / "ca.crt", "--cert", keys / "app.crt", "--key", keys / "app.key"]
-    return {kind: Group(kind, servers, servers, None, command.TOOL, login)
-            for kind, servers in (("pando", site), ("zookeeper", theirs))}
+    return {kind: Group(kind, servers, servers, None, command.TOOL, () if servers is plain else login)
+            for kind, servers in (("pando", site), ("zookeeper", theirs), ("plain", plain))}
 
 
 def measure(load: str, seconds: float, group: Group) -> figures.Round:
@@ -113,8 +126,9 @@ def main() -> None:
         for name, load in LOADS.items():
             sides = run.alternate(name, partial(measure, load, options.seconds), groups,
                                   partial(compare_rows.settle, groups.values()))
-            body.append(figures.row(name, "/s", *figures.values(sides, "per_second")))
-    head = ["Three members with TLS", "pando", compare_report.zookeeper(), "vs. ZooKeeper"]
+            secure, theirs, plain = figures.values(sides, "per_second")
+            body.append([*figures.row(name, "/s", secure, theirs), figures.ratio(secure, plain)])
+    head = ["Three members with TLS", "pando", compare_report.zookeeper(), "vs. ZooKeeper", "vs. pando without TLS"]
     run.finish([*figures.markdown(head, body), f"{options.rounds} rounds of {options.seconds:g} s."])
 
 
