@@ -45,8 +45,8 @@ struct past_half *past_halves_add(struct past_halves *halves, const struct pando
 	struct past_id group, bool has_data);
 /* Sorts by group. The transactions of one session are then adjacent, oldest first. */
 void past_halves_sort_by_group(struct past_halves *halves);
-/* Merges the duplicates, and sets the partners. Nothing may be added or sorted afterwards. With `may_guess`, data of the
- * same length is evidence enough, as when a move changes a flag, if as many creations as deletions are left over. */
+/* Merges the duplicates, and sets the partners. Nothing may be added or sorted afterwards. With `may_guess`, data of
+ * the same length is evidence enough, as when a move changes a flag, if as many creations as deletions are left. */
 void past_halves_pair(struct past_halves *halves, bool may_guess);
 /* After pairing: the creation of the node with this path and czxid, or else of the last one before it at that path.
  * Without `is_creation`: its deletion, or else that of the next one. NULL if there is neither. */
