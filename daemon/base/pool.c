@@ -477,7 +477,7 @@ static uint64_t weight_of(const struct pool_claim *claim, enum pool_reason reaso
 	const uint64_t *bytes = claim->usage.bytes;
 	if (reason == POOL_MOST_BACKLOG)
 		return bytes[POOL_BACKLOG] * (CHECK_GAP_MS + claim->slow_ms);
-	return bytes[reason == POOL_MOST_WATCHES ? POOL_WATCHES : POOL_HELD];
+	return bytes[reason == POOL_MOST_BUFFERS ? POOL_HELD : POOL_WATCHES];
 }
 
 static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
@@ -606,7 +606,7 @@ static void evict_watchers(struct pool_branch *branch, int64_t now_ms)
 	const struct pool *pool = branch->pool;
 	if (has_too_many_watches(pool, now_ms) && excess_bytes(pool, now_ms) > 0)
 		while (branch->bytes[POOL_WATCHES] > pool_limit_bytes(pool) / 32)
-			evict_largest(branch, POOL_MOST_WATCHES);
+			evict_largest(branch, POOL_WATCHES_IN_SURGE);
 }
 
 void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)

@@ -64,7 +64,14 @@ struct pool_claim {
 	uint32_t moved_bytes, slow_ms, stalled_ms;
 };
 
-enum pool_reason { POOL_TOO_SLOW, POOL_MOST_WATCHES, POOL_MOST_BACKLOG, POOL_MOST_BUFFERS };
+/* The last two save the process (M8), and the others keep the pool within its limit. */
+enum pool_reason {
+	POOL_TOO_SLOW,
+	POOL_MOST_WATCHES,
+	POOL_MOST_BACKLOG,
+	POOL_MOST_BUFFERS,
+	POOL_WATCHES_IN_SURGE
+};
 
 struct pool_hooks {
 	/* The claim's next pool_try will succeed. */

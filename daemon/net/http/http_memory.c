@@ -292,7 +292,7 @@ static void on_evict(void *server, struct pool_claim *claim, enum pool_reason re
 {
 	http_conn_shed(conn_of(claim),
 		reason == POOL_TOO_SLOW ? "maxClientBytes reached and this client has stalled"
-		: reason == POOL_MOST_BUFFERS
+		: reason >= POOL_MOST_BUFFERS
 			? "the server is running out of memory and this client holds the most"
 			: "maxClientBytes reached and this client uses the most memory");
 }

@@ -411,11 +411,14 @@ def endure(t, situation):
                     server.meter.sample()
                 bystanders.ticks += 1
         # Priority 3 says nothing about a crowd of the bystanders' own size. Beside the watchers' smaller requests, the
-        # bystanders hold the most, so by priority 5 they go first if anybody must.
-        bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds),
+        # bystanders hold the most, so by priority 5 they go first if anybody must. All writes wait for the largest
+        # deletion, which takes seconds to apply.
+        bystanders.check(t, any("modest" in one.request and one.clients > 30 for one in situation.crowds) or
+                         not situation.keys.can_be_undone,
                          situation.crowds[0].request == WATCHERS.request and has_run_out(target))
+        clients = sum(one.clients for one in situation.crowds)
         for server in e:
-            server.meter.check(t, sum(one.clients for one in situation.crowds) * (server is target), situation.keys.count)
+            server.meter.check(t, clients * (server is target), situation.keys.count)
         check_disconnections(t, target, situation, counts["lost"])
 
         target.meter.faults_file.write_text("")

@@ -89,3 +89,19 @@ TEST(test_the_length_of_the_deleted_keys_is_foreseen)
 	run(rig_remove((struct keys_delete){ .span = { rig_text("/long/"), rig_text("/long0") } }));
 	ck_assert_uint_eq(rig.forecast.key_bytes, 320 * 10 + 320 * 100);
 }
+
+#if !PANDO_CHECKS /* which would walk all the keys after each of 800 entries */
+TEST(test_a_deletion_of_too_many_keys_needs_no_memory)
+{
+	for (uint32_t first = 0; first <= KEYS_TXN_KEYS; first += KEYS_TXN_OPS) {
+		struct keys_op puts[KEYS_TXN_OPS];
+		for (uint32_t i = 0; i < KEYS_TXN_OPS; i++)
+			puts[i] = rig_put(
+				(struct keys_put){ .key = rig_text("/many/%u", first + i) });
+		rig_txn(&rig, (struct keys_txn){ .success = rig_ops(puts, KEYS_TXN_OPS) });
+	}
+	run(rig_remove((struct keys_delete){ .span = { rig_text("/many/"), rig_text("/many0") } }));
+	ck_assert_uint_gt(counts().keyspace_keys, KEYS_TXN_KEYS);
+	ck_assert_uint_eq(rig.forecast.keys, 0);
+}
+#endif

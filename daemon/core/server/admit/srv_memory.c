@@ -241,7 +241,7 @@ static void on_evict(void *arg, struct pool_claim *claim, enum pool_reason reaso
 	conn_notice(s, c,
 		reason == POOL_TOO_SLOW
 			? "connection closed: maxClientBytes reached and this client has stalled; bytes"
-		: reason == POOL_MOST_BUFFERS
+		: reason >= POOL_MOST_BUFFERS
 			? "connection closed: the server is running out of memory and this client holds the most; bytes"
 			: "connection closed: maxClientBytes reached and this client uses the most memory; bytes",
 		(int64_t)(bytes[POOL_WATCHES] + bytes[POOL_BACKLOG] + bytes[POOL_ACTIVE] + bytes[POOL_HELD]),

@@ -31,6 +31,8 @@ static struct state_deletions of_txn(
 		for (struct decoded_op d; branch_next(&r, &d);) {
 			if (d.op.kind == KEYS_OP_KIND_DELETE && d.delete.span.key.len > 0) {
 				uint32_t keys = keyspace_count(ks, d.delete.span);
+				if (keys > KEYS_TXN_KEYS)
+					break; /* apply refuses it before it deletes any of them */
 				sum.keys += keys;
 				sum.key_bytes += span_estimate_key_bytes(ks, d.delete.span, keys);
 			} else if (d.op.kind == KEYS_OP_KIND_TXN && depth < KEYS_TXN_OPS) {
