@@ -150,8 +150,8 @@ uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
 	return less(rest_bytes(b), tree_bytes + budget_work_bytes(b, tree_bytes));
 }
 
-/* The feed, the key history and the history each copy a key. The history gives up on ephemeral nodes where memory is
- * short, so they have fewer copies. */
+/* A deleted key takes about 800 bytes, and its path is copied for the feed and for the history; the rest is a safety
+ * margin. The history gives up on ephemeral nodes where memory is short, so they have fewer copies. */
 uint64_t budget_deletion_bytes(struct state_deletions deletions)
 {
 	return deletions.keys * (DELETION_BYTES / 2) + 3 * deletions.key_bytes +
