@@ -327,7 +327,12 @@ static bool resolve_time(struct question *q, struct rt_rand *rand)
 		wrong(q, q->request.path, "is refused for a time that only one clock has shown");
 	history_query_free(query);
 	q->server->sim->check.past_refused += err != ZK_OK;
-	return err == ZK_OK;
+
+	/* A history that begins with a late stamp has lost the times before it too. A clock that was set back can
+	 * claim one of them, and must be believed: it may as well have corrected a clock that was ahead. */
+	bool is_lost = q->true_zxid == status.oldest_zxid &&
+		       is_stamped_late(q, status.oldest_zxid, status.oldest_time_ms);
+	return err == ZK_OK && !(is_lost && is_ambiguous(q));
 }
 
 void past_check(struct sim_server *s, struct history *h, const struct past_excuses *excuses,
