@@ -40,7 +40,8 @@
  * M8  A waiting connection holds memory that it never asked for, above all in its socket. If the pool is over its limit
  *     and the container is nearly out of memory, the waiting connections that hold most are evicted. Admitted work
  *     stays, since other work would only take its place. Before a "surge", the sudden growth that a mass deletion
- *     causes, they are evicted until the surge fits. If it needs half of the container, so are clients with watches. */
+ *     causes, they are evicted until the surge fits. If it needs half of the container and would probably get the
+ *     process killed, so are clients with watches. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -514,11 +515,19 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
-static bool awaits_huge_surge(const struct pool *pool, int64_t now_ms)
+static uint64_t bytes_above_ceiling(const struct pool *pool, uint64_t reserved_bytes)
 {
-	return pool->process.measure != NULL &&
-	       min_u64(LOAD(pool->imminent_bytes), pool_surge_bytes(pool, now_ms)) >
-		       pool->process.limit_bytes / 2;
+	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, reserved_bytes);
+	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
+}
+
+/* Whether a surge of over half of the container is about to begin, and would probably get the process killed. A quarter
+ * of its forecast is a safety margin. */
+static bool awaits_fatal_surge(const struct pool *pool, int64_t now_ms)
+{
+	uint64_t bytes = min_u64(LOAD(pool->imminent_bytes), pool_surge_bytes(pool, now_ms));
+	return pool->process.measure != NULL && bytes > pool->process.limit_bytes / 2 &&
+	       bytes_above_ceiling(pool, bytes / 4 * 3) > 0;
 }
 
 /* Whether M8 applies. What fits into the last quarter is not to blame. A surge may need the pool's own memory too. */
@@ -532,8 +541,8 @@ static bool holds_back_much(const struct pool *pool, int64_t now_ms)
 /* M8. Clients that are idle, or whose writes are in the log, hold nothing back. Thousands still take much memory. */
 static bool has_too_many_watches(const struct pool *pool, int64_t now_ms)
 {
-	return awaits_huge_surge(pool, now_ms) &&
-	       pool_watch_bytes(pool) > pool_limit_bytes(pool) / 8;
+	return pool_watch_bytes(pool) > pool_limit_bytes(pool) / 8 &&
+	       awaits_fatal_surge(pool, now_ms);
 }
 
 /* Until a surge begins, it needs all of its size. Afterwards the measurement includes most of it, so only a part is
@@ -543,12 +552,6 @@ static uint64_t reserve_bytes(const struct pool *pool, int64_t now_ms)
 	uint64_t later = pool_level(pool) >= POOL_FULL ? pool->process.limit_bytes / 4 : 0;
 	uint64_t most = max_u64(LOAD(pool->imminent_bytes), later);
 	return max_u64(MARGIN_BYTES, min_u64(pool_surge_bytes(pool, now_ms), most));
-}
-
-static uint64_t bytes_above_ceiling(const struct pool *pool, uint64_t reserved_bytes)
-{
-	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, reserved_bytes);
-	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
 }
 
 static uint64_t excess_bytes(const struct pool *pool, int64_t now_ms)
@@ -577,9 +580,7 @@ bool pool_begin_surge(struct pool *pool, int64_t now_ms)
 {
 	if (pool->process.trim != NULL && !pool_fits_surge(pool, now_ms))
 		pool->process.trim();
-	/* A quarter of the forecast is a safety margin. */
-	bool is_fatal = awaits_huge_surge(pool, now_ms) &&
-			bytes_above_ceiling(pool, LOAD(pool->imminent_bytes) / 4 * 3) > 0;
+	bool is_fatal = awaits_fatal_surge(pool, now_ms);
 	STORE(pool->imminent_bytes, 0);
 	return !is_fatal;
 }
@@ -604,7 +605,7 @@ static void protect_process(struct pool_branch *branch, int64_t now_ms)
 static void evict_watchers(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
-	if (has_too_many_watches(pool, now_ms) && excess_bytes(pool, now_ms) > 0)
+	if (has_too_many_watches(pool, now_ms))
 		while (branch->bytes[POOL_WATCHES] > pool_limit_bytes(pool) / 32)
 			evict_largest(branch, POOL_WATCHES_IN_SURGE);
 }

@@ -289,6 +289,18 @@ TEST(test_a_huge_surge_takes_the_memory_of_a_pool_that_is_not_full, .to = 2)
 	ck_assert_int_eq(trims, _i);
 }
 
+TEST(test_watchers_are_not_evicted_for_the_safety_margin_of_a_surge)
+{
+	begin();
+	pool_protect(&pool, (struct pool_process){ 256 * MIB, .measure = measure_process });
+	hold(A, POOL_WATCHES, 20);
+	ck_assert(pool_prepare_surge(&pool, 170 * MIB, now_ms));
+	ck_assert(!pool_fits_surge(&pool, now_ms));
+	run(1000);
+	ck_assert_str_eq(calls, "");
+	ck_assert(pool_begin_surge(&pool, now_ms));
+}
+
 /* The measurement includes the surge by then. */
 TEST(test_a_surge_that_has_begun_is_not_counted_twice, .to = 2)
 {
