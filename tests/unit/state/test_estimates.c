@@ -1,6 +1,7 @@
 /* What the memory budget expects a node to take, and an entry to delete. */
 #include "daemon/core/node/node_budget.h"
 #include "tests/lib/c/keyspace_rig.h"
+#include "tests/lib/c/make.h"
 #include "tests/unit/unit.h"
 
 enum { LEASE = 7, LEASED_KEYS = 10, KEYS = 30 };
@@ -88,6 +89,19 @@ TEST(test_the_length_of_the_deleted_keys_is_foreseen)
 			.key = rig_text(i < 320 ? "/long/%04d" : "/long/x%093d", i) }));
 	run(rig_remove((struct keys_delete){ .span = { rig_text("/long/"), rig_text("/long0") } }));
 	ck_assert_uint_eq(rig.forecast.key_bytes, 320 * 10 + 320 * 100);
+}
+
+TEST(test_a_deletion_whose_answer_is_too_large_needs_no_memory, .to = 2)
+{
+	struct keys_op op = rig_remove((struct keys_delete){
+		.span = { rig_text("/k/"), rig_text("/k0") }, .previous = true });
+	struct rt_buf body = { .max = SIZE_MAX };
+	MAKE(&body, keys_txn_request, { rig.space, { .success = RIG_OPS(op) } });
+	MAKE(&body, keys_terms, { .answer_bytes = _i ? 100000 : 100 });
+	rig_request(&rig, WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body));
+	rt_buf_done(&body);
+	ck_assert_uint_eq(counts().keyspace_keys, _i ? 0 : KEYS);
+	ck_assert_uint_eq(rig.forecast.keys, _i ? KEYS : 0);
 }
 
 #if !PANDO_CHECKS /* which would walk all the keys after each of 800 entries */

@@ -20,9 +20,27 @@ static const struct keyspace *keyspace_at_risk(
 	return ks;
 }
 
+/* True only if apply refuses the delete for the size of its paths or of its answer. A path is no shorter than its key.
+ * It looks at every key, since a sample that is too high would leave a real deletion without its memory. */
+static bool is_too_large(
+	const struct keyspace *ks, const struct keys_delete *q, const struct keys_terms *terms)
+{
+	struct keyspace_scan scan;
+	uint64_t key_bytes = 0, answer_bytes = 0;
+	keyspace_scan_span(ks, q->span, false, NULL, &scan);
+	while (scan.left > 0) {
+		struct keys_pair pair = keyspace_pair(keyspace_scan_next(&scan));
+		key_bytes += pair.key.len;
+		answer_bytes += q->previous ? keys_pair_size(&pair) : 0;
+		if (answer_bytes > terms->answer_bytes || key_bytes + answer_bytes > KEYS_TXN_BYTES)
+			return true;
+	}
+	return false;
+}
+
 /* Either branch may run. Apply refuses deeper nesting than KEYS_TXN_OPS. */
-static struct state_deletions of_txn(
-	const struct keyspace *ks, const struct keys_txn *q, uint32_t depth)
+static struct state_deletions of_txn(const struct keyspace *ks, const struct keys_txn *q,
+	const struct keys_terms *terms, uint32_t depth)
 {
 	struct state_deletions most = { 0 };
 	for (size_t branch = 0; branch < 2; branch++) {
@@ -33,10 +51,17 @@ static struct state_deletions of_txn(
 				uint32_t keys = keyspace_count(ks, d.delete.span);
 				if (keys > KEYS_TXN_KEYS)
 					break; /* apply refuses it before it deletes any of them */
+				uint64_t bytes = span_estimate_key_bytes(ks, d.delete.span, keys);
+				/* Only a branch's first delete is looked at, which bounds the cost. */
+				if (depth == 0 && sum.keys == 0 &&
+					(d.delete.previous || bytes > KEYS_TXN_BYTES) &&
+					is_too_large(ks, &d.delete, terms))
+					break;
 				sum.keys += keys;
-				sum.key_bytes += span_estimate_key_bytes(ks, d.delete.span, keys);
+				sum.key_bytes += bytes;
 			} else if (d.op.kind == KEYS_OP_KIND_TXN && depth < KEYS_TXN_OPS) {
-				struct state_deletions nested = of_txn(ks, &d.txn, depth + 1);
+				struct state_deletions nested =
+					of_txn(ks, &d.txn, terms, depth + 1);
 				sum.keys += nested.keys;
 				sum.key_bytes += nested.key_bytes;
 			}
@@ -60,7 +85,10 @@ struct state_deletions keyspace_forecast_write(
 	const struct keyspace *ks = keyspace_at_risk(s, &write.space);
 	if (ks == NULL)
 		return (struct state_deletions){ 0 };
-	struct state_deletions most = of_txn(ks, &write.txn, 0);
+	struct keys_terms terms;
+	if (keys_terms_decode(body, &terms) != 0)
+		terms = NO_TERMS;
+	struct state_deletions most = of_txn(ks, &write.txn, &terms, 0);
 	return (struct state_deletions){ .keys = min_u64(most.keys, KEYS_TXN_KEYS),
 		.key_bytes = min_u64(most.key_bytes, KEYS_TXN_BYTES) };
 }
