@@ -269,7 +269,8 @@ class Run:
             root = self.root
         want = restored(subtree(then, root), subtree(now, root))
         line = "restore --force --at %d %s" % (zxid, root)
-        result, = self.shell.ask(line)
+        # A random multi can look like a move. The model has no moves, so it cannot judge that warning.
+        result, = (one for one in self.shell.ask(line) if "may have been moved" not in one.get("warning", ""))
         self.expect("%s: %s" % (line, result), result.get("atomic"), True)
         for step in result["steps"]:
             action, old = step["action"], then.get(step["path"])
