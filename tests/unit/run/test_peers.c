@@ -31,7 +31,7 @@ struct node {
 	uint32_t id;
 	struct rt_buf log; /* "connected 2", "lost 2", "gone 2", "trouble 2: ...", one a line */
 	struct rt_buf received; /* sender, then the message; a line each */
-	uint32_t partial_from; /* who last sent part of a message */
+	uint32_t partial_from;  /* who last sent part of a message */
 	uint64_t received_bytes;
 	uint32_t received_crc; /* of all of them */
 	const char *refuses;   /* every hello, for this reason */
@@ -55,11 +55,16 @@ int epoll_ctl(int epoll_fd, int op, int fd, struct epoll_event *event)
 	return (int)syscall(SYS_epoll_ctl, epoll_fd, op, fd, event);
 }
 
+/* A sanitizer's wrapper, if there is one. Without it, TSan reports races on a cache that the C library guards with a
+ * lock of its own. */
+extern __typeof__(getaddrinfo) sanitized_getaddrinfo __asm__("__interceptor_getaddrinfo")
+	__attribute__((weak));
+
 /* A name that this machine need not know: "both" has two addresses, as localhost has on most. */
 int getaddrinfo(const char *restrict host, const char *restrict port,
 	const struct addrinfo *restrict hints, struct addrinfo **restrict ret)
 {
-	static int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
+	__typeof__(getaddrinfo) *real = sanitized_getaddrinfo;
 	if (real == NULL)
 		*(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
 	if (strcmp(host, "both") != 0)
@@ -113,10 +118,7 @@ static void on_received(void *arg, uint32_t from, struct rt_slice message)
 		n->on_received(n, from);
 }
 
-static void on_receiving(void *arg, uint32_t from)
-{
-	((struct node *)arg)->partial_from = from;
-}
+static void on_receiving(void *arg, uint32_t from) { ((struct node *)arg)->partial_from = from; }
 
 static void on_trouble(void *arg, uint32_t peer, const char *text)
 {
@@ -433,7 +435,8 @@ TEST(test_refused_hello)
 	knows(a, b, "127.0.0.1");
 	until(has(&a->log, "trouble 2: ") && has(&b->log, "trouble 1: "));
 	ck_assert(has(&a->log, "rejected this server: it is of another ensemble"));
-	ck_assert(has(&b->log, "rejected the peer connection from 127.0.0.1: it is of another ensemble"));
+	ck_assert(has(
+		&b->log, "rejected the peer connection from 127.0.0.1: it is of another ensemble"));
 	ck_assert(!has(&a->log, "connected"));
 	b->refuses = NULL;
 	until(pr_connected(a->pr, 2));
@@ -689,7 +692,8 @@ TEST(test_wrong_frames)
 	} wrong[] = {
 		{ 4, 1, "checksum mismatch in a frame of 4 bytes" },
 		{ 3, 0, "checksum mismatch" },
-		{ FRAME_BYTES + 1, 0, "invalid frame length 8388609 (the maximum is 8388608 bytes)" },
+		{ FRAME_BYTES + 1, 0,
+			"invalid frame length 8388609 (the maximum is 8388608 bytes)" },
 		{ 0, 0, "invalid frame length 0" },
 	};
 	struct rt_buf b;
