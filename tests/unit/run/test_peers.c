@@ -31,7 +31,7 @@ struct node {
 	uint32_t id;
 	struct rt_buf log; /* "connected 2", "lost 2", "gone 2", "trouble 2: ...", one a line */
 	struct rt_buf received; /* sender, then the message; a line each */
-	uint32_t partial_from;  /* who last sent part of a message */
+	uint32_t partial_from; /* who last sent part of a message */
 	uint64_t received_bytes;
 	uint32_t received_crc; /* of all of them */
 	const char *refuses;   /* every hello, for this reason */
@@ -118,7 +118,10 @@ static void on_received(void *arg, uint32_t from, struct rt_slice message)
 		n->on_received(n, from);
 }
 
-static void on_receiving(void *arg, uint32_t from) { ((struct node *)arg)->partial_from = from; }
+static void on_receiving(void *arg, uint32_t from)
+{
+	((struct node *)arg)->partial_from = from;
+}
 
 static void on_trouble(void *arg, uint32_t peer, const char *text)
 {
@@ -435,8 +438,7 @@ TEST(test_refused_hello)
 	knows(a, b, "127.0.0.1");
 	until(has(&a->log, "trouble 2: ") && has(&b->log, "trouble 1: "));
 	ck_assert(has(&a->log, "rejected this server: it is of another ensemble"));
-	ck_assert(has(
-		&b->log, "rejected the peer connection from 127.0.0.1: it is of another ensemble"));
+	ck_assert(has(&b->log, "rejected the peer connection from 127.0.0.1: it is of another ensemble"));
 	ck_assert(!has(&a->log, "connected"));
 	b->refuses = NULL;
 	until(pr_connected(a->pr, 2));
@@ -692,8 +694,7 @@ TEST(test_wrong_frames)
 	} wrong[] = {
 		{ 4, 1, "checksum mismatch in a frame of 4 bytes" },
 		{ 3, 0, "checksum mismatch" },
-		{ FRAME_BYTES + 1, 0,
-			"invalid frame length 8388609 (the maximum is 8388608 bytes)" },
+		{ FRAME_BYTES + 1, 0, "invalid frame length 8388609 (the maximum is 8388608 bytes)" },
 		{ 0, 0, "invalid frame length 0" },
 	};
 	struct rt_buf b;
