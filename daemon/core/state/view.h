@@ -220,7 +220,7 @@ void state_counts(const struct state *s, struct state_counts *ret);
 
 struct state_deletions {
 	uint64_t keys, ephemerals;
-	uint64_t key_bytes; /* the keys' total length, roughly */
+	uint64_t key_bytes; /* the keys' total length, roughly, plus that of an answer which repeats them */
 };
 /* The most that the entry would delete if it were applied next; zeros unless that is more than `few`. The payload may
  * be malformed. */

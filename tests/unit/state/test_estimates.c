@@ -91,17 +91,52 @@ TEST(test_the_length_of_the_deleted_keys_is_foreseen)
 	ck_assert_uint_eq(rig.forecast.key_bytes, 320 * 10 + 320 * 100);
 }
 
-TEST(test_a_deletion_whose_answer_is_too_large_needs_no_memory, .to = 2)
+static struct keys_op delete_all_with_answer(void)
 {
-	struct keys_op op = rig_remove((struct keys_delete){
+	return rig_remove((struct keys_delete){
 		.span = { rig_text("/k/"), rig_text("/k0") }, .previous = true });
+}
+
+static void run_with_answer_limit(struct rt_vec ops, uint32_t answer_bytes)
+{
 	struct rt_buf body = { .max = SIZE_MAX };
-	MAKE(&body, keys_txn_request, { rig.space, { .success = RIG_OPS(op) } });
-	MAKE(&body, keys_terms, { .answer_bytes = _i ? 100000 : 100 });
+	MAKE(&body, keys_txn_request, { rig.space, { .success = ops } });
+	MAKE(&body, keys_terms, { .answer_bytes = answer_bytes });
 	rig_request(&rig, WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body));
 	rt_buf_done(&body);
-	ck_assert_uint_eq(counts().keyspace_keys, _i ? 0 : KEYS);
-	ck_assert_uint_eq(rig.forecast.keys, _i ? KEYS : 0);
+}
+
+TEST(test_a_deletion_whose_answer_is_too_large_needs_no_memory, .to = 3)
+{
+	struct keys_op all = delete_all_with_answer();
+	struct keys_op one = rig_remove((struct keys_delete){ .span = { rig_text("/k/10") } });
+	struct keys_op nested = rig_nest((struct keys_txn){ .success = RIG_OPS(all) });
+	struct rt_vec ops[] = { RIG_OPS(all), RIG_OPS(nested), RIG_OPS(one, all) };
+	run_with_answer_limit(ops[_i], 100);
+	ck_assert_uint_eq(counts().keyspace_keys, KEYS);
+	ck_assert_uint_eq(rig.forecast.keys, _i == 2);
+}
+
+TEST(test_the_answer_of_a_deletion_is_foreseen)
+{
+	run(rig_put((struct keys_put){ .key = rig_text("/k/10"), .value = rig_text("%0400d", 0) }));
+	run_with_answer_limit(RIG_OPS(delete_all_with_answer()), 100000);
+	ck_assert_uint_eq(counts().keyspace_keys, 0);
+	ck_assert_uint_eq(rig.forecast.keys, KEYS);
+	ck_assert_uint_gt(rig.forecast.key_bytes, KEYS * 5 + 400);
+}
+
+TEST(test_a_deletion_is_foreseen_if_an_earlier_put_makes_its_answer_fit)
+{
+	static char large[5000];
+	run(rig_put((struct keys_put){
+		.key = rig_text("/k/10"), .value = rt_slice_of(large, sizeof large) }));
+	struct keys_op shrink = rig_put((struct keys_put){ .key = rig_text("/k/10") });
+	struct keys_op rest = rig_remove((struct keys_delete){
+		.span = { rig_text("/k/"), rt_slice_of("", 1) }, .previous = true });
+	run_with_answer_limit(RIG_OPS(shrink, rest), sizeof large);
+	ck_assert_uint_eq(counts().keyspace_keys, 0);
+	ck_assert_uint_eq(rig.forecast.keys, KEYS);
 }
 
 #if !PANDO_CHECKS /* which would walk all the keys after each of 800 entries */
