@@ -222,9 +222,9 @@ struct state_deletions {
 	uint64_t keys, ephemerals;
 	uint64_t key_bytes; /* the keys' total length, roughly, plus that of an answer which repeats them */
 };
-/* The most that the entry would delete if it were applied next; zeros unless that is more than `few`. The payload may
- * be malformed. */
-struct state_deletions state_forecast_deletions(const struct state *s, struct rt_slice payload, uint64_t few);
+/* The most that the entry would delete if it were applied next; zeros unless that is more than `few`, or as costly.
+ * The payload may be malformed. The state is not changed. */
+struct state_deletions state_forecast_deletions(struct state *s, struct rt_slice payload, uint64_t few);
 
 /* Whether there is such a session, with this password, and the super user has not terminated it. */
 bool state_has_session(const struct state *s, int64_t id, struct rt_slice passwd);

@@ -1,5 +1,7 @@
 #include "tests/lib/c/keyspace_rig.h"
 
+#include <stdlib.h>
+
 #include "daemon/disk/store/db/store_fold.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -102,7 +104,7 @@ static void apply(struct keyspace_rig *r, struct rt_buf *payload)
 	struct state_entry e = { .index = ++r->zxid, .payload = make_slice(payload) };
 	feed_clear(&r->fb);
 	r->fb.provenance = true;
-	r->forecast = state_forecast_deletions(r->state, e.payload, 0);
+	r->forecast = state_forecast_deletions(r->state, e.payload, r->few_deletions);
 	int rc = state_apply(r->state, &e, &r->fb);
 	ASSERT(rc == 0);
 	if (r->replica != NULL) {
@@ -298,10 +300,24 @@ static struct rt_slice keep(struct rt_buf *b)
 		keep(&b_);                                                                         \
 	})
 
+static int64_t count_keys(const struct keyspace_rig *r)
+{
+	struct state_counts counts;
+	state_counts(r->state, &counts);
+	return (int64_t)counts.keyspace_keys;
+}
+
+/* Also checks the forecast against what apply has deleted. They may differ by the keys that the request puts. */
 struct rig_reply rig_txn(struct keyspace_rig *r, struct keys_txn txn)
 {
-	return rig_request(
-		r, WIRE_OP_PANDO_KEYS_WRITE, ENCODED(keys_txn_request, { r->space, txn }));
+	struct keys_txn_request request = { r->space, txn };
+	int64_t puts = keyspace_txn_check(&request).puts, before = count_keys(r);
+	struct rig_reply reply =
+		rig_request(r, WIRE_OP_PANDO_KEYS_WRITE, ENCODED(keys_txn_request, request));
+	bool is_foreseen = reply.err == ZK_OK && reply.header.status == KEYS_STATUS_OK &&
+			   r->few_deletions == 0 && !(r->space.flags & KEYS_SPACE_FLAG_SMALL);
+	ASSERT(!is_foreseen || llabs(before - count_keys(r) - (int64_t)r->forecast.keys) <= puts);
+	return reply;
 }
 
 struct rig_reply rig_grant(struct keyspace_rig *r, struct keys_lease lease)

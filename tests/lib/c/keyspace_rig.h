@@ -17,6 +17,7 @@ struct keyspace_rig {
 	struct make_list identities;     /* likewise */
 	uint8_t level;                   /* likewise */
 	struct state_deletions forecast; /* for the last entry */
+	uint64_t few_deletions;          /* that it ignores; 0 at first */
 	int64_t zxid;
 	int64_t time_ms;
 	int64_t session_id;

@@ -109,7 +109,8 @@ static void run_with_answer_limit(struct rt_vec ops, uint32_t answer_bytes)
 TEST(test_a_deletion_whose_answer_is_too_large_needs_no_memory, .to = 3)
 {
 	struct keys_op all = delete_all_with_answer();
-	struct keys_op one = rig_remove((struct keys_delete){ .span = { rig_text("/k/10") } });
+	struct keys_op one =
+		rig_remove((struct keys_delete){ .span = { .key = rig_text("/k/10") } });
 	struct keys_op nested = rig_nest((struct keys_txn){ .success = RIG_OPS(all) });
 	struct rt_vec ops[] = { RIG_OPS(all), RIG_OPS(nested), RIG_OPS(one, all) };
 	run_with_answer_limit(ops[_i], 100);
@@ -136,7 +137,89 @@ TEST(test_a_deletion_is_foreseen_if_an_earlier_put_makes_its_answer_fit)
 		.span = { rig_text("/k/"), rt_slice_of("", 1) }, .previous = true });
 	run_with_answer_limit(RIG_OPS(shrink, rest), sizeof large);
 	ck_assert_uint_eq(counts().keyspace_keys, 0);
+	ck_assert_uint_eq(
+		rig.forecast.keys, KEYS - 1); /* the request's size pays for that of the put */
+}
+
+/* Of the keys /k/FIRST to before /k/END. */
+static struct keys_op delete_with_answer(int first, int end)
+{
+	return rig_remove((struct keys_delete){
+		.span = { rig_text("/k/%d", first), rig_text("/k/%d", end) }, .previous = true });
+}
+
+TEST(test_few_keys_are_ignored_unless_their_answer_is_large, .to = 2)
+{
+	static char large[20000];
+	run(rig_put((struct keys_put){
+		.key = rig_text("/k/10"), .value = rt_slice_of(large, _i ? sizeof large : 1) }));
+	rig.few_deletions = 10;
+	run(delete_with_answer(10, 15));
+	ck_assert_uint_eq(rig.forecast.keys, _i ? 5 : 0);
+}
+
+static uint32_t answer_bytes_per_key(void)
+{
+	struct keys_pair pair = keyspace_pair(keyspace_get(rig_keyspace(&rig), rig_text("/k/10")));
+	return (uint32_t)keys_pair_size(&pair);
+}
+
+TEST(test_overlapping_deletes_count_each_key_once)
+{
+	uint32_t answer_bytes = KEYS * answer_bytes_per_key();
+	run_with_answer_limit(RIG_OPS(delete_with_answer(12, 15), delete_with_answer(30, 35),
+				      delete_with_answer(10, 40), delete_with_answer(10, 20)),
+		answer_bytes);
+	ck_assert_uint_eq(counts().keyspace_keys, 0);
 	ck_assert_uint_eq(rig.forecast.keys, KEYS);
+	ck_assert_uint_eq(rig.forecast.key_bytes, KEYS * 5 + answer_bytes);
+}
+
+/* If the second delete overlaps the first, apply cannot refuse it before it has run the first. */
+TEST(test_deletes_whose_answers_are_too_large_together_need_no_memory, .to = 3)
+{
+	struct keys_op low = delete_with_answer(10, 25), high = delete_with_answer(25, 40);
+	struct rt_vec ops[] = { RIG_OPS(low, high), RIG_OPS(high, low),
+		RIG_OPS(low, delete_with_answer(24, 40)) };
+	run_with_answer_limit(ops[_i], 20 * answer_bytes_per_key());
+	ck_assert_uint_eq(counts().keyspace_keys, KEYS);
+	ck_assert_uint_eq(rig.forecast.keys, _i == 2 ? 15 : 0);
+}
+
+/* Deletes 20 keys if /k/10 has that value, and else 5. */
+static struct keys_txn delete_by_value(const char *value)
+{
+	struct keys_compare compare = { .span = { .key = rig_text("/k/10") },
+		.target = KEYS_TARGET_VALUE,
+		.relation = WIRE_COMPARE_RELATION_EQUAL,
+		.value = rig_text("%s", value) };
+	return (struct keys_txn){ .compares = RIG_COMPARES(compare),
+		.success = RIG_OPS(delete_with_answer(20, 40)),
+		.failure = RIG_OPS(delete_with_answer(20, 25)) };
+}
+
+TEST(test_only_the_branch_that_runs_is_foreseen, .to = 4)
+{
+	bool succeeds = _i % 2, is_nested = _i / 2;
+	struct keys_txn txn = delete_by_value(succeeds ? "" : "other");
+	if (is_nested)
+		run(rig_nest(txn));
+	else
+		rig_txn(&rig, txn);
+	ck_assert_uint_eq(KEYS - counts().keyspace_keys, succeeds ? 20 : 5);
+	ck_assert_uint_eq(rig.forecast.keys, succeeds ? 20 : 5);
+}
+
+/* A wait for memory would tell the caller whether its guess was right. */
+TEST(test_the_forecast_reveals_no_unreadable_value, .to = 2)
+{
+	ck_assert_int_eq(rig_set_acl(&rig, "/etcd/k/10=", WIRE_PERM_WRITE, "al").err, ZK_OK);
+	ck_assert_int_eq(rig_txn(&rig, delete_by_value(_i ? "" : "other")).err, ZK_NO_AUTH);
+	ck_assert_uint_eq(rig.forecast.keys, 0);
+
+	rig_login(&rig, "al");
+	rig_txn(&rig, delete_by_value(""));
+	ck_assert_uint_eq(rig.forecast.keys, 20);
 }
 
 #if !PANDO_CHECKS /* which would walk all the keys after each of 800 entries */

@@ -61,9 +61,10 @@ struct rt_slice keyspace_first_put_path(struct rt_reader *body, struct path_scra
 
 /* The keys that end with that lease; none if it does not exist, or ks is NULL. */
 struct state_deletions keyspace_forecast_lease(const struct keyspace *ks, int64_t id);
-/* The most keys that any write may delete; none if it is marked as small. Its body may be malformed. */
+/* The most keys that any write of a caller may delete; none if it is marked as small. Its body may be malformed. The
+ * context needs only the state, which is not changed, the level and the session. */
 struct state_deletions keyspace_forecast_write(
-	const struct state *s, int32_t op, struct rt_reader *body);
+	const struct op_context *c, struct rt_vec identities, int32_t op, struct rt_reader *body);
 
 /* --- keyspace_list.c */
 

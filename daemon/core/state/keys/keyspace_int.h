@@ -183,8 +183,8 @@ int call_permit(
 
 /* The summary of the span's keys and of the directories inside it. */
 struct index_summary span_summary(const struct keyspace *ks, struct keys_span span);
-/* The total length of the span's keys, from a sample. `keys` is their number. A few dozen keys count as 0. */
-uint64_t span_estimate_key_bytes(const struct keyspace *ks, struct keys_span span, uint32_t keys);
+/* Passes over that many keys of an ascending scan, which must have them. */
+void scan_skip(struct keyspace_scan *scan, uint32_t keys);
 /* The blocks of all that the scan has left, for rt_free: a change of a key would invalidate the scan. */
 const struct rt_blob **scan_all(struct keyspace_scan *scan);
 /* As keyspace_may_read, for any permission, and for the directories at the span's start alone. */
@@ -250,6 +250,8 @@ int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span, 
 int call_deny_span(struct keys_call *call, int32_t op, struct keys_span span);
 /* Checks READ on a span, and charges for its keys if it has to look at each, or if examines_all. */
 int call_may_read(struct keys_call *call, struct keys_span span, bool examines_all);
+/* Checks READ for each comparison, and tells whether all hold. */
+int call_compare(struct keys_call *call, struct rt_vec compares, bool *ret_hold);
 
 /* --- keyspace_lease.c */
 

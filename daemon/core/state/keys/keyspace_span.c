@@ -66,22 +66,6 @@ static uint32_t rank_of(const struct key_index *index, const struct index_place 
 	return key_index_summary(index, NULL, at).item.keys;
 }
 
-uint64_t span_estimate_key_bytes(const struct keyspace *ks, struct keys_span span, uint32_t keys)
-{
-	enum { SAMPLES = 64 };
-	if (keys < SAMPLES)
-		return 0;
-	struct bounds b = bounds_of(span);
-	uint32_t first = rank_of(&ks->index, &b.from), step = keys / SAMPLES;
-	uint64_t bytes = 0;
-	for (uint32_t i = 0, slot; i < SAMPLES; i++) {
-		const struct index_page *leaf =
-			key_index_select(&ks->index, first + i * step, &slot);
-		bytes += key_index_item(leaf, slot)->key_bytes;
-	}
-	return bytes * keys / SAMPLES;
-}
-
 static void scan_ranks(const struct keyspace *ks, const struct key_index *index, uint32_t first,
 	uint32_t end, bool descending, struct keyspace_scan *ret)
 {
@@ -146,6 +130,14 @@ const struct rt_blob *keyspace_scan_next(struct keyspace_scan *scan)
 	scan->left--;
 	scan->rank += step;
 	return item->block;
+}
+
+void scan_skip(struct keyspace_scan *scan, uint32_t keys)
+{
+	ASSERT(!scan->descending && keys <= scan->left);
+	scan->left -= keys;
+	scan->rank += keys;
+	scan->leaf = NULL;
 }
 
 const struct rt_blob **scan_all(struct keyspace_scan *scan)

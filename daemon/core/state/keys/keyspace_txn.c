@@ -107,7 +107,7 @@ static int compare_span(struct keys_call *call, const struct keys_compare *q, bo
 }
 
 /* Access is checked for every comparison: a missing right must not stay unnoticed until the data change. */
-static int compare_all(struct keys_call *call, struct rt_vec compares, bool *ret_hold)
+int call_compare(struct keys_call *call, struct rt_vec compares, bool *ret_hold)
 {
 	struct rt_reader r = rt_reader_of_vec(compares);
 	struct keys_compare q;
@@ -131,7 +131,7 @@ static int choose_nested(struct txn_run *t, struct rt_vec ops)
 		if (d.op.kind != KEYS_OP_KIND_TXN)
 			continue;
 		bool succeeds;
-		outcome = compare_all(t->call, d.txn.compares, &succeeds);
+		outcome = call_compare(t->call, d.txn.compares, &succeeds);
 		rt_buf_char(&t->choices, (char)succeeds);
 		if (outcome == ZK_OK)
 			outcome = choose_nested(t, succeeds ? d.txn.success : d.txn.failure);
@@ -232,7 +232,7 @@ static int run_write(struct txn_run *t, const struct decoded_op *d, uint8_t *ret
 static int run_body(struct txn_run *t, const struct decoded_op *d, uint8_t *ret_failure)
 {
 	bool guards_hold;
-	int outcome = compare_all(t->call, d->op.guards, &guards_hold);
+	int outcome = call_compare(t->call, d->op.guards, &guards_hold);
 	if (outcome != ZK_OK)
 		return outcome;
 	if (!guards_hold) {
@@ -286,7 +286,7 @@ static int run_once(struct keys_call *call, const struct keys_txn *q)
 			     q->failure.count <= 0 };
 	bool succeeds = false;
 	rt_buf_init(&t.choices, SIZE_MAX);
-	int outcome = compare_all(call, q->compares, &succeeds);
+	int outcome = call_compare(call, q->compares, &succeeds);
 	if (outcome == ZK_OK)
 		outcome = choose_nested(&t, succeeds ? q->success : q->failure);
 	if (outcome == ZK_OK)
