@@ -60,6 +60,8 @@
 #define MARGIN_BYTES (16u << 20)
 /* Clients that reconnect together bring full sockets faster than that, so it also measures when those have grown. */
 #define MEASURE_SOCKET_BYTES (1u << 20)
+/* The kernel's structures for one open socket, which the container pays for, but which no measurement includes. */
+#define SOCKET_OVERHEAD_BYTES 4096u
 #define SURGE_MS 15000 /* until the history and the state file have taken a mass deletion */
 /* TCP backs off for many seconds on a congested path, which then looks like a broken one. After so long, only a buffer
  * up to that size gets the benefit of the doubt. */
@@ -269,6 +271,9 @@ void pool_set(struct pool_claim *claim, const struct pool_usage *usage)
 		ADD(claim->branch->pool->socket_bytes,
 			usage->socket_bytes - claim->usage.socket_bytes);
 	claim->usage.socket_bytes = usage->socket_bytes;
+	if (usage->has_socket != claim->usage.has_socket)
+		ADD(claim->branch->pool->sockets, usage->has_socket ? 1 : UINT64_MAX);
+	claim->usage.has_socket = usage->has_socket;
 	claim->usage.awaits_client = usage->awaits_client;
 	if (!usage->awaits_client)
 		claim->moved_bytes = claim->slow_ms = claim->stalled_ms = 0;
@@ -515,9 +520,15 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
-static uint64_t bytes_above_ceiling(const struct pool *pool, uint64_t reserved_bytes)
+/* A sixteenth of the container is left to the kernel, or more if the sockets need it: 10,000 take 39 MiB. Unless a surge
+ * needs all that is reserved, they may use half of the margin first. */
+static uint64_t bytes_above_ceiling(
+	const struct pool *pool, uint64_t reserved_bytes, int64_t now_ms)
 {
-	uint64_t ceiling = less(pool->process.limit_bytes / 16 * 15, reserved_bytes);
+	uint64_t overhead_bytes = less(LOAD(pool->sockets) * SOCKET_OVERHEAD_BYTES,
+		pool_surge_bytes(pool, now_ms) == 0 ? MARGIN_BYTES / 2 : 0);
+	uint64_t kernel_bytes = max_u64(pool->process.limit_bytes / 16, overhead_bytes);
+	uint64_t ceiling = less(pool->process.limit_bytes, kernel_bytes + reserved_bytes);
 	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
 }
 
@@ -527,7 +538,7 @@ static bool awaits_fatal_surge(const struct pool *pool, int64_t now_ms)
 {
 	uint64_t bytes = min_u64(LOAD(pool->imminent_bytes), pool_surge_bytes(pool, now_ms));
 	return pool->process.measure != NULL && bytes > pool->process.limit_bytes / 2 &&
-	       bytes_above_ceiling(pool, bytes / 4 * 3) > 0;
+	       bytes_above_ceiling(pool, bytes / 4 * 3, now_ms) > 0;
 }
 
 /* Whether M8 applies. What fits into the last quarter is not to blame. A surge may need the pool's own memory too. */
@@ -556,7 +567,7 @@ static uint64_t reserve_bytes(const struct pool *pool, int64_t now_ms)
 
 static uint64_t excess_bytes(const struct pool *pool, int64_t now_ms)
 {
-	return bytes_above_ceiling(pool, reserve_bytes(pool, now_ms));
+	return bytes_above_ceiling(pool, reserve_bytes(pool, now_ms), now_ms);
 }
 
 bool pool_fits_surge(const struct pool *pool, int64_t now_ms)

@@ -44,6 +44,7 @@ enum pool_class { POOL_LARGE, POOL_MODEST, POOL_CLASSES };
 struct pool_usage {
 	uint64_t bytes[POOL_USES];
 	uint64_t socket_bytes; /* the part of those that the kernel holds */
+	bool has_socket;
 	/* Only the client can move things on, so the minimum rate applies. */
 	bool awaits_client;
 };
@@ -113,7 +114,7 @@ struct pool {
 	struct pool_size size;
 	uint64_t bytes[POOL_USES], state_bytes, windows, waits;
 	uint64_t holders; /* claims whose work is not small */
-	uint64_t modest_bytes[POOL_USES], socket_bytes, socket_growth_bytes;
+	uint64_t modest_bytes[POOL_USES], sockets, socket_bytes, socket_growth_bytes;
 	/* The largest surge in each of the last periods, so that small ones neither end nor prolong a large one. */
 	struct pool_surge {
 		uint64_t bytes;

@@ -165,6 +165,7 @@ void http_conn_account(struct http_conn *conn)
 					    [POOL_BACKLOG] = kept->pinned_bytes,
 					    [POOL_FORWARDED] = kept->forwarded_bytes },
 		.socket_bytes = (uint64_t)conn->kernel_bytes,
+		.has_socket = true,
 		.awaits_client = kept->admitted_bytes > 0 && !kept->blocks_input };
 	usage.bytes[kept->blocks_input ? POOL_FORWARDED : POOL_ACTIVE] += kept->admitted_bytes;
 	add_unasked(&usage, kept->unasked_bytes, OS_SOCKET_WINDOW_BYTES);

@@ -301,6 +301,23 @@ TEST(test_watchers_are_not_evicted_for_the_safety_margin_of_a_surge)
 	ck_assert(pool_begin_surge(&pool, now_ms));
 }
 
+TEST(test_thousands_of_sockets_leave_less_space_for_a_surge)
+{
+	static struct pool_claim idle[10000];
+	begin();
+	pool_protect(&pool, (struct pool_process){ 160 * MIB, .measure = measure_process });
+	pool_prepare_surge(&pool, 30 * MIB, now_ms);
+	for (size_t i = 0; i < 10000; i++) {
+		pool_open(&idle[i], branches[0]);
+		pool_set(&idle[i], &(struct pool_usage){ .has_socket = true });
+	}
+	ck_assert(!pool_fits_surge(&pool, now_ms));
+
+	for (size_t i = 0; i < 3000; i++)
+		pool_close(&idle[i]);
+	ck_assert(pool_fits_surge(&pool, now_ms));
+}
+
 /* The measurement includes the surge by then. */
 TEST(test_a_surge_that_has_begun_is_not_counted_twice, .to = 2)
 {

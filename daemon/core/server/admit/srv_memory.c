@@ -74,6 +74,7 @@ void conn_weigh(struct srv *s, struct srv_conn *c)
 						     srv_reading(c) };
 	usage.bytes[POOL_WATCHES] = c->watches.bytes + renew_bytes(c) + keys.watch_bytes;
 	usage.bytes[POOL_BACKLOG] = c->loans.pinned_bytes;
+	usage.has_socket = !c->internal;
 	usage.socket_bytes = c->memory.kernel_input_bytes + c->memory.kernel_output_bytes;
 	usage.bytes[POOL_HELD] = c->memory.kernel_input_bytes;
 	usage.bytes[is_held ? POOL_HELD : POOL_ACTIVE] += invested_bytes(c, &keys);
