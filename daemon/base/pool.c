@@ -520,8 +520,8 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
-/* A sixteenth of the container is left to the kernel, or more if the sockets need it: 10,000 take 39 MiB. Unless a surge
- * needs all that is reserved, they may use half of the margin first. */
+/* A sixteenth of the container is left to the kernel, or more if the sockets need it: 10,000 take 39 MiB. Unless a
+ * surge needs all that is reserved, they may use half of the margin first. */
 static uint64_t bytes_above_ceiling(
 	const struct pool *pool, uint64_t reserved_bytes, int64_t now_ms)
 {

@@ -137,8 +137,8 @@ TEST(test_a_deletion_is_foreseen_if_an_earlier_put_makes_its_answer_fit)
 		.span = { rig_text("/k/"), rt_slice_of("", 1) }, .previous = true });
 	run_with_answer_limit(RIG_OPS(shrink, rest), sizeof large);
 	ck_assert_uint_eq(counts().keyspace_keys, 0);
-	ck_assert_uint_eq(
-		rig.forecast.keys, KEYS - 1); /* the request's size pays for that of the put */
+	/* The request's size pays for the key that it puts. */
+	ck_assert_uint_eq(rig.forecast.keys, KEYS - 1);
 }
 
 /* Of the keys /k/FIRST to before /k/END. */

@@ -28,8 +28,8 @@ static const struct keyspace *keyspace_at_risk(
  * refuses. A false refusal would leave a real deletion without its memory. */
 struct forecast {
 	struct keys_call call;
-	/* By rank: an operation so far has put or deleted the key. One that was put is not counted if it is then deleted,
-	 * since the request's size bounds what those cost. */
+	/* By rank: an operation so far has put or deleted the key. One that was put is not counted if it is then
+	 * deleted, since the request's size bounds what those cost. */
 	uint8_t *is_written;
 	uint64_t first_deleted, end_deleted; /* the ranks between which all deleted keys lie */
 	/* Apply's dry run may not get this far. Apply then deletes the keys before it can refuse the request. */
