@@ -74,10 +74,15 @@ def quiet_query(consul):
         return connection.getresponse().read() == b"news"
 
 
+def slow_put(near):
+    """etcdctl's own ping queues behind the value in the sockets, for about as long as its default timeout of 6 s."""
+    return etcdctl(near, "--keepalive-timeout", f"{PATIENCE}s", "put", "up", data=VALUE) == "OK\n"
+
+
 def etcd_cases(server):
     etcdctl(server, "put", "large", data=VALUE)
     return {"a quiet watch": (quiet_watch, server),
-            "a slow put": (slowly, server.gateway, lambda near: etcdctl(near, "put", "up", data=VALUE) == "OK\n"),
+            "a slow put": (slowly, server.gateway, slow_put),
             "a slow range": (slowly, server.gateway, lambda near: VALUE in etcdctl(near, "get", "large"))}
 
 
