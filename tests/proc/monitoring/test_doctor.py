@@ -199,8 +199,9 @@ def planned_restarts(t, e):
                                     ("12345", {2: "link-down 4 5", 3: "link-down 4 5"}, "--unsafe")):
         facts = "".join(f"host h{n}\nid {n}\nstate serving\nvoters {','.join(voters)}\n{links.get(int(n), '')}\n"
                         for n in voters)
-        plan = Tool(t, e[1]).must("setup-plan", data=f"goal restart\n{facts}host h1\ntarget\n".encode())
-        t.ok(expected in plan, f"{voters}, {links}: {plan}")
+        for run in "", "dry-run\n":
+            plan = Tool(t, e[1]).must("setup-plan", data=f"goal restart\n{run}{facts}host h1\ntarget\n".encode())
+            t.ok(expected in plan, f"{run}{voters}, {links}: {plan}")
 
 
 def causes(t, e):

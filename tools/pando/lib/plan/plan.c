@@ -140,7 +140,8 @@ void plan_print(const struct plan *plan, struct rt_buf *out)
 		const char *host = step->host != NULL ? step->host->name : "-";
 		const char *argument = plan_argument(plan, step);
 		int word = (int)strcspn(argument, " ");
-		if (!plan->facts->dry_run || is_in_dry_run(step->kind))
+		if (!plan->facts->dry_run || is_in_dry_run(step->kind) ||
+			(step->kind == STEP_WAIT && plan->settles))
 			rt_buf_fmt(out, "%s %s %s\n", kinds[step->kind].name, host, argument);
 		else if (step->kind == STEP_ASK)
 			rt_buf_fmt(out, "say - Without %.*s, this would ask:%s\n", word, argument,

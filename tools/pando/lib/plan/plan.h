@@ -53,6 +53,7 @@ struct plan {
 	struct rt_buf text;
 	bool is_refused; /* the only step is then a STEP_FAIL */
 	bool is_closed;  /* it takes no more steps */
+	bool settles;    /* its wait ends by itself, so a dry run waits too */
 };
 
 /* Plans for facts->goal. The facts must outlive the plan. If a run gets past the last step, the goal is reached. */

@@ -54,6 +54,7 @@ static bool may_restart(struct plan *p, const struct survey *s, const struct pla
 	struct missing_link link;
 	if (!survey_lacks_link(p->facts, s, host_id(host), &link))
 		return true;
+	p->settles = link.is_connecting;
 	if (link.is_connecting)
 		plan_addf(p, STEP_WAIT, NULL, "%d the other members are still connecting",
 			ELECTION_S);
