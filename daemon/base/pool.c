@@ -41,7 +41,11 @@
  *     and the container is nearly out of memory, the waiting connections that hold most are evicted. Admitted work
  *     stays, since other work would only take its place. Before a "surge", the sudden growth that a mass deletion
  *     causes, they are evicted until the surge fits. If it needs half of the container and would probably get the
- *     process killed, so are clients with watches. */
+ *     process killed, so are clients with watches.
+ * M9  Even an idle connection takes memory that no claim includes, most of it in the kernel. The budget allows for some
+ *     thousands, and further ones are a "surplus". They may stay while the container has the memory. When it has not,
+ *     and M8 finds nobody to blame, the newest are evicted. So newcomers never displace the established clients, but
+ *     unlike a refusal at the door, this also makes room if the tree or the watches grow later. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -58,10 +62,13 @@
 /* How often M8 measures the process, and what that may grow by meanwhile. */
 #define MEASURE_MS 10
 #define MARGIN_BYTES (16u << 20)
-/* Clients that reconnect together bring full sockets faster than that, so it also measures when those have grown. */
-#define MEASURE_SOCKET_BYTES (1u << 20)
+/* Clients that send together fill sockets and buffers faster than that, so it also measures when those have grown. */
+#define MEASURE_HELD_BYTES (1u << 20)
+#define TRIM_MS 1000
 /* The kernel's structures for one open socket, which the container pays for, but which no measurement includes. */
 #define SOCKET_OVERHEAD_BYTES 4096u
+/* What a surplus socket adds to the margin: the more there are, the more can arrive before anybody looks. */
+#define SURPLUS_MARGIN_BYTES 1024u
 #define SURGE_MS 15000 /* until the history and the state file have taken a mass deletion */
 /* TCP backs off for many seconds on a congested path, which then looks like a broken one. After so long, only a buffer
  * up to that size gets the benefit of the doubt. */
@@ -271,8 +278,11 @@ void pool_set(struct pool_claim *claim, const struct pool_usage *usage)
 		ADD(claim->branch->pool->socket_bytes,
 			usage->socket_bytes - claim->usage.socket_bytes);
 	claim->usage.socket_bytes = usage->socket_bytes;
-	if (usage->has_socket != claim->usage.has_socket)
-		ADD(claim->branch->pool->sockets, usage->has_socket ? 1 : UINT64_MAX);
+	if (usage->has_socket != claim->usage.has_socket) {
+		uint64_t change = usage->has_socket ? 1 : UINT64_MAX;
+		claim->branch->sockets += change;
+		ADD(claim->branch->pool->sockets, change);
+	}
 	claim->usage.has_socket = usage->has_socket;
 	claim->usage.awaits_client = usage->awaits_client;
 	if (!usage->awaits_client)
@@ -486,7 +496,7 @@ static uint64_t weight_of(const struct pool_claim *claim, enum pool_reason reaso
 	return bytes[reason == POOL_MOST_BUFFERS ? POOL_HELD : POOL_WATCHES];
 }
 
-static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
+static struct pool_claim *find_largest(struct pool_branch *branch, enum pool_reason reason)
 {
 	struct pool_claim *found = NULL;
 	rt_list_each (&branch->claims, link, next) {
@@ -495,16 +505,19 @@ static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
 			found = claim;
 	}
 	ASSERT(found != NULL);
-	evict(branch, found, reason);
+	return found;
+}
+
+static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
+{
+	evict(branch, find_largest(branch, reason), reason);
 }
 
 /* A thread can close only its own connections, so a branch that has nothing but bystanders must leave that to others.
  * Some branch always has more than half of the average. */
-static bool has_large_part(const struct pool_branch *branch)
+static bool is_large_part(const struct pool *pool, uint64_t part, uint64_t whole)
 {
-	const struct pool *pool = branch->pool;
-	return branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) >
-	       LOAD(pool->bytes[POOL_HELD]);
+	return part * 2 * LOAD(pool->branch_count) > whole;
 }
 
 static uint64_t lasting_bytes(const struct pool_surge *surge, int64_t now_ms)
@@ -520,6 +533,14 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	return bytes;
 }
 
+/* M9. The sockets that neither the kernel's sixteenth of the container nor half of the margin pays for. */
+static uint64_t surplus_sockets(const struct pool *pool)
+{
+	uint64_t usual =
+		(pool->process.limit_bytes / 16 + MARGIN_BYTES / 2) / SOCKET_OVERHEAD_BYTES;
+	return pool->process.measure != NULL ? less(LOAD(pool->sockets), usual) : 0;
+}
+
 /* A sixteenth of the container is left to the kernel, or more if the sockets need it: 10,000 take 39 MiB. Unless a
  * surge needs all that is reserved, they may use half of the margin first. */
 static uint64_t bytes_above_ceiling(
@@ -527,7 +548,8 @@ static uint64_t bytes_above_ceiling(
 {
 	uint64_t overhead_bytes = less(LOAD(pool->sockets) * SOCKET_OVERHEAD_BYTES,
 		pool_surge_bytes(pool, now_ms) == 0 ? MARGIN_BYTES / 2 : 0);
-	uint64_t kernel_bytes = max_u64(pool->process.limit_bytes / 16, overhead_bytes);
+	uint64_t kernel_bytes = max_u64(pool->process.limit_bytes / 16, overhead_bytes) +
+				surplus_sockets(pool) * SURPLUS_MARGIN_BYTES;
 	uint64_t ceiling = less(pool->process.limit_bytes, kernel_bytes + reserved_bytes);
 	return less(pool->process.measure() + LOAD(pool->socket_bytes), ceiling);
 }
@@ -582,8 +604,9 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
 	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
 	STORE(pool->imminent_bytes, bytes);
-	return !(holds_back_much(pool, now_ms) || has_too_many_watches(pool, now_ms)) ||
-	       pool_fits_surge(pool, now_ms);
+	bool can_evict = holds_back_much(pool, now_ms) || has_too_many_watches(pool, now_ms) ||
+			 surplus_sockets(pool) > 0;
+	return !can_evict || pool_fits_surge(pool, now_ms);
 }
 
 /* Evicted clients leave small holes in the heap. They stay resident, and a surge's large arrays cannot use them. */
@@ -596,21 +619,72 @@ bool pool_begin_surge(struct pool *pool, int64_t now_ms)
 	return !is_fatal;
 }
 
-/* M8. Each branch frees half of the excess, since others may be at it too, and looks again soon. */
-static void protect_process(struct pool_branch *branch, int64_t now_ms)
+static bool holds_too_much(const struct pool_branch *branch, uint64_t kept_bytes, int64_t now_ms)
+{
+	const struct pool *pool = branch->pool;
+	return branch->bytes[POOL_HELD] > kept_bytes && holds_back_much(pool, now_ms) &&
+	       is_large_part(pool, branch->bytes[POOL_HELD], LOAD(pool->bytes[POOL_HELD]));
+}
+
+/* M8. A search for each of thousands of claims would take so long that the sockets would fill the container meanwhile.
+ * So those within an eighth of the largest count as equal, and go in one pass, the newest first. */
+static void evict_held(struct pool_branch *branch, uint64_t bytes, int64_t now_ms)
+{
+	uint64_t kept = less(branch->bytes[POOL_HELD], bytes);
+	while (holds_too_much(branch, kept, now_ms)) {
+		uint64_t most =
+			weight_of(find_largest(branch, POOL_MOST_BUFFERS), POOL_MOST_BUFFERS);
+		struct rt_list *link = branch->claims.prev;
+		while (link != &branch->claims && holds_too_much(branch, kept, now_ms)) {
+			struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
+			link = link->prev;
+			if (weight_of(claim, POOL_MOST_BUFFERS) >= most - most / 8)
+				evict(branch, claim, POOL_MOST_BUFFERS);
+		}
+	}
+}
+
+/* M9. Claims are listed in the order of their arrival. */
+static void evict_newest(struct pool_branch *branch, uint64_t bytes)
+{
+	const struct pool *pool = branch->pool;
+	struct rt_list *link = branch->claims.prev;
+	while (bytes > 0 && surplus_sockets(pool) > 0 &&
+		is_large_part(pool, branch->sockets, LOAD(pool->sockets))) {
+		ASSERT(link != &branch->claims);
+		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
+		link = link->prev;
+		if (claim->usage.has_socket) {
+			evict(branch, claim, POOL_NEWEST);
+			bytes = less(bytes, SOCKET_OVERHEAD_BYTES + SURPLUS_MARGIN_BYTES);
+		}
+	}
+}
+
+/* Each branch frees half of the excess, since others may be at it too, and looks again soon. */
+void pool_evict_for_process(struct pool_branch *branch, int64_t now_ms)
 {
 	const struct pool *pool = branch->pool;
 	bool is_due = now_ms - branch->measured_ms >= MEASURE_MS ||
-		      LOAD(pool->socket_bytes) >
-			      branch->measured_socket_bytes + MEASURE_SOCKET_BYTES;
-	if (!is_due || !holds_back_much(pool, now_ms))
+		      LOAD(pool->bytes[POOL_HELD]) >
+			      branch->measured_held_bytes + MEASURE_HELD_BYTES;
+	if (!is_due || !(holds_back_much(pool, now_ms) || surplus_sockets(pool) > 0))
 		return;
 	branch->measured_ms = now_ms;
-	uint64_t kept = less(branch->bytes[POOL_HELD], (excess_bytes(pool, now_ms) + 1) / 2);
-	while (branch->bytes[POOL_HELD] > kept && holds_back_much(pool, now_ms) &&
-		has_large_part(branch))
-		evict_largest(branch, POOL_MOST_BUFFERS);
-	branch->measured_socket_bytes = LOAD(pool->socket_bytes);
+
+	uint64_t bytes = (excess_bytes(pool, now_ms) + 1) / 2;
+	if (holds_back_much(pool, now_ms)) {
+		evict_held(branch, bytes, now_ms);
+	} else if (bytes > 0) {
+		/* The excess may be only the holes that an earlier crowd has left in the heap. */
+		if (pool->process.trim != NULL && now_ms - branch->trimmed_ms >= TRIM_MS) {
+			branch->trimmed_ms = now_ms;
+			pool->process.trim();
+			bytes = (excess_bytes(pool, now_ms) + 1) / 2;
+		}
+		evict_newest(branch, bytes);
+	}
+	branch->measured_held_bytes = LOAD(pool->bytes[POOL_HELD]);
 }
 
 static void evict_watchers(struct pool_branch *branch, int64_t now_ms)
@@ -626,7 +700,7 @@ void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)
 	const struct pool *pool = branch->pool;
 	if (!pool_may_evict(branch))
 		return;
-	protect_process(branch, now_ms);
+	pool_evict_for_process(branch, now_ms);
 	evict_watchers(branch, now_ms);
 	if (now_ms - branch->checked_ms < CHECK_MS)
 		return;
@@ -674,7 +748,7 @@ static uint64_t backlog_limit_bytes(const struct pool *pool)
 
 bool pool_may_evict(const struct pool_branch *branch)
 {
-	return pool_branch_bytes(branch) >= GRAIN_BYTES;
+	return pool_branch_bytes(branch) >= GRAIN_BYTES || surplus_sockets(branch->pool) > 0;
 }
 
 void pool_evict(struct pool_branch *branch)

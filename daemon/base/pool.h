@@ -21,6 +21,9 @@
 #define POOL_STEP_MS 4000
 /* Branches do not wake each other. One that has waiters calls pool_resume at this interval. */
 #define POOL_POLL_MS 2
+/* What a loop reads in one turn while the pool is full. Evictions free memory only between turns, so the process can
+ * overshoot its ceiling by a few times this much. */
+#define POOL_TURN_BYTES (512u << 10)
 /* The receive window of a socket that carries large requests. */
 #define POOL_WINDOW_BYTES (1u << 20)
 #define POOL_SURGE_PERIODS 4
@@ -65,13 +68,14 @@ struct pool_claim {
 	uint32_t moved_bytes, slow_ms, stalled_ms;
 };
 
-/* The last two save the process (M8), and the others keep the pool within its limit. */
+/* The last three save the process (M8, M9), and the others keep the pool within its limit. */
 enum pool_reason {
 	POOL_TOO_SLOW,
 	POOL_MOST_WATCHES,
 	POOL_MOST_BACKLOG,
 	POOL_MOST_BUFFERS,
-	POOL_WATCHES_IN_SURGE
+	POOL_WATCHES_IN_SURGE,
+	POOL_NEWEST
 };
 
 struct pool_hooks {
@@ -88,9 +92,9 @@ struct pool_branch {
 	const struct pool_hooks *hooks;
 	void *arg;
 	struct rt_list claims, queues[POOL_CLASSES];
-	int64_t checked_ms, measured_ms;
-	uint64_t measured_socket_bytes; /* the pool's, after that measurement and its evictions */
-	uint64_t bytes[POOL_USES];
+	int64_t checked_ms, trimmed_ms, measured_ms;
+	uint64_t measured_held_bytes; /* the pool's, after that measurement and its evictions */
+	uint64_t bytes[POOL_USES], sockets;
 	/* Keeps the branches on different cache lines. */
 	char padding[64];
 };
@@ -199,9 +203,11 @@ static inline bool pool_has_waiters(const struct pool_branch *branch)
 void pool_resume(struct pool_branch *branch);
 /* Evicts claims until watches and backlogs fit. Call it after they have grown, and regularly while pool_may_evict. */
 void pool_evict(struct pool_branch *branch);
-/* Evicts those below the minimum rate, and the largest if the process is in danger. Call it twice a second or more
- * while pool_may_evict, but only once for each poll of the sockets: then a client has had several chances to move,
- * however slow the server is. */
+/* Evicts claims if the process is about to run out of memory. One poll of the sockets can bring more requests than the
+ * container holds, so call it between reads. It is cheap unless memory is short. */
+void pool_evict_for_process(struct pool_branch *branch, int64_t now_ms);
+/* Does that too, and evicts those below the minimum rate. Call it twice a second or more while pool_may_evict, but only
+ * once for each poll of the sockets: then a client has had several chances to move, however slow the server is. */
 void pool_evict_slow(struct pool_branch *branch, int64_t now_ms);
 bool pool_may_evict(const struct pool_branch *branch);
 

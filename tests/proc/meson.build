@@ -208,6 +208,7 @@ if with_etcd
     'priorities-known': ['server/test_priorities.py', ['big', 'slow'], ['--known', '--count', '1']],
     'priorities-long': ['server/test_priorities.py', ['long'], ['--seed', '2', '--count', '47']],
     'priorities-1024': ['server/test_priorities.py', ['long'], ['--known', '--count', '6', '--mib', '1024']],
+    'connection-memory': ['server/test_connection_memory.py', ['big']],
     'backpressure': ['server/test_backpressure.py', ['big']],
     'streaming': ['etcd/test_streaming.py', ['threads']],
     'streaming-full': ['etcd/test_streaming.py', ['long'], ['--full']],

@@ -50,6 +50,7 @@ static void add_state(struct http_conn *conn, uint64_t bytes)
 void http_memory_open(struct http_conn *conn)
 {
 	pool_open(&conn->claim, conn->server->branch);
+	pool_set(&conn->claim, &(struct pool_usage){ .has_socket = true });
 	pool_classify(&conn->claim, POOL_MODEST);
 	add_state(conn, conn->state_bytes);
 }
@@ -293,6 +294,8 @@ static void on_evict(void *server, struct pool_claim *claim, enum pool_reason re
 {
 	http_conn_shed(conn_of(claim),
 		reason == POOL_TOO_SLOW ? "maxClientBytes reached and this client has stalled"
+		: reason == POOL_NEWEST
+			? "the server is running out of memory and has too many clients"
 		: reason >= POOL_MOST_BUFFERS
 			? "the server is running out of memory and this client holds the most"
 			: "maxClientBytes reached and this client uses the most memory");

@@ -37,6 +37,7 @@
 
 #define ACCEPTS_A_ROUND 64
 #define LINGER_MS 2000
+#define LINGERING_MAX 1024u /* the pool does not count their memory, so the oldest makes way */
 /* A person may be paging through the reply to a four-letter command. The pool still evicts it if others wait. */
 #define PAGER_MS 600000
 #define ACCEPT_PAUSE_MS 100 /* after the descriptors ran out */
@@ -94,6 +95,7 @@ struct tr_loop {
 	struct tr_options options;
 	struct rt_list conns;
 	struct rt_list lingering;
+	uint32_t lingering_count;
 	struct rt_list readable; /* X3 */
 	struct rt_list buffered; /* X5 */
 	struct tls_handshaker *handshaker; /* NULL without TLS */
@@ -120,6 +122,8 @@ static void conn_close(struct tr_conn *c)
 	bool is_shed = c->srv != NULL && srv_is_shed(c->srv);
 	if (c->srv != NULL)
 		srv_closed(l->shard, c->srv);
+	else
+		l->lingering_count--;
 	if (c->reading)
 		event_del(&c->read_event);
 	if (c->writing)
@@ -187,14 +191,15 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 		rt_list_append(&c->loop->readable, &c->readable);
 }
 
-static void conn_read(struct tr_conn *c)
+/* Returns how many bytes it has read. */
+static size_t conn_read(struct tr_conn *c)
 {
 	rt_list_remove(&c->readable);
 	size_t room = 0;
 	uint8_t *p = srv_input_room(c->loop->shard, c->srv, &room);
 	if (p == NULL) {
 		want_read(c, false); /* X1; the flush after its work looks again */
-		return;
+		return 0;
 	}
 	struct pool *pool = srv_pool(c->loop->shard);
 	receive_buffer_before_read(&c->receive_buffer, pool, c->fd);
@@ -207,14 +212,18 @@ static void conn_read(struct tr_conn *c)
 		srv_input(c->loop->shard, c->srv, (size_t)n);
 	else if (n == 0 || (errno != EAGAIN && errno != EINTR))
 		conn_broken(c, n == 0 ? 0 : errno);
+	return n > 0 ? (size_t)n : 0;
 }
 
 /* Into lingering: the shard knows it no more. */
 static void linger(struct tr_conn *c)
 {
 	struct tr_loop *l = c->loop;
+	if (l->lingering_count == LINGERING_MAX)
+		conn_close(rt_list_entry(l->lingering.next, struct tr_conn, link));
 	srv_closed(l->shard, c->srv);
 	c->srv = NULL;
+	l->lingering_count++;
 	tls_stream_free(c->tls);
 	c->tls = NULL;
 	if (shutdown(c->fd, SHUT_WR) != 0) {
@@ -420,6 +429,7 @@ static void conn_open(struct tr_loop *l, int fd, struct tls_stream *tls,
 	event_assign(&c->read_event, l->base, fd, EV_READ | EV_PERSIST, on_readable, c);
 	event_assign(&c->write_event, l->base, fd, EV_WRITE | EV_PERSIST, on_writable, c);
 	c->srv = srv_accept(l->shard, peer, c);
+	srv_set_kernel_bytes(l->shard, c->srv, 0, 0); /* the pool counts even a silent socket */
 	if (tls == NULL || tls_peer_identities(tls_stream_ssl(tls), l->options.x509_super_user,
 				   add_identity, c->srv)) {
 		srv_audit_certificate(l->shard, c->srv);
@@ -693,8 +703,10 @@ void tr_wait(struct tr_loop *l, bool block)
 	if (l->handshaker != NULL)
 		take_handshakes(l);
 	rt_list_move(&l->readable, &l->buffered);
-	for (uint32_t n = 0; n < LIMIT_TURN_CONNS && !rt_list_empty(&l->readable); n++)
-		conn_read(rt_list_entry(l->readable.next, struct tr_conn, readable));
+	size_t most = pool_level(srv_pool(l->shard)) >= POOL_FULL ? POOL_TURN_BYTES : SIZE_MAX;
+	for (size_t n = 0, bytes = 0;
+		n < LIMIT_TURN_CONNS && bytes < most && !rt_list_empty(&l->readable); n++)
+		bytes += conn_read(rt_list_entry(l->readable.next, struct tr_conn, readable));
 }
 
 void tr_wake(struct tr_loop *l)

@@ -44,6 +44,12 @@ class Cgroup:
     def anonymous_bytes(self) -> int:
         return self.stat("rss" if self.is_v1 else "anon")
 
+    def kernel_bytes(self) -> int:
+        """The kernel's own structures, such as those of sockets, without their buffers."""
+        if self.is_v1:
+            return int((self.path / "memory.kmem.usage_in_bytes").read_text())
+        return self.stat("slab")
+
     def stat(self, name: str) -> int:
         return int(dict(line.split() for line in (self.path / "memory.stat").read_text().splitlines())[name])
 

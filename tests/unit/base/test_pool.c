@@ -284,7 +284,7 @@ TEST(test_a_huge_surge_takes_the_memory_of_a_pool_that_is_not_full, .to = 2)
 	hold(B, POOL_HELD, 40);
 	ck_assert(pool_prepare_surge(&pool, (_i ? 150 : 20) * MIB, now_ms) == !_i);
 	run(1000);
-	ck_assert_str_eq(calls, _i ? "AB" : "");
+	ck_assert_str_eq(calls, _i ? "BA" : "");
 	ck_assert(pool_begin_surge(&pool, now_ms) == !_i);
 	ck_assert_int_eq(trims, _i);
 }
@@ -316,6 +316,78 @@ TEST(test_thousands_of_sockets_leave_less_space_for_a_surge)
 	for (size_t i = 0; i < 3000; i++)
 		pool_close(&idle[i]);
 	ck_assert(pool_fits_surge(&pool, now_ms));
+}
+
+enum { CROWD = 10000 };
+static struct pool_claim crowd[CROWD];
+static uint64_t process_bytes, hole_bytes;
+static uint64_t measure_heap(void) { return process_bytes + hole_bytes; }
+static void close_holes(void) { hole_bytes = 0; }
+static void ignore_eviction(void *arg, struct pool_claim *claim, enum pool_reason reason) {}
+
+/* In a container of 256 MiB, whose budget allows for 6,144 sockets. */
+static struct pool_branch *gather_crowd(uint64_t held_bytes)
+{
+	static const struct pool_hooks hooks = { .evict = ignore_eviction };
+	begin();
+	process_bytes = hole_bytes = 0;
+	pool_protect(&pool, (struct pool_process){ 256 * MIB, measure_heap, close_holes });
+	struct pool_branch *branch = pool_join(&pool, &hooks, NULL);
+	struct pool_usage usage = { .bytes[POOL_HELD] = held_bytes, .has_socket = true };
+	for (size_t i = 0; i < CROWD; i++) {
+		pool_open(&crowd[i], branch);
+		pool_set(&crowd[i], &usage);
+	}
+	return branch;
+}
+
+/* Lets the branches look for a second. Returns how many of the crowd stay, which must be the oldest. */
+static size_t count_survivors(struct pool_branch *branch)
+{
+	for (int i = 0; i < 100; i++) {
+		now_ms += 10;
+		pool_evict_for_process(branch, now_ms);
+		pool_evict_for_process(branches[0], now_ms);
+	}
+	size_t count = 0;
+	while (count < CROWD && crowd[count].branch != NULL)
+		count++;
+	ck_assert_uint_eq(branch->sockets, count);
+	return count;
+}
+
+TEST(test_the_newest_idle_connections_go_as_far_as_memory_is_short)
+{
+	struct pool_branch *branch = gather_crowd(0);
+	pool_set(&claims[A], &(struct pool_usage){ .has_socket = true });
+	process_bytes = 200 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), CROWD);
+	hole_bytes = 30 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), CROWD);
+
+	process_bytes = 214 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), 6143 + 10 * MIB / 5120);
+	process_bytes = 250 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), 6143);
+	ck_assert_str_eq(calls, "");
+}
+
+TEST(test_a_surge_waits_for_surplus_connections_to_go)
+{
+	struct pool_branch *branch = gather_crowd(0);
+	process_bytes = 160 * MIB;
+	ck_assert(!pool_prepare_surge(&pool, 64 * MIB, now_ms));
+	ck_assert_uint_lt(count_survivors(branch), CROWD);
+	ck_assert(pool_prepare_surge(&pool, 64 * MIB, now_ms));
+}
+
+TEST(test_of_waiters_that_hold_about_the_same_the_newest_go)
+{
+	struct pool_branch *branch = gather_crowd(16000);
+	pool_set(&crowd[0], &(struct pool_usage){ .bytes[POOL_HELD] = 17000, .has_socket = true });
+	process_bytes = 210 * MIB;
+	size_t count = count_survivors(branch);
+	ck_assert(count > CROWD / 2 && count < CROWD);
 }
 
 /* The measurement includes the surge by then. */

@@ -242,6 +242,8 @@ static void on_evict(void *arg, struct pool_claim *claim, enum pool_reason reaso
 	conn_notice(s, c,
 		reason == POOL_TOO_SLOW
 			? "connection closed: maxClientBytes reached and this client has stalled; bytes"
+		: reason == POOL_NEWEST
+			? "connection closed: the server is running out of memory and has too many clients; bytes"
 		: reason >= POOL_MOST_BUFFERS
 			? "connection closed: the server is running out of memory and this client holds the most; bytes"
 			: "connection closed: maxClientBytes reached and this client uses the most memory; bytes",
@@ -261,7 +263,11 @@ void memory_shard_init(struct srv *s)
 	s->branch = pool_join(s->config.pool, &hooks, s);
 }
 
-void srv_shed(struct srv *s) { pool_evict(s->branch); }
+void srv_shed(struct srv *s)
+{
+	pool_evict(s->branch);
+	pool_evict_for_process(s->branch, s->now_ms);
+}
 
 void srv_polled(struct srv *s) { pool_evict_slow(s->branch, s->now_ms); }
 

@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+"""More connections than a container has memory for. The server survives, keeps the client that came first, disconnects
+others only when the container is nearly full, and takes connections again once the crowd has left."""
+
+import contextlib
+import pathlib
+import resource
+import select
+import sys
+import threading
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import bulk  # noqa: E402
+import cgroups  # noqa: E402
+import pandotest  # noqa: E402
+import traffic  # noqa: E402
+import zkwire  # noqa: E402
+
+MIB, PATIENCE = 1 << 20, 600
+FILES_MIN = 16000
+# A fifth of the container may stay free. In a tiny one, the server's fixed safety margin is more than that.
+SPARE_SHARE, SPARE_BYTES = 0.2, 24 * MIB
+
+
+class Member:
+    """A server in a container, with a tree that takes this share of its limit, and a client that holds a lock."""
+
+    def __init__(self, t, stack, mib, tree_share):
+        self.t, self.stack, self.limit_bytes, self.crowd = t, stack, mib * MIB, []
+        group = self.group = stack.enter_context(cgroups.container(self.limit_bytes))
+        stack.callback(lambda: t.eq(group.kills(), 0, "processes killed for memory"))
+
+        class Contained(t.server_class):
+            def command(self):
+                return group.prefix + super().command()
+
+        self.server = stack.enter_context(Contained({"ioThreads": 2, "logSegmentBytes": "16m"}))
+        self.holder = self.connect()
+        self.holder.must("create", "/lock", flags=zkwire.EPHEMERAL)
+        wanted = tree_share * pandotest.metric(self.server, "zk_pando_memory_tree_limit_bytes")
+        for _ in bulk.fill(self.holder, bytes(3000)) if tree_share else ():
+            if pandotest.metric(self.server, "zk_pando_memory_tree_bytes") > wanted:
+                break
+
+        self.peak_bytes, has_ended = 0, threading.Event()
+        watcher = threading.Thread(target=self.watch_cgroup, args=[has_ended])
+        watcher.start()
+        stack.callback(watcher.join)
+        stack.callback(has_ended.set)
+
+    def watch_cgroup(self, has_ended):
+        while not has_ended.wait(0.01):
+            self.peak_bytes = max(self.peak_bytes, self.group.anonymous_bytes() + self.group.kernel_bytes())
+
+    def connect(self, **options):
+        return self.stack.enter_context(self.server.client(timeout=traffic.SESSION_MS, patience=PATIENCE, **options))
+
+    def gather(self, count, shake=True):
+        clients = [self.connect(shake=False) for _ in range(count)]
+        self.crowd += clients
+        if shake:
+            self.exchange(clients, zkwire.frame(zkwire.connect_request(traffic.SESSION_MS)), 1)
+        return clients
+
+    @staticmethod
+    def exchange(clients, frames, replies):
+        """All send before any reads. One that is disconnected stays away."""
+        for client in clients:
+            with contextlib.suppress(ConnectionError):
+                client.sock.sendall(frames)
+        for client in clients:
+            with contextlib.suppress(ConnectionError, zkwire.Closed):
+                for _ in range(replies):
+                    client.recv_frame()
+
+    def send(self, clients, *requests):
+        self.exchange(clients, traffic.ZooKeeper(*requests).frames, len(requests))
+
+    def watch(self, clients, count):
+        self.send(clients, *(("exists", f"/absent/{n}", True) for n in range(count)))
+
+    def check(self, all_stay=False):
+        self.holder.must("get", "/lock")
+        poll = select.poll()
+        for client in self.crowd:
+            poll.register(client.sock, select.POLLIN)
+        lost, peak = len(poll.poll(0)), self.peak_bytes / self.limit_bytes
+        print(f"# {lost} of {len(self.crowd)} were disconnected, at a peak of {peak:.0%} of the container")
+        self.t.ok(lost == 0 or not all_stay, "all clients stay")
+        if "the server is running out of memory" in self.server.stderr():
+            self.t.ok(self.limit_bytes - self.peak_bytes <= max(SPARE_SHARE * self.limit_bytes, SPARE_BYTES),
+                      "clients go for lack of memory only if the container is nearly full")
+
+        for client in self.crowd:
+            client.drop()
+        pandotest.wait_until(self.is_alone, "the end of the crowd", PATIENCE, pause=0.1)
+        session = self.holder.session
+        self.connect(session=session.id, password=session.password).must("get", "/lock")
+
+    def is_alone(self):
+        with contextlib.suppress(ConnectionError, AssertionError):
+            return pandotest.metric(self.server, "zk_num_alive_connections") < 10
+        return False
+
+
+def writers_beside_watchers(t):
+    with contextlib.ExitStack() as stack:
+        member = Member(t, stack, 256, 0.8)
+        member.watch(member.gather(5000), 50)
+        writers = member.gather(7000)
+        for _ in range(3):
+            member.send(writers, ("set", "/", bytes(12000)))
+        member.check()
+
+
+def idle_clients(t, mib, shake=True):
+    with contextlib.ExitStack() as stack:
+        member = Member(t, stack, mib, 0)
+        for _ in range(30):
+            member.gather(500, shake)
+        member.check(all_stay=mib >= 256)
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    if pandotest.sanitized(t.server_class.path):
+        pandotest.skip("a sanitizer's memory would count")
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if files < FILES_MIN:
+        pandotest.skip(f"it needs a limit of {FILES_MIN} open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    t.run("7,000 writers beside 5,000 watchers and a nearly full tree", writers_beside_watchers)
+    t.run("idle clients that fit", idle_clients, 256)
+    t.run("idle clients beyond maxSessions, which never close", idle_clients, 80)
+    t.run("connections that send nothing", idle_clients, 80, False)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
