@@ -44,8 +44,9 @@
  *     process killed, so are clients with watches.
  * M9  Even an idle connection takes memory that no claim includes, most of it in the kernel. The budget allows for some
  *     thousands, and further ones are a "surplus". They may stay while the container has the memory. When it has not,
- *     and M8 finds nobody to blame, the newest are evicted. So newcomers never displace the established clients, but
- *     unlike a refusal at the door, this also makes room if the tree or the watches grow later. */
+ *     and M8 finds nobody to blame, each branch evicts the newest of its "latecomers", which came during a surplus. So
+ *     they never displace the first clients of any port. Unlike a refusal at the door, this also makes room if the tree
+ *     or the watches grow later. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -264,6 +265,24 @@ void pool_close(struct pool_claim *claim)
 	claim->branch = NULL;
 }
 
+/* M9. The sockets that neither the kernel's sixteenth of the container nor half of the margin pays for. */
+static uint64_t surplus_sockets(const struct pool *pool)
+{
+	uint64_t usual =
+		(pool->process.limit_bytes / 16 + MARGIN_BYTES / 2) / SOCKET_OVERHEAD_BYTES;
+	return pool->process.measure != NULL ? less(LOAD(pool->sockets), usual) : 0;
+}
+
+/* M9. The others came while there was no surplus, so the latecomers are at least as many as the surplus. */
+static void count_socket(struct pool_claim *claim, bool has_socket)
+{
+	struct pool_branch *branch = claim->branch;
+	ADD(branch->pool->sockets, has_socket ? 1 : UINT64_MAX);
+	branch->latecomers -= claim->is_latecomer;
+	claim->is_latecomer = has_socket && surplus_sockets(branch->pool) > 0;
+	branch->latecomers += claim->is_latecomer;
+}
+
 void pool_set(struct pool_claim *claim, const struct pool_usage *usage)
 {
 	if (claim->branch == NULL)
@@ -278,11 +297,8 @@ void pool_set(struct pool_claim *claim, const struct pool_usage *usage)
 		ADD(claim->branch->pool->socket_bytes,
 			usage->socket_bytes - claim->usage.socket_bytes);
 	claim->usage.socket_bytes = usage->socket_bytes;
-	if (usage->has_socket != claim->usage.has_socket) {
-		uint64_t change = usage->has_socket ? 1 : UINT64_MAX;
-		claim->branch->sockets += change;
-		ADD(claim->branch->pool->sockets, change);
-	}
+	if (usage->has_socket != claim->usage.has_socket)
+		count_socket(claim, usage->has_socket);
 	claim->usage.has_socket = usage->has_socket;
 	claim->usage.awaits_client = usage->awaits_client;
 	if (!usage->awaits_client)
@@ -483,6 +499,8 @@ void pool_resume(struct pool_branch *branch)
 
 static void evict(struct pool_branch *branch, struct pool_claim *claim, enum pool_reason reason)
 {
+	/* A loop closes connections at the end of its turn, and a whole turn lies between two polls. */
+	STORE(branch->closing_polls, 2);
 	branch->hooks->evict(branch->arg, claim, reason);
 	pool_close(claim);
 }
@@ -515,9 +533,11 @@ static void evict_largest(struct pool_branch *branch, enum pool_reason reason)
 
 /* A thread can close only its own connections, so a branch that has nothing but bystanders must leave that to others.
  * Some branch always has more than half of the average. */
-static bool is_large_part(const struct pool *pool, uint64_t part, uint64_t whole)
+static bool has_large_part(const struct pool_branch *branch)
 {
-	return part * 2 * LOAD(pool->branch_count) > whole;
+	const struct pool *pool = branch->pool;
+	return branch->bytes[POOL_HELD] * 2 * LOAD(pool->branch_count) >
+	       LOAD(pool->bytes[POOL_HELD]);
 }
 
 static uint64_t lasting_bytes(const struct pool_surge *surge, int64_t now_ms)
@@ -531,14 +551,6 @@ uint64_t pool_surge_bytes(const struct pool *pool, int64_t now_ms)
 	for (unsigned i = 0; i < POOL_SURGE_PERIODS; i++)
 		bytes = max_u64(bytes, lasting_bytes(&pool->surges[i], now_ms));
 	return bytes;
-}
-
-/* M9. The sockets that neither the kernel's sixteenth of the container nor half of the margin pays for. */
-static uint64_t surplus_sockets(const struct pool *pool)
-{
-	uint64_t usual =
-		(pool->process.limit_bytes / 16 + MARGIN_BYTES / 2) / SOCKET_OVERHEAD_BYTES;
-	return pool->process.measure != NULL ? less(LOAD(pool->sockets), usual) : 0;
 }
 
 /* A sixteenth of the container is left to the kernel, or more if the sockets need it: 10,000 take 39 MiB. Unless a
@@ -597,6 +609,14 @@ bool pool_fits_surge(const struct pool *pool, int64_t now_ms)
 	return pool->process.measure == NULL || excess_bytes(pool, now_ms) == 0;
 }
 
+static bool is_closing(const struct pool *pool)
+{
+	for (uint32_t i = 0; i < LOAD(pool->branch_count); i++)
+		if (LOAD(pool->branches[i].closing_polls) > 0)
+			return true;
+	return false;
+}
+
 bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 {
 	const int64_t period_ms = SURGE_MS / (POOL_SURGE_PERIODS - 1), period = now_ms / period_ms;
@@ -604,9 +624,9 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
 	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
 	STORE(pool->imminent_bytes, bytes);
-	bool can_evict = holds_back_much(pool, now_ms) || has_too_many_watches(pool, now_ms) ||
-			 surplus_sockets(pool) > 0;
-	return !can_evict || pool_fits_surge(pool, now_ms);
+	bool can_shrink = holds_back_much(pool, now_ms) || has_too_many_watches(pool, now_ms) ||
+			  surplus_sockets(pool) > 0 || is_closing(pool);
+	return !can_shrink || pool_fits_surge(pool, now_ms);
 }
 
 /* Evicted clients leave small holes in the heap. They stay resident, and a surge's large arrays cannot use them. */
@@ -621,9 +641,8 @@ bool pool_begin_surge(struct pool *pool, int64_t now_ms)
 
 static bool holds_too_much(const struct pool_branch *branch, uint64_t kept_bytes, int64_t now_ms)
 {
-	const struct pool *pool = branch->pool;
-	return branch->bytes[POOL_HELD] > kept_bytes && holds_back_much(pool, now_ms) &&
-	       is_large_part(pool, branch->bytes[POOL_HELD], LOAD(pool->bytes[POOL_HELD]));
+	return branch->bytes[POOL_HELD] > kept_bytes && holds_back_much(branch->pool, now_ms) &&
+	       has_large_part(branch);
 }
 
 /* M8. A search for each of thousands of claims would take so long that the sockets would fill the container meanwhile.
@@ -644,17 +663,20 @@ static void evict_held(struct pool_branch *branch, uint64_t bytes, int64_t now_m
 	}
 }
 
+static bool has_surplus(const struct pool_branch *branch)
+{
+	return branch->latecomers > 0 && surplus_sockets(branch->pool) > 0;
+}
+
 /* M9. Claims are listed in the order of their arrival. */
 static void evict_newest(struct pool_branch *branch, uint64_t bytes)
 {
-	const struct pool *pool = branch->pool;
 	struct rt_list *link = branch->claims.prev;
-	while (bytes > 0 && surplus_sockets(pool) > 0 &&
-		is_large_part(pool, branch->sockets, LOAD(pool->sockets))) {
+	while (bytes > 0 && has_surplus(branch)) {
 		ASSERT(link != &branch->claims);
 		struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
 		link = link->prev;
-		if (claim->usage.has_socket) {
+		if (claim->is_latecomer) {
 			evict(branch, claim, POOL_NEWEST);
 			bytes = less(bytes, SOCKET_OVERHEAD_BYTES + SURPLUS_MARGIN_BYTES);
 		}
@@ -668,7 +690,7 @@ void pool_evict_for_process(struct pool_branch *branch, int64_t now_ms)
 	bool is_due = now_ms - branch->measured_ms >= MEASURE_MS ||
 		      LOAD(pool->bytes[POOL_HELD]) >
 			      branch->measured_held_bytes + MEASURE_HELD_BYTES;
-	if (!is_due || !(holds_back_much(pool, now_ms) || surplus_sockets(pool) > 0))
+	if (!is_due || !(holds_back_much(pool, now_ms) || has_surplus(branch)))
 		return;
 	branch->measured_ms = now_ms;
 
@@ -700,6 +722,8 @@ void pool_evict_slow(struct pool_branch *branch, int64_t now_ms)
 	const struct pool *pool = branch->pool;
 	if (!pool_may_evict(branch))
 		return;
+	if (branch->closing_polls > 0)
+		STORE(branch->closing_polls, branch->closing_polls - 1);
 	pool_evict_for_process(branch, now_ms);
 	evict_watchers(branch, now_ms);
 	if (now_ms - branch->checked_ms < CHECK_MS)
@@ -748,7 +772,8 @@ static uint64_t backlog_limit_bytes(const struct pool *pool)
 
 bool pool_may_evict(const struct pool_branch *branch)
 {
-	return pool_branch_bytes(branch) >= GRAIN_BYTES || surplus_sockets(branch->pool) > 0;
+	return pool_branch_bytes(branch) >= GRAIN_BYTES || branch->latecomers > 0 ||
+	       branch->closing_polls > 0;
 }
 
 void pool_evict(struct pool_branch *branch)

@@ -66,6 +66,7 @@ struct pool_claim {
 	uint64_t granted_bytes;
 	/* Since it last moved POOL_STEP_BYTES. stalled_ms is the part of slow_ms in which others waited for it. */
 	uint32_t moved_bytes, slow_ms, stalled_ms;
+	bool is_latecomer; /* M9 */
 };
 
 /* The last three save the process (M8, M9), and the others keep the pool within its limit. */
@@ -94,7 +95,9 @@ struct pool_branch {
 	struct rt_list claims, queues[POOL_CLASSES];
 	int64_t checked_ms, trimmed_ms, measured_ms;
 	uint64_t measured_held_bytes; /* the pool's, after that measurement and its evictions */
-	uint64_t bytes[POOL_USES], sockets;
+	uint64_t bytes[POOL_USES];
+	uint64_t latecomers;    /* among its claims */
+	uint32_t closing_polls; /* until what it has evicted is certain to have been freed */
 	/* Keeps the branches on different cache lines. */
 	char padding[64];
 };
@@ -140,7 +143,7 @@ void pool_resize(struct pool *pool, struct pool_size size);
 /* Has the pool keep the process alive. Call it before any other thread uses the pool. */
 void pool_protect(struct pool *pool, struct pool_process process);
 /* Has it leave space, for the next seconds, for the process to grow by so much. Returns false while the branches have
- * yet to evict claims for that; call it again until then. Only one thread may call it at a time. */
+ * yet to evict or free claims for that; call it again until then. Only one thread may call it at a time. */
 bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms);
 /* Whether the process, as measured, has that space. */
 bool pool_fits_surge(const struct pool *pool, int64_t now_ms);

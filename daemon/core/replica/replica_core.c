@@ -114,12 +114,8 @@ static bool may_apply(struct replica *r, bool *ret_is_short_of_memory)
 	uint64_t bytes = node_next_surge_bytes(r->node);
 	if (bytes == 0)
 		return true;
-	bool may_begin = pool_prepare_surge(&r->pool, bytes, now_ms(r));
-	/* The pool counts a connection as gone before its shard has freed it, so only a measurement ends a wait. */
-	if (r->surge_deadline_ms != 0)
-		may_begin = pool_fits_surge(&r->pool, now_ms(r)) ||
-			    now_ms(r) >= r->surge_deadline_ms;
-	if (may_begin) {
+	bool is_late = r->surge_deadline_ms != 0 && now_ms(r) >= r->surge_deadline_ms;
+	if (pool_prepare_surge(&r->pool, bytes, now_ms(r)) || is_late) {
 		*ret_is_short_of_memory = !pool_begin_surge(&r->pool, now_ms(r));
 		return true;
 	}

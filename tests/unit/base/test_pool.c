@@ -341,35 +341,45 @@ static struct pool_branch *gather_crowd(uint64_t held_bytes)
 	return branch;
 }
 
-/* Lets the branches look for a second. Returns how many of the crowd stay, which must be the oldest. */
+/* Lets the branch look for a second. Returns how many of the crowd stay, which must be the oldest. */
 static size_t count_survivors(struct pool_branch *branch)
 {
 	for (int i = 0; i < 100; i++) {
 		now_ms += 10;
 		pool_evict_for_process(branch, now_ms);
-		pool_evict_for_process(branches[0], now_ms);
 	}
 	size_t count = 0;
 	while (count < CROWD && crowd[count].branch != NULL)
 		count++;
-	ck_assert_uint_eq(branch->sockets, count);
+	for (size_t i = count; i < CROWD; i++)
+		ck_assert_ptr_null(crowd[i].branch);
 	return count;
 }
 
 TEST(test_the_newest_idle_connections_go_as_far_as_memory_is_short)
 {
 	struct pool_branch *branch = gather_crowd(0);
-	pool_set(&claims[A], &(struct pool_usage){ .has_socket = true });
 	process_bytes = 200 * MIB;
 	ck_assert_uint_eq(count_survivors(branch), CROWD);
 	hole_bytes = 30 * MIB;
 	ck_assert_uint_eq(count_survivors(branch), CROWD);
 
 	process_bytes = 214 * MIB;
-	ck_assert_uint_eq(count_survivors(branch), 6143 + 10 * MIB / 5120);
+	ck_assert_uint_eq(count_survivors(branch), 6144 + 10 * MIB / 5120);
 	process_bytes = 250 * MIB;
-	ck_assert_uint_eq(count_survivors(branch), 6143);
-	ck_assert_str_eq(calls, "");
+	ck_assert_uint_eq(count_survivors(branch), 6144);
+}
+
+TEST(test_latecomers_do_not_displace_the_first_clients_of_another_port)
+{
+	struct pool_branch *branch = gather_crowd(0);
+	for (size_t i = 6144; i < CROWD; i++)
+		pool_close(&crowd[i]);
+	pool_set(&claims[E], &(struct pool_usage){ .has_socket = true });
+	process_bytes = 250 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), 6144);
+	run(1000);
+	ck_assert_str_eq(calls, "E");
 }
 
 TEST(test_a_surge_waits_for_surplus_connections_to_go)
@@ -379,6 +389,20 @@ TEST(test_a_surge_waits_for_surplus_connections_to_go)
 	ck_assert(!pool_prepare_surge(&pool, 64 * MIB, now_ms));
 	ck_assert_uint_lt(count_survivors(branch), CROWD);
 	ck_assert(pool_prepare_surge(&pool, 64 * MIB, now_ms));
+}
+
+TEST(test_a_surge_that_cannot_fit_waits_only_until_the_evicted_are_freed)
+{
+	struct pool_branch *branch = gather_crowd(0);
+	process_bytes = 200 * MIB;
+	ck_assert(!pool_prepare_surge(&pool, 100 * MIB, now_ms));
+	ck_assert_uint_eq(count_survivors(branch), 6144);
+	for (int polls = 0; polls < 2; polls++) {
+		ck_assert(!pool_prepare_surge(&pool, 100 * MIB, now_ms));
+		pool_evict_slow(branch, now_ms);
+	}
+	ck_assert(pool_prepare_surge(&pool, 100 * MIB, now_ms));
+	ck_assert(!pool_fits_surge(&pool, now_ms));
 }
 
 TEST(test_of_waiters_that_hold_about_the_same_the_newest_go)
