@@ -392,6 +392,9 @@ def a_member_with_a_smaller_disk_is_replaced(t):
         take_room(servers[2].folder, 6 * MIB)
         filler = write_large_nodes(servers[0])
         wait(lambda: "the disk is nearly full" in servers[2].stderr(), "the small disk to fill up")
+        # Files that had yet to grow would pass for shrunk, and the log would bring the junk back.
+        wait(lambda: all(state_bytes(server) > 2 * MIB and metric(server, "zk_pando_log_recycled") > 0
+                         for server in servers[:2]), "the others to move the junk from their logs to their files")
         filler.remove(t)
         wait(lambda: all(state_bytes(server) < 2 * MIB for server in servers[:2]), "the others' files to shrink")
         refill(t, servers, servers[2])
