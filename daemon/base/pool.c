@@ -46,7 +46,11 @@
  *     thousands, and further ones are a "surplus". They may stay while the container has the memory. When it has not,
  *     and M8 finds nobody to blame, each branch evicts the newest of its "latecomers", which came during a surplus. So
  *     they never displace the first clients of any port. Unlike a refusal at the door, this also makes room if the tree
- *     or the watches grow later. */
+ *     or the watches grow later.
+ * M10 If clients send faster than a loop reads, their requests pile up in sockets that no claim has counted yet. So a
+ *     branch that reads much compares the kernel's total with that of the claims. If the difference threatens the
+ *     process, the branch is "overrun": it closes the fullest of its ready sockets instead of reading them. It takes
+ *     them as they come, because the container would be full before it had asked thousands what they hold. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -65,6 +69,9 @@
 #define MARGIN_BYTES (16u << 20)
 /* Clients that send together fill sockets and buffers faster than that, so it also measures when those have grown. */
 #define MEASURE_HELD_BYTES (1u << 20)
+/* M10: what a near client's socket can hold unread, and what even the smallest request is charged. */
+#define UNREAD_BYTES (128u << 10)
+#define PAGE_BYTES 4096u
 #define TRIM_MS 1000
 /* The kernel's structures for one open socket, which the container pays for, but which no measurement includes. */
 #define SOCKET_OVERHEAD_BYTES 4096u
@@ -196,6 +203,7 @@ struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks,
 	branch->pool = pool;
 	branch->hooks = hooks;
 	branch->arg = arg;
+	branch->largest_input_bytes = UNREAD_BYTES;
 	rt_list_init(&branch->claims);
 	rt_list_init(&branch->queues[POOL_LARGE]);
 	rt_list_init(&branch->queues[POOL_MODEST]);
@@ -707,6 +715,61 @@ void pool_evict_for_process(struct pool_branch *branch, int64_t now_ms)
 		evict_newest(branch, bytes);
 	}
 	branch->measured_held_bytes = LOAD(pool->bytes[POOL_HELD]);
+}
+
+/* M10. The kernel's total is asked for last, since that can be slow on a host with many cgroups. */
+static uint64_t overrun_bytes(const struct pool *pool, int64_t now_ms)
+{
+	uint64_t most = LOAD(pool->sockets) * UNREAD_BYTES;
+	if (pool->process.measure_sockets == NULL || most <= MARGIN_BYTES ||
+		bytes_above_ceiling(pool, MARGIN_BYTES + most, now_ms) == 0)
+		return 0;
+
+	/* A little is always uncounted, such as small requests and the links to other members. */
+	uint64_t uncounted = less(pool->process.measure_sockets(), LOAD(pool->socket_bytes));
+	uint64_t piled = less(uncounted, pool->process.limit_bytes / 64);
+	/* The larger the pile, the more may arrive before the next check. */
+	uint64_t coming = min_u64(piled, pool->process.limit_bytes / 16);
+	return min_u64(piled, bytes_above_ceiling(pool, MARGIN_BYTES + uncounted + coming, now_ms));
+}
+
+/* A branch takes half, as in M8. */
+static void check_overrun(struct pool_branch *branch, int64_t now_ms)
+{
+	branch->input_bytes = 0;
+	branch->overrun_ms = now_ms;
+	branch->overrun_bytes = overrun_bytes(branch->pool, now_ms) / 2;
+	if (branch->overrun_bytes == 0)
+		branch->largest_input_bytes = UNREAD_BYTES;
+}
+
+void pool_note_input(struct pool_claim *claim, uint64_t bytes, int64_t now_ms)
+{
+	struct pool_branch *branch = claim->branch;
+	if (branch == NULL)
+		return;
+	branch->input_bytes += bytes;
+	if (branch->input_bytes >= POOL_TURN_BYTES)
+		check_overrun(branch, now_ms);
+}
+
+/* "The fullest" are those with half of a maximum that decays, so that a crowd of equals soon qualifies. */
+bool pool_evict_sender(struct pool_claim *claim, uint64_t unread_bytes, int64_t now_ms)
+{
+	struct pool_branch *branch = claim->branch;
+	/* A burst that has ended must not cost later clients their connections. */
+	if (pool_is_overrun(claim) && now_ms - branch->overrun_ms >= MEASURE_MS)
+		check_overrun(branch, now_ms);
+	if (!pool_is_overrun(claim) || unread_bytes <= PAGE_BYTES || is_holder(claim))
+		return false;
+
+	uint64_t largest = branch->largest_input_bytes;
+	branch->largest_input_bytes = max_u64(unread_bytes, largest - largest / 8);
+	if (unread_bytes < branch->largest_input_bytes / 2)
+		return false;
+	branch->overrun_bytes = less(branch->overrun_bytes, unread_bytes);
+	evict(branch, claim, POOL_MOST_BUFFERS);
+	return true;
 }
 
 static void evict_watchers(struct pool_branch *branch, int64_t now_ms)

@@ -15,19 +15,31 @@
 #define PATH_BYTES 8192
 #define CPUS_MAX 8192 /* the most that Linux can be built for */
 
-/* The start of dir/name as a string; empty when it cannot be read. */
-static void read_text(const char *dir, const char *name, char ret[TEXT_BYTES])
+/* Opens dir/name for reading; -1 if it cannot. */
+static int open_in(const char *dir, const char *name)
 {
 	struct rt_buf path;
 	rt_buf_init(&path, PATH_BYTES);
 	rt_buf_fmt(&path, "%s/%s", dir, name);
 	rt_buf_char(&path, '\0');
 	int fd = path.overflow ? -1 : open((const char *)path.p, O_RDONLY | O_CLOEXEC);
-	ssize_t n = fd >= 0 ? read(fd, ret, TEXT_BYTES - 1) : 0;
+	rt_buf_done(&path);
+	return fd;
+}
+
+/* The start of an open file as a string; empty when it cannot be read. */
+static void read_start(int fd, char ret[TEXT_BYTES])
+{
+	ssize_t n = fd >= 0 ? pread(fd, ret, TEXT_BYTES - 1, 0) : 0;
 	ret[n > 0 ? n : 0] = '\0';
+}
+
+static void read_text(const char *dir, const char *name, char ret[TEXT_BYTES])
+{
+	int fd = open_in(dir, name);
+	read_start(fd, ret);
 	if (fd >= 0)
 		close(fd);
-	rt_buf_done(&path);
 }
 
 /* Field `index` of a file of numbers. 0 for anything else, such as "max" or -1: both mean no limit. */
@@ -54,16 +66,14 @@ static bool lists(const char *list, const char *name)
 	return false;
 }
 
-/* The limit that one cgroup's directory sets; UINT64_MAX for none. */
-typedef uint64_t cgroup_limit_fn(const char *dir, bool v2);
+/* The directory may be missing: a container may see only its own cgroup, mounted as the top one. */
+typedef void cgroup_visit_fn(const char *dir, bool v2, void *arg);
 
-/* The least over a cgroup and its ancestors. A container may see only its own cgroup, mounted as
- * the top one: directories that are missing set no limit. controllers is "" for v2. */
-static uint64_t least_on_path(
-	const char *root, const char *controllers, const char *path, cgroup_limit_fn *limit_of)
+/* Visits a cgroup and then its ancestors. controllers is "" for v2. */
+static void visit_path(const char *root, const char *controllers, const char *path,
+	cgroup_visit_fn *visit, void *arg)
 {
 	struct rt_buf dir;
-	uint64_t least = UINT64_MAX;
 	rt_buf_init(&dir, PATH_BYTES);
 	rt_buf_fmt(&dir, "%s/sys/fs/cgroup/%s", root, controllers);
 	size_t top = dir.len;
@@ -73,38 +83,42 @@ static uint64_t least_on_path(
 		if (dir.p[end] != '/' && dir.p[end] != '\0')
 			continue;
 		dir.p[end] = '\0';
-		uint64_t limit = limit_of((const char *)dir.p, *controllers == '\0');
-		least = limit < least ? limit : least;
+		visit((const char *)dir.p, *controllers == '\0', arg);
 	}
 	rt_buf_done(&dir);
-	return least;
 }
 
 /* The lines of /proc/self/cgroup are ID:CONTROLLERS:PATH; see cgroups(7). */
-static uint64_t cgroup_limit(const char *root, const char *controller, cgroup_limit_fn *limit_of)
+static void visit_cgroups(
+	const char *root, const char *controller, cgroup_visit_fn *visit, void *arg)
 {
 	char text[TEXT_BYTES];
-	uint64_t least = UINT64_MAX;
 	read_text(root, "proc/self/cgroup", text);
 	for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL;) {
 		strsep(&line, ":");
 		const char *controllers = strsep(&line, ":");
-		if (line == NULL || (*controllers != '\0' && !lists(controllers, controller)))
-			continue;
-		uint64_t limit = least_on_path(root, controllers, line, limit_of);
-		least = limit < least ? limit : least;
+		if (line != NULL && (*controllers == '\0' || lists(controllers, controller)))
+			visit_path(root, controllers, line, visit, arg);
 	}
-	return least;
 }
 
-static uint64_t cpu_limit_of(const char *dir, bool v2)
+static uint64_t least_of(uint64_t a, uint64_t b) { return a < b ? a : b; }
+
+static void lower_cpu_limit(const char *dir, bool v2, void *arg)
 {
+	uint64_t *cpus = arg;
 	uint64_t quota = read_number(dir, v2 ? "cpu.max" : "cpu.cfs_quota_us", 0);
 	uint64_t period = read_number(dir, v2 ? "cpu.max" : "cpu.cfs_period_us", v2 ? 1 : 0);
-	return quota == 0 || period == 0 ? UINT64_MAX : (quota - 1) / period + 1;
+	if (quota != 0 && period != 0)
+		*cpus = least_of(*cpus, (quota - 1) / period + 1);
 }
 
-uint64_t os_cgroup_cpus(const char *root) { return cgroup_limit(root, "cpu", cpu_limit_of); }
+uint64_t os_cgroup_cpus(const char *root)
+{
+	uint64_t cpus = UINT64_MAX;
+	visit_cgroups(root, "cpu", lower_cpu_limit, &cpus);
+	return cpus;
+}
 
 uint32_t os_cpu_count(void)
 {
@@ -117,8 +131,6 @@ uint32_t os_cpu_count(void)
 	return (uint32_t)(quota < (uint64_t)count ? quota : (uint64_t)count);
 }
 
-static uint64_t least_of(uint64_t a, uint64_t b) { return a < b ? a : b; }
-
 static uint64_t read_limit(const char *dir, const char *name)
 {
 	uint64_t bytes = read_number(dir, name, 0);
@@ -126,15 +138,43 @@ static uint64_t read_limit(const char *dir, const char *name)
 }
 
 /* Above memory.high the kernel throttles a process so hard that it might as well be dead. */
-static uint64_t memory_limit_of(const char *dir, bool v2)
+static void lower_memory_limit(const char *dir, bool v2, void *arg)
 {
-	return v2 ? least_of(read_limit(dir, "memory.max"), read_limit(dir, "memory.high"))
-		  : read_limit(dir, "memory.limit_in_bytes");
+	uint64_t *bytes = arg;
+	*bytes = least_of(*bytes, read_limit(dir, v2 ? "memory.max" : "memory.limit_in_bytes"));
+	if (v2)
+		*bytes = least_of(*bytes, read_limit(dir, "memory.high"));
 }
 
 uint64_t os_cgroup_memory(const char *root)
 {
-	return cgroup_limit(root, "memory", memory_limit_of);
+	uint64_t bytes = UINT64_MAX;
+	visit_cgroups(root, "memory", lower_memory_limit, &bytes);
+	return bytes;
+}
+
+static void open_socket_counter(const char *dir, bool v2, void *arg)
+{
+	int *fd = arg;
+	if (*fd < 0)
+		*fd = open_in(dir, v2 ? "memory.stat" : "memory.kmem.tcp.usage_in_bytes");
+}
+
+int os_cgroup_open_socket_counter(const char *root)
+{
+	int fd = -1;
+	visit_cgroups(root, "memory", open_socket_counter, &fd);
+	return fd;
+}
+
+/* The file of v1 is just the number. */
+uint64_t os_cgroup_socket_bytes(int fd)
+{
+	static const char key[] = "\nsock ";
+	char text[TEXT_BYTES];
+	read_start(fd, text);
+	const char *line = strstr(text, key);
+	return strtoull(line != NULL ? line + strlen(key) : text, NULL, 10);
 }
 
 uint64_t os_memory_bytes(void)

@@ -14,6 +14,11 @@ uint64_t os_cgroup_cpus(const char *root);
 /* The tightest memory limit of its cgroup and that one's ancestors; UINT64_MAX for none. root: as above. */
 uint64_t os_cgroup_memory(const char *root);
 
+/* Opens the file in which the nearest of its cgroups counts socket buffers; -1 for none. The caller closes it. */
+int os_cgroup_open_socket_counter(const char *root);
+/* What that file says now, on any thread. 0 for -1, and under cgroup v1 unless somebody has limited TCP's memory. */
+uint64_t os_cgroup_socket_bytes(int fd);
+
 /* The resident memory that it may have: the machine's RAM, capped by its cgroups. */
 uint64_t os_memory_bytes(void);
 

@@ -306,6 +306,15 @@ static void stop(struct run *r)
 }
 
 /* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
+static int socket_counter = -1; /* stays open, as every thread may read it until the end */
+static uint64_t measure_sockets(void) { return os_cgroup_socket_bytes(socket_counter); }
+
+static void protect_process(struct pool *pool)
+{
+	socket_counter = os_cgroup_open_socket_counter("");
+	pool_protect(pool, (struct pool_process){ os_memory_bytes(), os_anonymous_bytes, heap_rest, measure_sockets });
+}
+
 static int run_server(struct run_conf *conf, char **argv)
 {
 	static struct run run;
@@ -338,7 +347,7 @@ static int run_server(struct run_conf *conf, char **argv)
 		return 1;
 	}
 	run_init(&run, conf);
-	pool_protect(&run.replica.pool, (struct pool_process){ os_memory_bytes(), os_anonymous_bytes, heap_rest });
+	protect_process(&run.replica.pool);
 	run.argv = argv;
 	run.logins = logins;
 	read_setup_revision(&run);

@@ -231,6 +231,12 @@ uint64_t http_memory_capacity(const struct http_server *server, uint64_t state_b
 void http_conn_account(struct http_conn *conn);
 /* Notes that the client has sent or taken so many bytes. */
 void http_memory_progress(struct http_conn *conn, size_t bytes);
+/* Notes that its socket has been read, which may cause it or others to be closed. */
+void http_memory_note_input(struct http_conn *conn, size_t bytes);
+/* Whether the pool has just evicted it for the input in its socket, which must then be closed at once. */
+bool http_memory_shed_sender(struct http_conn *conn);
+/* How much may be read at a time: at most HTTP_FRAGMENT_BYTES. */
+size_t http_memory_read_limit(const struct http_conn *conn);
 /* Whether more input may be read. If not, http_io_resume follows when there is memory, or the reply is sent. */
 bool http_memory_admit_input(struct http_conn *conn);
 

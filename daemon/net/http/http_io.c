@@ -93,7 +93,7 @@ static void receive(struct http_conn *conn)
 	const struct http_options *options = &conn->server->options;
 	uint8_t bytes[HTTP_FRAGMENT_BYTES];
 	receive_buffer_before_read(&conn->receive_buffer, options->pool, conn->fd);
-	ssize_t got = tls_recv(conn->tls, conn->fd, bytes, sizeof bytes);
+	ssize_t got = tls_recv(conn->tls, conn->fd, bytes, http_memory_read_limit(conn));
 	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
 		http_conn_close_later(conn);
 	if (got <= 0)
@@ -116,6 +116,7 @@ static void receive(struct http_conn *conn)
 		rt_buf_put(&conn->in, bytes, len);
 		take_waiting(conn);
 	}
+	http_memory_note_input(conn, len);
 }
 
 /* HTTP/2 leaves input when it has had its share of this iteration. */
@@ -128,6 +129,10 @@ static bool has_yielded(const struct http_conn *conn)
 void http_io_on_readable(evutil_socket_t fd, short what, void *arg)
 {
 	struct http_conn *conn = arg;
+	if ((what & EV_READ) && http_memory_shed_sender(conn)) {
+		http_conn_destroy(conn);
+		return;
+	}
 	conn->burst_bytes = 0;
 	if (!http_conn_is_closing(conn))
 		take_waiting(conn);

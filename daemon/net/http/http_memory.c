@@ -9,6 +9,10 @@
 #define CHECK_MS 100
 #define HEAD_COPIES 4u /* its buffer's slack, and the URL in the request and its handler */
 #define BODY_COPIES 3u /* the request's, the handler's and the shard's */
+/* Handlers reserve memory for their copies of a longer body. */
+#define SHORT_BODY_BYTES (32u << 10)
+/* What is read at a time while the pool is full. The head of most requests fits, and so does a tiny body. */
+#define LITTLE_INPUT_BYTES 2048u
 /* A server with less state needs no checks for it, which would keep waking it while it is idle. */
 #define UNCHECKED_STATE_BYTES (256u << 10)
 
@@ -106,6 +110,8 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 		head_bytes = sizeof *req + HEAD_COPIES * req->message.head.len;
 	if (conn->state == CONN_SERVING) {
 		bool is_large = req != NULL && req->is_body_admitted;
+		if (req != NULL && req->message.body.len <= SHORT_BODY_BYTES)
+			bytes += (BODY_COPIES - 1) * req->message.body.len;
 		usage->bytes[is_large ? POOL_FORWARDED : POOL_HELD] += bytes;
 	} else if (req == NULL) {
 		usage->bytes[POOL_HELD] += conn->in.len;
@@ -249,14 +255,35 @@ bool http_conn_admit(struct http_conn *conn, size_t bytes)
 
 void http_conn_cancel_admission(struct http_conn *conn) { pool_cancel(&conn->claim); }
 
+size_t http_memory_read_limit(const struct http_conn *conn)
+{
+	bool is_admitted = conn->request != NULL && conn->request->is_body_admitted;
+	return is_admitted || conn->state == CONN_TAKEN_OVER ||
+			       pool_level(pool_of(conn)) < POOL_FULL
+		       ? HTTP_FRAGMENT_BYTES
+		       : LITTLE_INPUT_BYTES;
+}
+
+/* Once a write has been passed on, no eviction frees its copies. So in a full pool even a short body waits in its
+ * socket. It does so only as modest work, which a body of unknown length is not. */
+static bool needs_admission(const struct http_conn *conn)
+{
+	const struct http_message *message = &conn->request->message;
+	if (message->body.len > POOL_SMALL_BYTES || pool_is_waiting(&conn->claim) ||
+		conn->claim.granted_bytes > 0)
+		return true;
+	return message->body.len > LITTLE_INPUT_BYTES / 2 &&
+	       pool_class_of(http_message_body_max(message)) == POOL_MODEST &&
+	       pool_level(pool_of(conn)) >= POOL_FULL;
+}
+
 /* A body gets all its memory at once, so half-read bodies never wait for each other. */
 bool http_memory_admit_input(struct http_conn *conn)
 {
 	struct http_request *req = conn->request;
 	if (conn->state == CONN_SERVING) /* this is the next request */
 		return conn->in.len <= POOL_SMALL_BYTES || pool_level(pool_of(conn)) == POOL_AMPLE;
-	if (conn->state != CONN_BODY || req->is_body_admitted ||
-		req->message.body.len <= POOL_SMALL_BYTES)
+	if (conn->state != CONN_BODY || req->is_body_admitted || !needs_admission(conn))
 		return true;
 	req->is_body_admitted = http_conn_admit(conn, http_message_body_max(&req->message));
 	if (!req->is_body_admitted)
@@ -299,6 +326,20 @@ static void on_evict(void *server, struct pool_claim *claim, enum pool_reason re
 		: reason >= POOL_MOST_BUFFERS
 			? "the server is running out of memory and this client holds the most"
 			: "maxClientBytes reached and this client uses the most memory");
+}
+
+/* No timer runs before all ready sockets have been read, and thousands can bring more than the container holds. */
+void http_memory_note_input(struct http_conn *conn, size_t bytes)
+{
+	int64_t now_ms = run_now_ms();
+	pool_note_input(&conn->claim, bytes, now_ms);
+	pool_evict_for_process(conn->server->branch, now_ms);
+}
+
+bool http_memory_shed_sender(struct http_conn *conn)
+{
+	return pool_is_overrun(&conn->claim) &&
+	       pool_evict_sender(&conn->claim, os_socket_usage(conn->fd).input_bytes, run_now_ms());
 }
 
 static void excuse_congested(struct http_server *server)

@@ -6,6 +6,8 @@ import contextlib
 import pathlib
 import resource
 import select
+import signal
+import socket
 import sys
 import threading
 
@@ -16,6 +18,7 @@ import bulk  # noqa: E402
 import cgroups  # noqa: E402
 import pandotest  # noqa: E402
 import traffic  # noqa: E402
+import web  # noqa: E402
 import zkwire  # noqa: E402
 
 MIB, PATIENCE = 1 << 20, 600
@@ -27,7 +30,7 @@ SPARE_SHARE, SPARE_BYTES = 0.2, 24 * MIB
 class Member:
     """A server in a container, with a tree that takes this share of its limit, and a client that holds a lock."""
 
-    def __init__(self, t, stack, mib, tree_share):
+    def __init__(self, t, stack, mib, tree_share, settings=None):
         self.t, self.stack, self.limit_bytes, self.crowd = t, stack, mib * MIB, []
         group = self.group = stack.enter_context(cgroups.container(self.limit_bytes))
         stack.callback(lambda: t.eq(group.kills(), 0, "processes killed for memory"))
@@ -36,7 +39,7 @@ class Member:
             def command(self):
                 return group.prefix + super().command()
 
-        self.server = stack.enter_context(Contained({"ioThreads": 2, "logSegmentBytes": "16m"}))
+        self.server = stack.enter_context(Contained({"ioThreads": 2, "logSegmentBytes": "16m", **(settings or {})}))
         self.holder = self.connect()
         self.holder.must("create", "/lock", flags=zkwire.EPHEMERAL)
         wanted = tree_share * pandotest.metric(self.server, "zk_pando_memory_tree_limit_bytes")
@@ -50,9 +53,23 @@ class Member:
         stack.callback(watcher.join)
         stack.callback(has_ended.set)
 
+    def used_bytes(self):
+        return self.group.anonymous_bytes() + self.group.kernel_bytes() + self.group.socket_bytes()
+
     def watch_cgroup(self, has_ended):
         while not has_ended.wait(0.01):
-            self.peak_bytes = max(self.peak_bytes, self.group.anonymous_bytes() + self.group.kernel_bytes())
+            self.peak_bytes = max(self.peak_bytes, self.used_bytes())
+
+    def pile_up(self, sockets, request):
+        """Sends while the server is stopped, until 85 % of the container is in use. Returns the sockets that sent."""
+        self.server.process.send_signal(signal.SIGSTOP)
+        senders = []
+        for sock in sockets:
+            if self.used_bytes() < 0.85 * self.limit_bytes:
+                sock.sendall(request)
+                senders.append(sock)
+        self.server.process.send_signal(signal.SIGCONT)
+        return senders
 
     def connect(self, **options):
         return self.stack.enter_context(self.server.client(timeout=traffic.SESSION_MS, patience=PATIENCE, **options))
@@ -115,6 +132,39 @@ def writers_beside_watchers(t):
         member.check()
 
 
+def is_answered(sock, start=b""):
+    with contextlib.suppress(ConnectionError):
+        reply = sock.recv(4096)
+        return reply != b"" and reply.startswith(start)
+    return False
+
+
+def unread_requests(t):
+    """Cgroup v1 does not kill for socket buffers, so the sum shows what v2 would do."""
+    with contextlib.ExitStack() as stack:
+        member = Member(t, stack, 256, 0.8)
+        member.group.count_sockets()
+        sockets = [client.sock for client in member.gather(6000)]
+        senders = member.pile_up(sockets, traffic.ZooKeeper(("set", "/", bytes(30000))).frames)
+        t.ok(len(senders) < len(sockets), "the requests nearly fill the container")
+        t.ok(sum(map(is_answered, senders)) > len(senders) / 2, "most are answered")
+        t.ok(member.peak_bytes < member.limit_bytes, f"a peak of {member.peak_bytes // MIB} MiB, with the sockets")
+        member.check()
+
+
+def short_http_writes(t):
+    """Each takes four times its size once it has been read. The first client stays, and most writes succeed."""
+    with contextlib.ExitStack() as stack:
+        port = web.Port(patience=PATIENCE)
+        member = Member(t, stack, 256, 0.8, {"httpAddress": port.address, "httpMaxConnectionsPerAddress": 0})
+        member.holder.must("create", "/value")
+        sockets = [stack.enter_context(socket.create_connection(("127.0.0.1", port.number), PATIENCE))
+                   for _ in range(5000)]
+        senders = member.pile_up(sockets, traffic.Http("http", "PUT /v1/nodes/value", bytes(20000)).text)
+        t.ok(sum(is_answered(sock, b"HTTP/1.1 200") for sock in senders) > len(senders) / 2, "most succeed")
+        member.holder.must("get", "/lock")
+
+
 def idle_clients(t, mib, shake=True):
     with contextlib.ExitStack() as stack:
         member = Member(t, stack, mib, 0)
@@ -132,6 +182,8 @@ def main():
         pandotest.skip(f"it needs a limit of {FILES_MIN} open files")
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     t.run("7,000 writers beside 5,000 watchers and a nearly full tree", writers_beside_watchers)
+    t.run("requests that wait unread in 85 % of the container", unread_requests)
+    t.run("5,000 HTTP writes of 20 kB at once", short_http_writes)
     t.run("idle clients that fit", idle_clients, 256)
     t.run("idle clients beyond maxSessions, which never close", idle_clients, 80)
     t.run("connections that send nothing", idle_clients, 80, False)

@@ -63,6 +63,37 @@ TEST(test_the_cpu_quota_is_the_tightest_of_all_cgroups, .to = sizeof machines / 
 	ck_assert_uint_eq(cpus, machines[_i].cpus);
 }
 
+static const struct {
+	const char *files[FILES_MAX][2];
+	uint64_t bytes;
+} socket_counters[] = {
+	/* v2: the service's own cgroup has no memory controller */
+	{ { { "proc/self/cgroup", "0::/a/b\n" },
+		  { "sys/fs/cgroup/a/memory.stat", "anon 1\nsock_throttled 2\nsock 4096\n" },
+		  { "sys/fs/cgroup/memory.stat", "anon 1\nsock 8192\n" } },
+		4096 },
+	{ { { "proc/self/cgroup", "4:memory:/docker/1\n0::/\n" },
+		  { "sys/fs/cgroup/memory/memory.kmem.tcp.usage_in_bytes", "12288\n" } },
+		12288 },
+	{ { { "proc/self/cgroup", "0::/\n" }, { "sys/fs/cgroup/memory.stat", "anon 1\n" } }, 0 },
+	{ { { "proc/self/cgroup", "0::/\n" } }, 0 },
+};
+
+TEST(test_the_nearest_cgroup_counts_the_sockets,
+	.to = sizeof socket_counters / sizeof socket_counters[0])
+{
+	char root[] = "test-os-XXXXXX", command[64];
+	ck_assert_ptr_nonnull(mkdtemp(root));
+	for (int i = 0; i < FILES_MAX && socket_counters[_i].files[i][0] != NULL; i++)
+		put_file(root, socket_counters[_i].files[i][0], socket_counters[_i].files[i][1]);
+	int fd = os_cgroup_open_socket_counter(root);
+	snprintf(command, sizeof command, "rm -r %s", root);
+	ck_assert_int_eq(system(command), 0);
+	for (int reads = 0; reads < 2; reads++)
+		ck_assert_uint_eq(os_cgroup_socket_bytes(fd), socket_counters[_i].bytes);
+	ck_assert(fd < 0 || close(fd) == 0);
+}
+
 TEST(test_the_memory_limit_is_the_tightest_of_all_cgroups)
 {
 	char root[] = "test-os-XXXXXX", command[64];
