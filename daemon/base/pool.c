@@ -41,16 +41,14 @@
  *     and the container is nearly out of memory, the waiting connections that hold most are evicted. Admitted work
  *     stays, since other work would only take its place. Before a "surge", the sudden growth that a mass deletion
  *     causes, they are evicted until the surge fits. If it needs half of the container and would probably get the
- *     process killed, so are clients with watches.
+ *     process killed, so are clients with watches. If clients send faster than the loops read, requests pile up in
+ *     sockets that no claim has counted yet. The waiters make way for those too. Nobody is evicted unread, since only
+ *     its first bytes tell a modest request from a large one.
  * M9  Even an idle connection takes memory that no claim includes, most of it in the kernel. The budget allows for some
  *     thousands, and further ones are a "surplus". They may stay while the container has the memory. When it has not,
  *     and M8 finds nobody to blame, each branch evicts the newest of its "latecomers", which came during a surplus. So
  *     they never displace the first clients of any port. Unlike a refusal at the door, this also makes room if the tree
- *     or the watches grow later.
- * M10 If clients send faster than a loop reads, their requests pile up in sockets that no claim has counted yet. So a
- *     branch that reads much compares the kernel's total with that of the claims. If the difference threatens the
- *     process, the branch is "overrun": it closes the fullest of its ready sockets instead of reading them. It takes
- *     them as they come, because the container would be full before it had asked thousands what they hold. */
+ *     or the watches grow later. */
 #include "daemon/base/pool.h"
 
 #include "daemon/base/minmax.h"
@@ -69,9 +67,6 @@
 #define MARGIN_BYTES (16u << 20)
 /* Clients that send together fill sockets and buffers faster than that, so it also measures when those have grown. */
 #define MEASURE_HELD_BYTES (1u << 20)
-/* M10: what a near client's socket can hold unread, and what even the smallest request is charged. */
-#define UNREAD_BYTES (128u << 10)
-#define PAGE_BYTES 4096u
 #define TRIM_MS 1000
 /* The kernel's structures for one open socket, which the container pays for, but which no measurement includes. */
 #define SOCKET_OVERHEAD_BYTES 4096u
@@ -203,7 +198,6 @@ struct pool_branch *pool_join(struct pool *pool, const struct pool_hooks *hooks,
 	branch->pool = pool;
 	branch->hooks = hooks;
 	branch->arg = arg;
-	branch->largest_input_bytes = UNREAD_BYTES;
 	rt_list_init(&branch->claims);
 	rt_list_init(&branch->queues[POOL_LARGE]);
 	rt_list_init(&branch->queues[POOL_MODEST]);
@@ -583,12 +577,19 @@ static bool awaits_fatal_surge(const struct pool *pool, int64_t now_ms)
 	       bytes_above_ceiling(pool, bytes / 4 * 3, now_ms) > 0;
 }
 
-/* Whether M8 applies. What fits into the last quarter is not to blame. A surge may need the pool's own memory too. */
-static bool holds_back_much(const struct pool *pool, int64_t now_ms)
+/* What fits into the last quarter is not to blame. */
+static bool has_many_waiters(const struct pool *pool)
 {
 	return pool->process.measure != NULL &&
-	       LOAD(pool->bytes[POOL_HELD]) > pool_limit_bytes(pool) / 4 &&
-	       (pool_level(pool) >= POOL_FULL || pool_surge_bytes(pool, now_ms) > 0);
+	       LOAD(pool->bytes[POOL_HELD]) > pool_limit_bytes(pool) / 4;
+}
+
+/* Whether M8 applies, if sockets hold so much more than the claims say. A surge may need the pool's own memory too. */
+static bool holds_back_much(const struct pool *pool, uint64_t unread_bytes, int64_t now_ms)
+{
+	return has_many_waiters(pool) &&
+	       (sum(pool->bytes) + unread_bytes > pool_limit_bytes(pool) ||
+		       pool_surge_bytes(pool, now_ms) > 0);
 }
 
 /* M8. Clients that are idle, or whose writes are in the log, hold nothing back. Thousands still take much memory. */
@@ -632,7 +633,7 @@ bool pool_prepare_surge(struct pool *pool, uint64_t bytes, int64_t now_ms)
 	STORE(surge->bytes, max_u64(bytes, lasting_bytes(surge, now_ms)));
 	STORE(surge->until_ms, (period + POOL_SURGE_PERIODS) * period_ms);
 	STORE(pool->imminent_bytes, bytes);
-	bool can_shrink = holds_back_much(pool, now_ms) || has_too_many_watches(pool, now_ms) ||
+	bool can_shrink = holds_back_much(pool, 0, now_ms) || has_too_many_watches(pool, now_ms) ||
 			  surplus_sockets(pool) > 0 || is_closing(pool);
 	return !can_shrink || pool_fits_surge(pool, now_ms);
 }
@@ -647,22 +648,25 @@ bool pool_begin_surge(struct pool *pool, int64_t now_ms)
 	return !is_fatal;
 }
 
-static bool holds_too_much(const struct pool_branch *branch, uint64_t kept_bytes, int64_t now_ms)
+static bool holds_too_much(const struct pool_branch *branch, uint64_t kept_bytes,
+	uint64_t unread_bytes, int64_t now_ms)
 {
-	return branch->bytes[POOL_HELD] > kept_bytes && holds_back_much(branch->pool, now_ms) &&
-	       has_large_part(branch);
+	return branch->bytes[POOL_HELD] > kept_bytes &&
+	       holds_back_much(branch->pool, unread_bytes, now_ms) && has_large_part(branch);
 }
 
 /* M8. A search for each of thousands of claims would take so long that the sockets would fill the container meanwhile.
  * So those within an eighth of the largest count as equal, and go in one pass, the newest first. */
-static void evict_held(struct pool_branch *branch, uint64_t bytes, int64_t now_ms)
+static void evict_held(
+	struct pool_branch *branch, uint64_t bytes, uint64_t unread_bytes, int64_t now_ms)
 {
 	uint64_t kept = less(branch->bytes[POOL_HELD], bytes);
-	while (holds_too_much(branch, kept, now_ms)) {
+	while (holds_too_much(branch, kept, unread_bytes, now_ms)) {
 		uint64_t most =
 			weight_of(find_largest(branch, POOL_MOST_BUFFERS), POOL_MOST_BUFFERS);
 		struct rt_list *link = branch->claims.prev;
-		while (link != &branch->claims && holds_too_much(branch, kept, now_ms)) {
+		while (link != &branch->claims &&
+			holds_too_much(branch, kept, unread_bytes, now_ms)) {
 			struct pool_claim *claim = rt_list_entry(link, struct pool_claim, link);
 			link = link->prev;
 			if (weight_of(claim, POOL_MOST_BUFFERS) >= most - most / 8)
@@ -691,6 +695,15 @@ static void evict_newest(struct pool_branch *branch, uint64_t bytes)
 	}
 }
 
+/* M8. What the kernel charges for sockets beyond what the claims have counted. Reading that can be slow on a host with
+ * many cgroups, so it is left out while there is nobody to evict for it. */
+static uint64_t measure_unread(const struct pool *pool)
+{
+	if (pool->process.measure_sockets == NULL || !has_many_waiters(pool))
+		return 0;
+	return less(pool->process.measure_sockets(), LOAD(pool->socket_bytes));
+}
+
 /* Each branch frees half of the excess, since others may be at it too, and looks again soon. */
 void pool_evict_for_process(struct pool_branch *branch, int64_t now_ms)
 {
@@ -698,78 +711,26 @@ void pool_evict_for_process(struct pool_branch *branch, int64_t now_ms)
 	bool is_due = now_ms - branch->measured_ms >= MEASURE_MS ||
 		      LOAD(pool->bytes[POOL_HELD]) >
 			      branch->measured_held_bytes + MEASURE_HELD_BYTES;
-	if (!is_due || !(holds_back_much(pool, now_ms) || has_surplus(branch)))
+	if (!is_due || !(has_many_waiters(pool) || has_surplus(branch)))
 		return;
 	branch->measured_ms = now_ms;
 
-	uint64_t bytes = (excess_bytes(pool, now_ms) + 1) / 2;
-	if (holds_back_much(pool, now_ms)) {
-		evict_held(branch, bytes, now_ms);
-	} else if (bytes > 0) {
+	uint64_t unread = measure_unread(pool);
+	if (holds_back_much(pool, unread, now_ms)) {
+		/* The more is unread, the more may arrive before the next look. */
+		uint64_t coming = min_u64(unread, pool->process.limit_bytes / 16);
+		uint64_t reserved = reserve_bytes(pool, now_ms) + unread + coming;
+		evict_held(branch, (bytes_above_ceiling(pool, reserved, now_ms) + 1) / 2, unread,
+			now_ms);
+	} else if (has_surplus(branch) && excess_bytes(pool, now_ms) > 0) {
 		/* The excess may be only the holes that an earlier crowd has left in the heap. */
 		if (pool->process.trim != NULL && now_ms - branch->trimmed_ms >= TRIM_MS) {
 			branch->trimmed_ms = now_ms;
 			pool->process.trim();
-			bytes = (excess_bytes(pool, now_ms) + 1) / 2;
 		}
-		evict_newest(branch, bytes);
+		evict_newest(branch, (excess_bytes(pool, now_ms) + 1) / 2);
 	}
 	branch->measured_held_bytes = LOAD(pool->bytes[POOL_HELD]);
-}
-
-/* M10. The kernel's total is asked for last, since that can be slow on a host with many cgroups. */
-static uint64_t overrun_bytes(const struct pool *pool, int64_t now_ms)
-{
-	uint64_t most = LOAD(pool->sockets) * UNREAD_BYTES;
-	if (pool->process.measure_sockets == NULL || most <= MARGIN_BYTES ||
-		bytes_above_ceiling(pool, MARGIN_BYTES + most, now_ms) == 0)
-		return 0;
-
-	/* A little is always uncounted, such as small requests and the links to other members. */
-	uint64_t uncounted = less(pool->process.measure_sockets(), LOAD(pool->socket_bytes));
-	uint64_t piled = less(uncounted, pool->process.limit_bytes / 64);
-	/* The larger the pile, the more may arrive before the next check. */
-	uint64_t coming = min_u64(piled, pool->process.limit_bytes / 16);
-	return min_u64(piled, bytes_above_ceiling(pool, MARGIN_BYTES + uncounted + coming, now_ms));
-}
-
-/* A branch takes half, as in M8. */
-static void check_overrun(struct pool_branch *branch, int64_t now_ms)
-{
-	branch->input_bytes = 0;
-	branch->overrun_ms = now_ms;
-	branch->overrun_bytes = overrun_bytes(branch->pool, now_ms) / 2;
-	if (branch->overrun_bytes == 0)
-		branch->largest_input_bytes = UNREAD_BYTES;
-}
-
-void pool_note_input(struct pool_claim *claim, uint64_t bytes, int64_t now_ms)
-{
-	struct pool_branch *branch = claim->branch;
-	if (branch == NULL)
-		return;
-	branch->input_bytes += bytes;
-	if (branch->input_bytes >= POOL_TURN_BYTES)
-		check_overrun(branch, now_ms);
-}
-
-/* "The fullest" are those with half of a maximum that decays, so that a crowd of equals soon qualifies. */
-bool pool_evict_sender(struct pool_claim *claim, uint64_t unread_bytes, int64_t now_ms)
-{
-	struct pool_branch *branch = claim->branch;
-	/* A burst that has ended must not cost later clients their connections. */
-	if (pool_is_overrun(claim) && now_ms - branch->overrun_ms >= MEASURE_MS)
-		check_overrun(branch, now_ms);
-	if (!pool_is_overrun(claim) || unread_bytes <= PAGE_BYTES || is_holder(claim))
-		return false;
-
-	uint64_t largest = branch->largest_input_bytes;
-	branch->largest_input_bytes = max_u64(unread_bytes, largest - largest / 8);
-	if (unread_bytes < branch->largest_input_bytes / 2)
-		return false;
-	branch->overrun_bytes = less(branch->overrun_bytes, unread_bytes);
-	evict(branch, claim, POOL_MOST_BUFFERS);
-	return true;
 }
 
 static void evict_watchers(struct pool_branch *branch, int64_t now_ms)

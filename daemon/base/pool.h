@@ -69,7 +69,7 @@ struct pool_claim {
 	bool is_latecomer; /* M9 */
 };
 
-/* The last three save the process (M8 to M10), and the others keep the pool within its limit. */
+/* The last three save the process (M8, M9), and the others keep the pool within its limit. */
 enum pool_reason {
 	POOL_TOO_SLOW,
 	POOL_MOST_WATCHES,
@@ -93,10 +93,8 @@ struct pool_branch {
 	const struct pool_hooks *hooks;
 	void *arg;
 	struct rt_list claims, queues[POOL_CLASSES];
-	int64_t checked_ms, trimmed_ms, measured_ms, overrun_ms;
+	int64_t checked_ms, trimmed_ms, measured_ms;
 	uint64_t measured_held_bytes; /* the pool's, after that measurement and its evictions */
-	/* M10: read since the last check, left to evict, and the most that a socket has lately held. */
-	uint64_t input_bytes, overrun_bytes, largest_input_bytes;
 	uint64_t bytes[POOL_USES];
 	uint64_t latecomers;    /* among its claims */
 	uint32_t closing_polls; /* until what it has evicted is certain to have been freed */
@@ -227,15 +225,6 @@ void pool_close(struct pool_claim *claim);
 void pool_set(struct pool_claim *claim, const struct pool_usage *usage);
 /* Notes that the client has sent or taken so many bytes. */
 void pool_progress(struct pool_claim *claim, uint64_t bytes);
-/* Notes that so many bytes were read from its socket, which may start an overrun. */
-void pool_note_input(struct pool_claim *claim, uint64_t bytes, int64_t now_ms);
-/* Whether unread input threatens the process. Then each socket must pass pool_evict_sender before it is read. */
-static inline bool pool_is_overrun(const struct pool_claim *claim)
-{
-	return claim->branch != NULL && claim->branch->overrun_bytes > 0;
-}
-/* Returns whether it has evicted the claim, whose socket holds that much input. If so, close the socket at once. */
-bool pool_evict_sender(struct pool_claim *claim, uint64_t unread_bytes, int64_t now_ms);
 /* Notes that the network holds up a buffer of that size, and has carried no acknowledgement for so long. */
 void pool_excuse(struct pool_claim *claim, uint64_t buffer_bytes, uint32_t silence_ms);
 /* Says what it holds memory for, where another claim has had that work admitted. */

@@ -152,9 +152,6 @@ struct pool *srv_pool(const struct srv *s);
 uint64_t srv_client_bytes(const struct srv *s);
 /* Closes the connections that the pool evicts: once a turn, before its input, and between the parts of srv_feed. */
 void srv_shed(struct srv *s);
-/* pool_is_overrun and pool_evict_sender, for a connection. */
-bool srv_is_overrun(const struct srv_conn *c);
-bool srv_shed_sender(struct srv *s, struct srv_conn *c, size_t unread_bytes);
 /* Says that every socket has been polled, and that those that are ready will be served before the next call. Closes
  * the connections that have stalled. */
 void srv_polled(struct srv *s);

@@ -496,8 +496,6 @@ void srv_input(struct srv *s, struct srv_conn *c, size_t bytes)
 	ASSERT(bytes <= c->in.cap - c->in.len);
 	c->in.len += bytes;
 	pool_progress(&c->memory.claim, bytes);
-	if (!c->internal)
-		pool_note_input(&c->memory.claim, bytes, s->now_ms);
 	c->input_us = s->latency.now_us;
 	c->heard_ms = s->now_ms;
 	conn_weigh(s, c);

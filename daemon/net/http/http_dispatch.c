@@ -310,6 +310,7 @@ static bool check_credentials(struct http_request *req)
 static void serve(struct http_request *req)
 {
 	req->conn->state = CONN_SERVING;
+	http_memory_begin_serving(req);
 	evtimer_del(&req->conn->deadline);
 	if (http_conn_is_extra(req->conn))
 		(void)cut_short(req);

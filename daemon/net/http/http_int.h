@@ -47,9 +47,10 @@
 struct http_shared {
 	struct http_server *acceptor, *workers[LIMIT_IO_THREADS];
 	unsigned worker_count;
-	pthread_mutex_t mutex;           /* guards the ports' gates and the servers' arrivals */
-	_Atomic uint64_t sockets;        /* of all connections */
-	_Atomic uint64_t reserved_bytes; /* by http_reserve */
+	pthread_mutex_t mutex;             /* guards the ports' gates and the servers' arrivals */
+	_Atomic uint64_t sockets;          /* of all connections */
+	_Atomic uint64_t reserved_bytes;   /* by http_reserve */
+	_Atomic uint64_t unadmitted_bytes; /* of its requests */
 	/* The counters for http_stats. */
 	_Atomic uint64_t connections, replies[5], connections_refused, timeouts, shed,
 		foreign_refused;
@@ -163,6 +164,7 @@ struct http_request {
 	struct rt_buf basic;
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
+	size_t unadmitted_bytes; /* the copies of a body that needed no admission */
 	bool is_body_admitted;
 	bool streaming, is_finite, has_own_chunks, is_sized;
 	http_handler_fn *on_close, *on_drain;
@@ -231,10 +233,9 @@ uint64_t http_memory_capacity(const struct http_server *server, uint64_t state_b
 void http_conn_account(struct http_conn *conn);
 /* Notes that the client has sent or taken so many bytes. */
 void http_memory_progress(struct http_conn *conn, size_t bytes);
-/* Notes that its socket has been read, which may cause it or others to be closed. */
-void http_memory_note_input(struct http_conn *conn, size_t bytes);
-/* Whether the pool has just evicted it for the input in its socket, which must then be closed at once. */
-bool http_memory_shed_sender(struct http_conn *conn);
+/* Count a request's copies of its body, from just before its handler is called until it is freed. */
+void http_memory_begin_serving(struct http_request *req);
+void http_memory_end_serving(struct http_request *req);
 /* How much may be read at a time: at most HTTP_FRAGMENT_BYTES. */
 size_t http_memory_read_limit(const struct http_conn *conn);
 /* Whether more input may be read. If not, http_io_resume follows when there is memory, or the reply is sent. */

@@ -5,6 +5,7 @@
 #include <sys/ioctl.h>
 
 #include "daemon/base/minmax.h"
+#include "daemon/os/os_clock.h"
 #include "daemon/os/os_socket.h"
 
 #define RECORD_BYTES 16384u       /* of TLS; smaller parts of output are sent together */
@@ -116,7 +117,8 @@ static void receive(struct http_conn *conn)
 		rt_buf_put(&conn->in, bytes, len);
 		take_waiting(conn);
 	}
-	http_memory_note_input(conn, len);
+	/* No timer runs before all ready sockets have been read, and thousands can bring more than the container holds. */
+	pool_evict_for_process(conn->server->branch, run_now_ms());
 }
 
 /* HTTP/2 leaves input when it has had its share of this iteration. */
@@ -129,10 +131,6 @@ static bool has_yielded(const struct http_conn *conn)
 void http_io_on_readable(evutil_socket_t fd, short what, void *arg)
 {
 	struct http_conn *conn = arg;
-	if ((what & EV_READ) && http_memory_shed_sender(conn)) {
-		http_conn_destroy(conn);
-		return;
-	}
 	conn->burst_bytes = 0;
 	if (!http_conn_is_closing(conn))
 		take_waiting(conn);

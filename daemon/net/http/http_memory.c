@@ -9,10 +9,10 @@
 #define CHECK_MS 100
 #define HEAD_COPIES 4u /* its buffer's slack, and the URL in the request and its handler */
 #define BODY_COPIES 3u /* the request's, the handler's and the shard's */
-/* Handlers reserve memory for their copies of a longer body. */
+/* Handlers reserve memory for their copies of a longer body than this. */
 #define SHORT_BODY_BYTES (32u << 10)
-/* What is read at a time while the pool is full. The head of most requests fits, and so does a tiny body. */
-#define LITTLE_INPUT_BYTES 2048u
+/* A body up to this size is part of what any request costs. */
+#define TINY_BODY_BYTES 1024u
 /* A server with less state needs no checks for it, which would keep waking it while it is idle. */
 #define UNCHECKED_STATE_BYTES (256u << 10)
 
@@ -110,8 +110,8 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 		head_bytes = sizeof *req + HEAD_COPIES * req->message.head.len;
 	if (conn->state == CONN_SERVING) {
 		bool is_large = req != NULL && req->is_body_admitted;
-		if (req != NULL && req->message.body.len <= SHORT_BODY_BYTES)
-			bytes += (BODY_COPIES - 1) * req->message.body.len;
+		if (is_large && req->message.body.len <= SHORT_BODY_BYTES)
+			bytes *= BODY_COPIES;
 		usage->bytes[is_large ? POOL_FORWARDED : POOL_HELD] += bytes;
 	} else if (req == NULL) {
 		usage->bytes[POOL_HELD] += conn->in.len;
@@ -255,26 +255,45 @@ bool http_conn_admit(struct http_conn *conn, size_t bytes)
 
 void http_conn_cancel_admission(struct http_conn *conn) { pool_cancel(&conn->claim); }
 
+void http_memory_begin_serving(struct http_request *req)
+{
+	if (req->is_body_admitted || req->message.body.len <= TINY_BODY_BYTES)
+		return;
+	req->unadmitted_bytes = BODY_COPIES * req->message.body.len;
+	req->server->shared->unadmitted_bytes += req->unadmitted_bytes;
+}
+
+void http_memory_end_serving(struct http_request *req)
+{
+	if (req->unadmitted_bytes > 0)
+		req->server->shared->unadmitted_bytes -= req->unadmitted_bytes;
+}
+
+/* Short bodies need no admission, so that they wait behind nobody. But no eviction frees the copies of a write that has
+ * been passed on. So while thousands are being served, further ones wait in their sockets like longer ones. */
+static bool has_many_short_bodies(const struct http_conn *conn)
+{
+	return conn->server->shared->unadmitted_bytes > pool_limit_bytes(pool_of(conn)) / 2;
+}
+
 size_t http_memory_read_limit(const struct http_conn *conn)
 {
 	bool is_admitted = conn->request != NULL && conn->request->is_body_admitted;
-	return is_admitted || conn->state == CONN_TAKEN_OVER ||
-			       pool_level(pool_of(conn)) < POOL_FULL
-		       ? HTTP_FRAGMENT_BYTES
-		       : LITTLE_INPUT_BYTES;
+	if (is_admitted || conn->state == CONN_TAKEN_OVER || !has_many_short_bodies(conn))
+		return HTTP_FRAGMENT_BYTES;
+	return (size_t)2 * TINY_BODY_BYTES; /* a tiny body and a usual head */
 }
 
-/* Once a write has been passed on, no eviction frees its copies. So in a full pool even a short body waits in its
- * socket. It does so only as modest work, which a body of unknown length is not. */
+/* A short body waits only as modest work, which one of unknown length is not. */
 static bool needs_admission(const struct http_conn *conn)
 {
 	const struct http_message *message = &conn->request->message;
 	if (message->body.len > POOL_SMALL_BYTES || pool_is_waiting(&conn->claim) ||
 		conn->claim.granted_bytes > 0)
 		return true;
-	return message->body.len > LITTLE_INPUT_BYTES / 2 &&
+	return message->body.len > TINY_BODY_BYTES &&
 	       pool_class_of(http_message_body_max(message)) == POOL_MODEST &&
-	       pool_level(pool_of(conn)) >= POOL_FULL;
+	       has_many_short_bodies(conn);
 }
 
 /* A body gets all its memory at once, so half-read bodies never wait for each other. */
@@ -326,20 +345,6 @@ static void on_evict(void *server, struct pool_claim *claim, enum pool_reason re
 		: reason >= POOL_MOST_BUFFERS
 			? "the server is running out of memory and this client holds the most"
 			: "maxClientBytes reached and this client uses the most memory");
-}
-
-/* No timer runs before all ready sockets have been read, and thousands can bring more than the container holds. */
-void http_memory_note_input(struct http_conn *conn, size_t bytes)
-{
-	int64_t now_ms = run_now_ms();
-	pool_note_input(&conn->claim, bytes, now_ms);
-	pool_evict_for_process(conn->server->branch, now_ms);
-}
-
-bool http_memory_shed_sender(struct http_conn *conn)
-{
-	return pool_is_overrun(&conn->claim) &&
-	       pool_evict_sender(&conn->claim, os_socket_usage(conn->fd).input_bytes, run_now_ms());
 }
 
 static void excuse_congested(struct http_server *server)

@@ -36,6 +36,7 @@ static void release(struct http_request *req)
 		req->conn->state = CONN_SENDING;
 	}
 	(void)http_reserve(req, 0);
+	http_memory_end_serving(req);
 	http_set_kept_bytes(req, 0, 0, 0);
 	req->server->orphans -= req->conn == NULL;
 	rt_free(req);

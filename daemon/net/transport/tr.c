@@ -195,11 +195,6 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 static size_t conn_read(struct tr_conn *c)
 {
 	rt_list_remove(&c->readable);
-	if (srv_is_overrun(c->srv) &&
-		srv_shed_sender(c->loop->shard, c->srv, os_socket_usage(c->fd).input_bytes)) {
-		conn_close(c);
-		return 0;
-	}
 	size_t room = 0;
 	uint8_t *p = srv_input_room(c->loop->shard, c->srv, &room);
 	if (p == NULL) {

@@ -321,15 +321,9 @@ TEST(test_thousands_of_sockets_leave_less_space_for_a_surge)
 
 enum { CROWD = 10000 };
 static struct pool_claim crowd[CROWD];
-static uint64_t process_bytes, hole_bytes;
+static uint64_t process_bytes, hole_bytes, socket_bytes;
 static uint64_t measure_heap(void) { return process_bytes + hole_bytes; }
-static uint64_t socket_bytes;
-static unsigned socket_measurements;
-static uint64_t measure_sockets(void)
-{
-	socket_measurements++;
-	return socket_bytes;
-}
+static uint64_t measure_sockets(void) { return socket_bytes; }
 static void close_holes(void) { hole_bytes = 0; }
 static void ignore_eviction(void *arg, struct pool_claim *claim, enum pool_reason reason) {}
 
@@ -338,7 +332,7 @@ static struct pool_branch *gather_crowd(uint64_t held_bytes)
 {
 	static const struct pool_hooks hooks = { .evict = ignore_eviction };
 	begin();
-	process_bytes = hole_bytes = socket_bytes = socket_measurements = 0;
+	process_bytes = hole_bytes = socket_bytes = 0;
 	pool_protect(&pool,
 		(struct pool_process){ 256 * MIB, measure_heap, close_holes, measure_sockets });
 	struct pool_branch *branch = pool_join(&pool, &hooks, NULL);
@@ -423,83 +417,27 @@ TEST(test_of_waiters_that_hold_about_the_same_the_newest_go)
 	ck_assert(count > CROWD / 2 && count < CROWD);
 }
 
-/* Starts an overrun if one is due. Returns how many of 1,000 ready sockets that hold so much are evicted. */
-static size_t count_evicted_senders(uint64_t (*unread_bytes)(size_t i))
+/* The waiters hold 40 % of the pool, and stay once they fit into a quarter. */
+TEST(test_waiters_make_way_for_unread_requests_only_if_memory_is_short)
 {
-	size_t count = 0;
-	pool_note_input(&crowd[0], POOL_TURN_BYTES, now_ms);
-	for (size_t i = 0; i < 1000; i++) {
-		bool is_evicted = pool_evict_sender(&crowd[i], unread_bytes(i), now_ms);
-		ck_assert(is_evicted == (crowd[i].branch == NULL));
-		count += is_evicted;
-	}
-	return count;
+	struct pool_branch *branch = gather_crowd(0);
+	const uint64_t limit = pool_limit_bytes(&pool);
+	for (size_t i = CROWD - 400; i < CROWD; i++)
+		pool_set(&crowd[i], &(struct pool_usage){
+					    .bytes[POOL_HELD] = limit / 1000, .has_socket = true });
+	socket_bytes = 100 * MIB;
+	process_bytes = 80 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), CROWD);
+	process_bytes = 120 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), CROWD - 150);
 }
 
-static uint64_t all_large(size_t i) { return MIB / 8; }
-static uint64_t all_tiny(size_t i) { return 1000; }
-static uint64_t modest_among_large(size_t i) { return i % 2 == 0 ? 20000 : MIB / 8; }
-
-/* 10,000 sockets put the ceiling at 205 MiB, and a large pile lowers it by 16. */
-TEST(test_unread_input_costs_connections_only_as_far_as_memory_is_short, .to = 2)
+TEST(test_nobody_is_evicted_for_sockets_while_few_wait)
 {
-	gather_crowd(0);
-	process_bytes = 140 * MIB;
-	socket_bytes = (_i ? 65 : 49) * MIB;
-	ck_assert_uint_eq(count_evicted_senders(all_large), _i ? 64 : 0);
-	ck_assert(!pool_is_overrun(&crowd[CROWD - 1]));
-}
-
-TEST(test_an_overrun_spares_tiny_requests_and_admitted_work)
-{
-	gather_crowd(0);
-	process_bytes = socket_bytes = 140 * MIB;
-	ck_assert_uint_eq(count_evicted_senders(all_tiny), 0);
-	ck_assert(pool_is_overrun(&crowd[0]));
-	pool_set(&crowd[0], &(struct pool_usage){ .bytes[POOL_ACTIVE] = MIB, .has_socket = true });
-	ck_assert(!pool_evict_sender(&crowd[0], MIB, now_ms));
-}
-
-TEST(test_an_overrun_ends_with_its_burst)
-{
-	gather_crowd(0);
-	process_bytes = socket_bytes = 140 * MIB;
-	pool_note_input(&crowd[0], POOL_TURN_BYTES, now_ms);
-	ck_assert(pool_evict_sender(&crowd[0], MIB, now_ms));
-	ck_assert(pool_evict_sender(&crowd[1], MIB, now_ms + 10));
-	socket_bytes = MIB;
-	ck_assert(!pool_evict_sender(&crowd[2], MIB, now_ms + 20));
-}
-
-TEST(test_an_overrun_spares_modest_requests_among_large_ones)
-{
-	gather_crowd(0);
-	process_bytes = socket_bytes = 140 * MIB;
-	ck_assert_uint_gt(count_evicted_senders(modest_among_large), 100);
-	for (size_t i = 0; i < 1000; i += 2)
-		ck_assert_ptr_nonnull(crowd[i].branch);
-}
-
-TEST(test_senders_are_not_blamed_for_a_large_heap_or_for_counted_sockets)
-{
-	gather_crowd(0);
-	process_bytes = 230 * MIB;
-	socket_bytes = 23 * MIB;
-	pool_set(&crowd[CROWD - 1],
-		&(struct pool_usage){ .socket_bytes = 20 * MIB, .has_socket = true });
-	ck_assert_uint_eq(count_evicted_senders(all_large), 0);
-}
-
-TEST(test_the_kernel_is_not_asked_about_sockets_that_cannot_fill_the_container)
-{
-	gather_crowd(0);
-	for (size_t i = 1000; i < CROWD; i++)
-		pool_close(&crowd[i]);
-	for (unsigned mib = 90; mib <= 110; mib += 20) {
-		process_bytes = mib * MIB;
-		pool_note_input(&crowd[0], POOL_TURN_BYTES, now_ms);
-		ck_assert_uint_eq(socket_measurements, mib == 110);
-	}
+	struct pool_branch *branch = gather_crowd(0);
+	pool_set(&crowd[0], &(struct pool_usage){ .bytes[POOL_HELD] = MIB, .has_socket = true });
+	process_bytes = socket_bytes = 120 * MIB;
+	ck_assert_uint_eq(count_survivors(branch), CROWD);
 }
 
 /* The measurement includes the surge by then. */

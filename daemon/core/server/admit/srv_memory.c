@@ -269,13 +269,6 @@ void srv_shed(struct srv *s)
 	pool_evict_for_process(s->branch, s->now_ms);
 }
 
-bool srv_is_overrun(const struct srv_conn *c) { return pool_is_overrun(&c->memory.claim); }
-
-bool srv_shed_sender(struct srv *s, struct srv_conn *c, size_t unread_bytes)
-{
-	return pool_evict_sender(&c->memory.claim, unread_bytes, s->now_ms);
-}
-
 void srv_polled(struct srv *s) { pool_evict_slow(s->branch, s->now_ms); }
 
 bool srv_is_shed(const struct srv_conn *c) { return c->memory.claim.branch == NULL; }
