@@ -117,7 +117,7 @@ static void receive(struct http_conn *conn)
 		rt_buf_put(&conn->in, bytes, len);
 		take_waiting(conn);
 	}
-	/* No timer runs before all ready sockets have been read, and thousands can bring more than the container holds. */
+	/* No timer runs until all ready sockets are read, and thousands can bring more than the container holds. */
 	pool_evict_for_process(conn->server->branch, run_now_ms());
 }
 
