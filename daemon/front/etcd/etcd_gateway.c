@@ -165,6 +165,8 @@ static void work(struct gateway_call *g)
 	}
 	if (g->req != NULL)
 		port_body_charge(&call->out, g->req);
+	if (!call->ended && call->kept_bytes > 0) /* a lock or a campaign */
+		http_park(g->req);
 	if (!call->ended && !http_reserve(g->req, call->kept_bytes + port_client_weight(g->client)))
 		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);
 }

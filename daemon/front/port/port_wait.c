@@ -46,6 +46,7 @@ void port_wait_watch_after(struct port_wait *wait, int64_t ms)
 void port_wait_block(struct port_wait *wait, int64_t ms)
 {
 	wait->is_blocking = true;
+	http_park(wait->req);
 	port_wait_watch(wait);
 	set_timer(wait, http_closed(wait->req) ? 0 : ms); /* its client may have gone unwatched */
 }

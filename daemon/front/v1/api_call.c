@@ -120,6 +120,7 @@ void call_abort(struct call *call)
 void call_on_close(struct call *call, call_step_fn *fn)
 {
 	call->on_close = fn;
+	http_park(call->req);
 	port_wait_watch(&call->waiting);
 }
 

@@ -115,6 +115,9 @@ struct rt_slice http_body(struct http_request *req);
 /* Says how much the handler now holds for the request, such as its parsed body or a reply that it
  * collects in steps. False, and no change, above http_reserve_limit or if handlers hold the whole pool. */
 bool http_reserve(struct http_request *req, size_t bytes);
+/* Says that the request may now last for any length of time, so that other requests must not wait for its memory.
+ * Beginning a stream says so too. */
+void http_park(struct http_request *req);
 /* See pool_is_contended. */
 bool http_memory_is_contended(const struct http_server *server);
 /* Says how much it holds of a reply that the client has not taken, and of old values that only this reply keeps alive.

@@ -165,7 +165,7 @@ struct http_request {
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
 	size_t unadmitted_bytes; /* the copies of a body that needed no admission */
-	bool is_body_admitted;
+	size_t admitted_bytes;   /* of the body; 0 once the request is parked */
 	bool streaming, is_finite, has_own_chunks, is_sized;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;
@@ -233,7 +233,7 @@ uint64_t http_memory_capacity(const struct http_server *server, uint64_t state_b
 void http_conn_account(struct http_conn *conn);
 /* Notes that the client has sent or taken so many bytes. */
 void http_memory_progress(struct http_conn *conn, size_t bytes);
-/* Count a request's copies of its body, from just before its handler is called until it is freed. */
+/* Count a request's copies of its body, from just before its handler is called until it is parked or freed. */
 void http_memory_begin_serving(struct http_request *req);
 void http_memory_end_serving(struct http_request *req);
 /* How much may be read at a time: at most HTTP_FRAGMENT_BYTES. */

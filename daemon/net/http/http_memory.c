@@ -102,6 +102,15 @@ static void add_unasked(struct pool_usage *usage, uint64_t bytes, uint64_t littl
 	usage->bytes[bytes > little_bytes ? POOL_BACKLOG : POOL_HELD] += bytes;
 }
 
+/* A body of unknown length is taken for a short one until it has proved longer. */
+static size_t expected_bytes(const struct http_message *message)
+{
+	size_t most = http_message_body_max(message);
+	return message->chunked && message->body.len <= POOL_SMALL_BYTES
+		       ? min_u64(most, POOL_SMALL_BYTES)
+		       : most;
+}
+
 static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 {
 	const struct http_request *req = conn->request;
@@ -109,15 +118,15 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 	if (req != NULL)
 		head_bytes = sizeof *req + HEAD_COPIES * req->message.head.len;
 	if (conn->state == CONN_SERVING) {
-		bool is_large = req != NULL && req->is_body_admitted;
+		bool is_large = req != NULL && req->admitted_bytes > 0;
 		if (is_large && req->message.body.len <= SHORT_BODY_BYTES)
 			bytes *= BODY_COPIES;
 		usage->bytes[is_large ? POOL_FORWARDED : POOL_HELD] += bytes;
 	} else if (req == NULL) {
 		usage->bytes[POOL_HELD] += conn->in.len;
 	} else if (pool_is_waiting(&conn->claim)) {
-		uint64_t unread = receive_buffer_holds(
-			&conn->receive_buffer, http_message_body_max(&req->message));
+		uint64_t unread =
+			receive_buffer_holds(&conn->receive_buffer, expected_bytes(&req->message));
 		usage->bytes[POOL_HELD] += bytes + unread;
 		usage->socket_bytes += unread;
 	} else if (conn->state == CONN_HEAD && bytes > POOL_SMALL_BYTES) {
@@ -125,8 +134,7 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 		usage->awaits_client = true;
 	} else {
 		usage->bytes[POOL_ACTIVE] +=
-			req->is_body_admitted ? BODY_COPIES * http_message_body_max(&req->message)
-					      : bytes;
+			req->admitted_bytes > 0 ? BODY_COPIES * req->admitted_bytes : bytes;
 		usage->awaits_client = true;
 	}
 	add_unasked(usage, head_bytes, POOL_SMALL_BYTES);
@@ -214,7 +222,7 @@ bool http_reserve(struct http_request *req, size_t bytes)
 					 server->shared->reserved_bytes > pool_limit_bytes(pool))))
 		return false;
 	server->shared->reserved_bytes += more;
-	pool_add(pool, req->is_body_admitted ? POOL_FORWARDED : POOL_HELD, more);
+	pool_add(pool, req->admitted_bytes > 0 ? POOL_FORWARDED : POOL_HELD, more);
 	req->reserved = bytes;
 	return true;
 }
@@ -257,7 +265,7 @@ void http_conn_cancel_admission(struct http_conn *conn) { pool_cancel(&conn->cla
 
 void http_memory_begin_serving(struct http_request *req)
 {
-	if (req->is_body_admitted || req->message.body.len <= TINY_BODY_BYTES)
+	if (req->admitted_bytes > 0 || req->message.body.len <= TINY_BODY_BYTES)
 		return;
 	req->unadmitted_bytes = BODY_COPIES * req->message.body.len;
 	req->server->shared->unadmitted_bytes += req->unadmitted_bytes;
@@ -267,6 +275,20 @@ void http_memory_end_serving(struct http_request *req)
 {
 	if (req->unadmitted_bytes > 0)
 		req->server->shared->unadmitted_bytes -= req->unadmitted_bytes;
+	req->unadmitted_bytes = 0;
+}
+
+/* Admission assumes that POOL_FORWARDED drains, so the request's memory becomes POOL_HELD. */
+void http_park(struct http_request *req)
+{
+	http_memory_end_serving(req);
+	if (req->admitted_bytes == 0)
+		return;
+	req->admitted_bytes = 0;
+	pool_add(req->server->options.pool, POOL_FORWARDED, 0 - (uint64_t)req->reserved);
+	pool_add(req->server->options.pool, POOL_HELD, req->reserved);
+	if (req->conn != NULL)
+		http_conn_account(req->conn);
 }
 
 /* Short bodies need no admission, so that they wait behind nobody. But no eviction frees the copies of a write that has
@@ -278,13 +300,13 @@ static bool has_many_short_bodies(const struct http_conn *conn)
 
 size_t http_memory_read_limit(const struct http_conn *conn)
 {
-	bool is_admitted = conn->request != NULL && conn->request->is_body_admitted;
+	bool is_admitted = conn->request != NULL && conn->request->admitted_bytes > 0;
 	if (is_admitted || conn->state == CONN_TAKEN_OVER || !has_many_short_bodies(conn))
 		return HTTP_FRAGMENT_BYTES;
 	return (size_t)2 * TINY_BODY_BYTES; /* a tiny body and a usual head */
 }
 
-/* A short body waits only as modest work, which one of unknown length is not. */
+/* A client must send a little before its body takes memory. A long one gets to POOL_SMALL_BYTES in any case. */
 static bool needs_admission(const struct http_conn *conn)
 {
 	const struct http_message *message = &conn->request->message;
@@ -292,8 +314,7 @@ static bool needs_admission(const struct http_conn *conn)
 		conn->claim.granted_bytes > 0)
 		return true;
 	return message->body.len > TINY_BODY_BYTES &&
-	       pool_class_of(http_message_body_max(message)) == POOL_MODEST &&
-	       has_many_short_bodies(conn);
+	       pool_class_of(expected_bytes(message)) == POOL_MODEST && has_many_short_bodies(conn);
 }
 
 /* A body gets all its memory at once, so half-read bodies never wait for each other. */
@@ -302,12 +323,15 @@ bool http_memory_admit_input(struct http_conn *conn)
 	struct http_request *req = conn->request;
 	if (conn->state == CONN_SERVING) /* this is the next request */
 		return conn->in.len <= POOL_SMALL_BYTES || pool_level(pool_of(conn)) == POOL_AMPLE;
-	if (conn->state != CONN_BODY || req->is_body_admitted || !needs_admission(conn))
+	if (conn->state != CONN_BODY || !needs_admission(conn))
 		return true;
-	req->is_body_admitted = http_conn_admit(conn, http_message_body_max(&req->message));
-	if (!req->is_body_admitted)
+
+	size_t bytes = expected_bytes(&req->message);
+	if (req->admitted_bytes < bytes)
+		req->admitted_bytes = http_conn_admit(conn, bytes) ? bytes : 0;
+	if (req->admitted_bytes == 0)
 		evtimer_del(&conn->deadline);
-	return req->is_body_admitted;
+	return req->admitted_bytes > 0;
 }
 
 static void on_resume(void *server, struct pool_claim *claim)

@@ -2,7 +2,9 @@
 """More connections than a container has memory for. The server survives, keeps the client that came first, disconnects
 others only when the container is nearly full, and takes connections again once the crowd has left."""
 
+import base64
 import contextlib
+import json
 import pathlib
 import resource
 import select
@@ -73,6 +75,9 @@ class Member:
 
     def connect(self, **options):
         return self.stack.enter_context(self.server.client(timeout=traffic.SESSION_MS, patience=PATIENCE, **options))
+
+    def dial(self, port):
+        return self.stack.enter_context(socket.create_connection(("127.0.0.1", port.number), PATIENCE))
 
     def gather(self, count, shake=True):
         clients = [self.connect(shake=False) for _ in range(count)]
@@ -152,17 +157,42 @@ def unread_requests(t):
         member.check()
 
 
-def short_http_writes(t):
+def short_http_writes(t, is_chunked):
     """Each takes four times its size once it has been read. The first client stays, and most writes succeed."""
+    request = traffic.Http("http", "PUT /v1/nodes/value", bytes(20000)).text
+    if is_chunked:
+        head = b"PUT /v1/nodes/value HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+        request = head + b"3e80\r\n" + bytes(16000) + b"\r\n0\r\n\r\n"
     with contextlib.ExitStack() as stack:
         port = web.Port(patience=PATIENCE)
         member = Member(t, stack, 256, 0.8, {"httpAddress": port.address, "httpMaxConnectionsPerAddress": 0})
         member.holder.must("create", "/value")
-        sockets = [stack.enter_context(socket.create_connection(("127.0.0.1", port.number), PATIENCE))
-                   for _ in range(5000)]
-        senders = member.pile_up(sockets, traffic.Http("http", "PUT /v1/nodes/value", bytes(20000)).text)
+        senders = member.pile_up([member.dial(port) for _ in range(5000)], request)
         t.ok(sum(is_answered(sock, b"HTTP/1.1 200") for sock in senders) > len(senders) / 2, "most succeed")
         member.holder.must("get", "/lock")
+
+
+def waiting_campaigns(t, count, size):
+    """Requests that may wait for ever keep no others from being read."""
+    with contextlib.ExitStack() as stack:
+        port = web.Port(patience=PATIENCE)
+        member = Member(t, stack, 256, 0.8, {"etcdAddress": port.address, "httpMaxConnectionsPerAddress": 0})
+
+        def post(sock, method, **fields):
+            sock.sendall(traffic.Http("etcd", "POST /v3/" + method, json.dumps(fields).encode()).text)
+            return sock
+
+        def text(size):
+            return base64.b64encode(bytes(size // 4 * 3)).decode()
+
+        pandotest.wait_until(lambda: port.status("/health") == 200, "etcd's port")
+        for lease in range(1, count + 1):
+            sock = post(member.dial(port), "lease/grant", ID=lease, TTL=3600)
+            assert is_answered(sock, b"HTTP/1.1 200")
+            post(sock, "election/campaign", name=text(4), lease=lease, value=text(size))
+        for put_size in 3000, 50000:
+            sock = post(member.dial(port), "kv/put", key=text(8), value=text(put_size))
+            t.ok(is_answered(sock, b"HTTP/1.1 200"), f"a put of {put_size} bytes")
 
 
 def idle_clients(t, mib, shake=True):
@@ -183,7 +213,10 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     t.run("7,000 writers beside 5,000 watchers and a nearly full tree", writers_beside_watchers)
     t.run("requests that wait unread in 85 % of the container", unread_requests)
-    t.run("5,000 HTTP writes of 20 kB at once", short_http_writes)
+    t.run("5,000 HTTP writes of 20 kB at once", short_http_writes, False)
+    t.run("5,000 chunked HTTP writes of 16 kB at once", short_http_writes, True)
+    t.run("puts beside 1,000 waiting campaigns of 16 kB", waiting_campaigns, 1000, 16000)
+    t.run("puts beside 400 waiting campaigns of 40 kB", waiting_campaigns, 400, 40000)
     t.run("idle clients that fit", idle_clients, 256)
     t.run("idle clients beyond maxSessions, which never close", idle_clients, 80)
     t.run("connections that send nothing", idle_clients, 80, False)
