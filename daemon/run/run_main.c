@@ -305,7 +305,6 @@ static void stop(struct run *r)
 	audit_thread_stop(r->audit);
 }
 
-/* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
 static int socket_counter = -1; /* stays open, as every thread may read it until the end */
 static uint64_t measure_sockets(void) { return os_cgroup_socket_bytes(socket_counter); }
 
@@ -315,6 +314,7 @@ static void protect_process(struct pool *pool)
 	pool_protect(pool, (struct pool_process){ os_memory_bytes(), os_anonymous_bytes, heap_rest, measure_sockets });
 }
 
+/* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
 static int run_server(struct run_conf *conf, char **argv)
 {
 	static struct run run;

@@ -6,7 +6,6 @@
 #include "schema/keys_gen.h"
 
 #define SLOW_MS 1000
-#define SHORT_BODY_BYTES (32u << 10) /* two paths from a URL of the default size */
 #define WRITE_ATTEMPTS 3
 #define ENVELOPE_BYTES 128 /* around a write's body, at most */
 
@@ -241,7 +240,7 @@ static bool check_size(struct call *call)
  * costs, so that a call can always clean up after itself. */
 static bool check_memory(struct call *call)
 {
-	size_t copies = call->body.len > SHORT_BODY_BYTES ? 2 * call->body.len : 0;
+	size_t copies = call->body.len > HTTP_SHORT_BODY_BYTES ? 2 * call->body.len : 0;
 	return call_reserve(call, call_held_bytes(call) + copies);
 }
 

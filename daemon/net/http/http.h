@@ -112,6 +112,8 @@ struct rt_slice http_body(struct http_request *req);
 
 /* ---- Replying ---- */
 
+/* Handlers reserve memory for their copies of a longer body. Two paths from a URL of the default size fit. */
+#define HTTP_SHORT_BODY_BYTES (32u << 10)
 /* Says how much the handler now holds for the request, such as its parsed body or a reply that it
  * collects in steps. False, and no change, above http_reserve_limit or if handlers hold the whole pool. */
 bool http_reserve(struct http_request *req, size_t bytes);

@@ -9,8 +9,6 @@
 #define CHECK_MS 100
 #define HEAD_COPIES 4u /* its buffer's slack, and the URL in the request and its handler */
 #define BODY_COPIES 3u /* the request's, the handler's and the shard's */
-/* Handlers reserve memory for their copies of a longer body than this. */
-#define SHORT_BODY_BYTES (32u << 10)
 /* A body up to this size is part of what any request costs. */
 #define TINY_BODY_BYTES 1024u
 /* A server with less state needs no checks for it, which would keep waking it while it is idle. */
@@ -119,7 +117,7 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 		head_bytes = sizeof *req + HEAD_COPIES * req->message.head.len;
 	if (conn->state == CONN_SERVING) {
 		bool is_large = req != NULL && req->admitted_bytes > 0;
-		if (is_large && req->message.body.len <= SHORT_BODY_BYTES)
+		if (is_large && req->message.body.len <= HTTP_SHORT_BODY_BYTES)
 			bytes *= BODY_COPIES;
 		usage->bytes[is_large ? POOL_FORWARDED : POOL_HELD] += bytes;
 	} else if (req == NULL) {
