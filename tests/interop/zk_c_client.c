@@ -126,17 +126,22 @@ static zhandle_t *connect_to(const char *hosts, const clientid_t *id, int timeou
 	return zh;
 }
 
-/* Cuts the client's connection below its feet: it has to come back by itself. */
+/* Cuts the client's connection below its feet: it has to come back by itself. All sockets are found
+ * before the first is cut, since a handle can reconnect at once, on a later descriptor.
+ */
 static int cut(const char *hosts)
 {
 	int port = atoi(strrchr(hosts, ':') + 1), n_cut = 0;
+	int sockets[1024], n_sockets = 0;
 	for (int fd = 3; fd < 1024; fd++) {
 		struct sockaddr_in peer;
 		socklen_t len = sizeof peer;
 		if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0 && len >= sizeof peer &&
 			peer.sin_family == AF_INET && ntohs(peer.sin_port) == port)
-			n_cut += shutdown(fd, SHUT_RDWR) == 0;
+			sockets[n_sockets++] = fd;
 	}
+	for (int i = 0; i < n_sockets; i++)
+		n_cut += shutdown(sockets[i], SHUT_RDWR) == 0;
 	return n_cut;
 }
 
