@@ -145,9 +145,12 @@ def writing_in_the_background(bash):
 
 
 def ctrl_z_then_bg_then_fg(bash):
-    job = bash.start(f"$L {READER}")
+    """The job reads the terminal only after `bg` has returned. The kernel continues a group process by process, and
+    SIGCONT discards a pending SIGTTIN. So a quicker job would stop alone, unseen by the shell, under flock too."""
+    os.mkfifo("gate")
+    job = bash.start("$L sh -c 'echo job $$.; read x <gate; read x; echo got $x'")
     bash.suspend(job)
-    bash.type("bg\n")
+    bash.type("bg; echo >gate\n")
     bash.stopped()
     bash.resume(job)
     bash.answer()
