@@ -185,6 +185,7 @@ static void take_place(struct contender *c, struct outcome own)
 	c->created = own.pair.create_revision;
 	c->queued = own.pair.mod_revision;
 	c->must_leave = own.succeeded; /* E2 */
+	rt_buf_done(&c->value);
 	c->phase = CONTENDER_LOOKING;
 }
 

@@ -27,7 +27,7 @@ struct contender {
 	int64_t lease;
 	struct rt_buf key; /* begins with the name */
 	uint32_t name_len;
-	struct rt_buf value;
+	struct rt_buf value; /* until the key has been put */
 	struct rt_buf ahead; /* the key that it waits for */
 	int64_t created;     /* its key's revision */
 	int64_t queued;      /* the revision at which this call put the key */

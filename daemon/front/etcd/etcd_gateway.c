@@ -145,6 +145,13 @@ static void on_closed(struct http_request *req, void *arg)
 	gateway_free(g);
 }
 
+/* Whether the call has taken its whole body, and is a stream or waits for a lock rather than for a shard. */
+static bool may_last(const struct rpc *call)
+{
+	return !call->ended && call->requests_ended &&
+	       (call->method->kind != METHOD_UNARY || call->request.pending == NULL);
+}
+
 static void work(struct gateway_call *g)
 {
 	struct rpc *call = &g->call;
@@ -165,7 +172,7 @@ static void work(struct gateway_call *g)
 	}
 	if (g->req != NULL)
 		port_body_charge(&call->out, g->req);
-	if (!call->ended && call->kept_bytes > 0) /* a lock or a campaign */
+	if (may_last(call))
 		http_park(g->req);
 	if (!call->ended && !http_reserve(g->req, call->kept_bytes + port_client_weight(g->client)))
 		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);

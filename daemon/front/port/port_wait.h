@@ -34,7 +34,7 @@ void port_wait_watch(struct port_wait *wait);
  * limit on connections would not bound them. */
 void port_wait_watch_after(struct port_wait *wait, int64_t ms);
 
-/* Makes the request a watched blocking query, which times out after `ms`. */
+/* Makes the request a watched blocking query, which times out after `ms`. Frees its body, as http_park does. */
 void port_wait_block(struct port_wait *wait, int64_t ms);
 /* Has `resume` called when the query is woken; at once if it is over. */
 void port_wait_sleep(struct port_wait *wait, void (*resume)(void *call));

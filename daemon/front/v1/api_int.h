@@ -135,7 +135,7 @@ void call_free(struct call *call);
 void call_release(struct call *call);
 /* Aborts the request. */
 void call_abort(struct call *call);
-/* Has fn called when the client goes away. */
+/* Has fn called when the client goes away. Frees the request's body, as http_park does. */
 void call_on_close(struct call *call, call_step_fn *fn);
 /* Has fn called after `ms`, instead of whatever was set before; NULL for nothing. */
 void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn);

@@ -30,6 +30,7 @@ struct lock_call {
 	unsigned attempts;
 	struct rt_buf prefix; /* of its session's names, with a NUL */
 	struct rt_buf node;   /* its path */
+	struct rt_buf id;     /* its data, from the request's body */
 	struct rt_buf scratch;
 	int32_t version;
 	int64_t czxid;
@@ -55,6 +56,7 @@ static void clean_lock(struct call *call)
 	struct lock_call *lock = lock_of(call);
 	rt_buf_done(&lock->prefix);
 	rt_buf_done(&lock->node);
+	rt_buf_done(&lock->id);
 	rt_buf_done(&lock->scratch);
 	line_done(&lock->line);
 }
@@ -407,7 +409,7 @@ static void create_own(struct lock_call *lock)
 	struct api_node node;
 	api_node_init(&node);
 	node.ephemeral = node.sequential = true;
-	rt_buf_slice(&node.data, http_body(call->req));
+	rt_buf_slice(&node.data, rt_buf_view(&lock->id));
 	if (node.data.len == 0)
 		rt_buf_str(&node.data, http_caller(call->req)->address);
 	line_path(call, (const char *)lock->prefix.p, &lock->node);
@@ -537,6 +539,7 @@ static void acquire(struct lock_call *lock)
 			call, "the body names the contender, in at most %d bytes", ID_MAX_BYTES);
 		return;
 	}
+	rt_buf_slice(&lock->id, http_body(call->req));
 	lock->giving_up = wait_ms == 0;
 	call_set_timer(call, wait_ms, wait_ms > 0 ? give_up : NULL);
 	call->on_event = on_event;
@@ -623,7 +626,7 @@ static void contend(
 		return;
 	struct call *call = &lock->call;
 	rt_buf_init(&lock->prefix, SIZE_MAX);
-	lock->node = lock->scratch = lock->prefix;
+	lock->node = lock->id = lock->scratch = lock->prefix;
 	lock->infix = infix;
 	lock->mark = RC_EXCLUSIVE;
 	call->clean = clean_lock;

@@ -107,7 +107,7 @@ bool http_query_has(const struct http_request *req, const char *name, const char
 const char *http_query_text(const struct http_request *req);
 /* The name of a query parameter that is not in `known`, which ends with NULL; else NULL. */
 const char *http_unknown_query(const struct http_request *req, const char *const *known);
-/* The whole body. */
+/* The whole body, which is valid until http_park. */
 struct rt_slice http_body(struct http_request *req);
 
 /* ---- Replying ---- */
@@ -118,7 +118,7 @@ struct rt_slice http_body(struct http_request *req);
  * collects in steps. False, and no change, above http_reserve_limit or if handlers hold the whole pool. */
 bool http_reserve(struct http_request *req, size_t bytes);
 /* Says that the request may now last for any length of time, so that other requests must not wait for its memory.
- * Beginning a stream says so too. */
+ * Frees the body. */
 void http_park(struct http_request *req);
 /* See pool_is_contended. */
 bool http_memory_is_contended(const struct http_server *server);

@@ -276,17 +276,24 @@ void http_memory_end_serving(struct http_request *req)
 	req->unadmitted_bytes = 0;
 }
 
-/* Admission assumes that POOL_FORWARDED drains, so the request's memory becomes POOL_HELD. */
+/* Admission assumes that POOL_FORWARDED drains, so what the handler still reserves becomes POOL_HELD. No admission
+ * bounds that, which is why the body has to go. */
 void http_park(struct http_request *req)
 {
-	http_memory_end_serving(req);
-	if (req->admitted_bytes == 0)
+	size_t body_bytes = req->message.body.len;
+	if (body_bytes == 0)
 		return;
-	req->admitted_bytes = 0;
-	pool_add(req->server->options.pool, POOL_FORWARDED, 0 - (uint64_t)req->reserved);
-	pool_add(req->server->options.pool, POOL_HELD, req->reserved);
-	if (req->conn != NULL)
+	rt_buf_done(&req->message.body);
+	http_memory_end_serving(req);
+	if (req->admitted_bytes > 0) {
+		pool_add(req->server->options.pool, POOL_FORWARDED, 0 - (uint64_t)req->reserved);
+		pool_add(req->server->options.pool, POOL_HELD, req->reserved);
+		req->admitted_bytes = 0;
+	}
+	if (req->conn != NULL) {
+		req->conn->request_bytes -= min_u64(req->conn->request_bytes, body_bytes);
 		http_conn_account(req->conn);
+	}
 }
 
 /* Short bodies need no admission, so that they wait behind nobody. But no eviction frees the copies of a write that has

@@ -347,7 +347,6 @@ void http_stream_begin(struct http_request *req, int status, const char *content
 {
 	ASSERT(!req->streaming);
 	req->streaming = true;
-	http_park(req);
 	if (http_closed(req))
 		return;
 	if (req->message.is_1_0 || is_head(req))

@@ -172,26 +172,34 @@ def short_http_writes(t, is_chunked):
         member.holder.must("get", "/lock")
 
 
-def waiting_campaigns(t, count, size):
-    """Requests that may wait for ever keep no others from being read."""
+def etcd_post(method, **fields):
+    return traffic.Http("etcd", "POST /v3/" + method, json.dumps(fields).encode()).text
+
+
+def base64_text(size):
+    return base64.b64encode(bytes(size // 4 * 3)).decode()
+
+
+def waiting_campaigns(t, count, size, tree_share):
+    """Requests that may wait for ever keep no others from being served."""
     with contextlib.ExitStack() as stack:
         port = web.Port(patience=PATIENCE)
-        member = Member(t, stack, 256, 0.8, {"etcdAddress": port.address, "httpMaxConnectionsPerAddress": 0})
+        member = Member(t, stack, 256, tree_share, {"etcdAddress": port.address, "httpMaxConnectionsPerAddress": 0})
 
-        def post(sock, method, **fields):
-            sock.sendall(traffic.Http("etcd", "POST /v3/" + method, json.dumps(fields).encode()).text)
-            return sock
-
-        def text(size):
-            return base64.b64encode(bytes(size // 4 * 3)).decode()
+        def is_queued():
+            everything = json.dumps({"key": "AA==", "range_end": "AA==", "count_only": True})
+            return json.loads(port.request("POST", "/v3/kv/range", body=everything).body).get("count") == str(count)
 
         pandotest.wait_until(lambda: port.status("/health") == 200, "etcd's port")
         for lease in range(1, count + 1):
-            sock = post(member.dial(port), "lease/grant", ID=lease, TTL=3600)
+            sock = member.dial(port)
+            sock.sendall(etcd_post("lease/grant", ID=lease, TTL=3600))
             assert is_answered(sock, b"HTTP/1.1 200")
-            post(sock, "election/campaign", name=text(4), lease=lease, value=text(size))
+            sock.sendall(etcd_post("election/campaign", name=base64_text(4), lease=lease, value=base64_text(size)))
+        pandotest.wait_until(is_queued, "the key of every campaign", PATIENCE)
         for put_size in 3000, 50000:
-            sock = post(member.dial(port), "kv/put", key=text(8), value=text(put_size))
+            sock = member.dial(port)
+            sock.sendall(etcd_post("kv/put", key=base64_text(8), value=base64_text(put_size)))
             t.ok(is_answered(sock, b"HTTP/1.1 200"), f"a put of {put_size} bytes")
 
 
@@ -215,8 +223,9 @@ def main():
     t.run("requests that wait unread in 85 % of the container", unread_requests)
     t.run("5,000 HTTP writes of 20 kB at once", short_http_writes, False)
     t.run("5,000 chunked HTTP writes of 16 kB at once", short_http_writes, True)
-    t.run("puts beside 1,000 waiting campaigns of 16 kB", waiting_campaigns, 1000, 16000)
-    t.run("puts beside 400 waiting campaigns of 40 kB", waiting_campaigns, 400, 40000)
+    t.run("puts beside 1,000 waiting campaigns of 16 kB", waiting_campaigns, 1000, 16000, 0.7)
+    t.run("puts beside 400 waiting campaigns of 40 kB", waiting_campaigns, 400, 40000, 0.7)
+    t.run("puts beside 600 waiting campaigns of 100 kB", waiting_campaigns, 600, 100000, 0.4)
     t.run("idle clients that fit", idle_clients, 256)
     t.run("idle clients beyond maxSessions, which never close", idle_clients, 80)
     t.run("connections that send nothing", idle_clients, 80, False)
