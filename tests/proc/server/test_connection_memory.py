@@ -180,6 +180,13 @@ def base64_text(size):
     return base64.b64encode(bytes(size // 4 * 3)).decode()
 
 
+def dial_with_lease(member, port, lease):
+    sock = member.dial(port)
+    sock.sendall(etcd_post("lease/grant", ID=lease, TTL=3600))
+    assert is_answered(sock, b"HTTP/1.1 200")
+    return sock
+
+
 def waiting_campaigns(t, count, size, tree_share):
     """Requests that may wait for ever keep no others from being served."""
     with contextlib.ExitStack() as stack:
@@ -192,15 +199,29 @@ def waiting_campaigns(t, count, size, tree_share):
 
         pandotest.wait_until(lambda: port.status("/health") == 200, "etcd's port")
         for lease in range(1, count + 1):
-            sock = member.dial(port)
-            sock.sendall(etcd_post("lease/grant", ID=lease, TTL=3600))
-            assert is_answered(sock, b"HTTP/1.1 200")
+            sock = dial_with_lease(member, port, lease)
             sock.sendall(etcd_post("election/campaign", name=base64_text(4), lease=lease, value=base64_text(size)))
         pandotest.wait_until(is_queued, "the key of every campaign", PATIENCE)
         for put_size in 3000, 50000:
             sock = member.dial(port)
             sock.sendall(etcd_post("kv/put", key=base64_text(8), value=base64_text(put_size)))
             t.ok(is_answered(sock, b"HTTP/1.1 200"), f"a put of {put_size} bytes")
+
+
+def campaigns_at_once(t):
+    """A campaign whose key is still being put counts for admission, so a burst waits instead of being refused."""
+    with contextlib.ExitStack() as stack:
+        port = web.Port(patience=PATIENCE)
+        member = Member(t, stack, 256, 0.3, {"etcdAddress": port.address, "httpMaxConnectionsPerAddress": 0})
+        pandotest.wait_until(lambda: port.status("/health") == 200, "etcd's port")
+        sockets = [dial_with_lease(member, port, lease) for lease in range(1, 2001)]
+
+        member.server.process.send_signal(signal.SIGSTOP)
+        for lease, sock in enumerate(sockets, 1):
+            name = base64.b64encode(b"%d" % lease).decode()
+            sock.sendall(etcd_post("election/campaign", name=name, lease=lease, value=base64_text(20000)))
+        member.server.process.send_signal(signal.SIGCONT)
+        t.eq(sum(is_answered(sock, b"HTTP/1.1 200") for sock in sockets), len(sockets), "campaigns that win")
 
 
 def idle_clients(t, mib, shake=True):
@@ -223,9 +244,10 @@ def main():
     t.run("requests that wait unread in 85 % of the container", unread_requests)
     t.run("5,000 HTTP writes of 20 kB at once", short_http_writes, False)
     t.run("5,000 chunked HTTP writes of 16 kB at once", short_http_writes, True)
-    t.run("puts beside 1,000 waiting campaigns of 16 kB", waiting_campaigns, 1000, 16000, 0.7)
-    t.run("puts beside 400 waiting campaigns of 40 kB", waiting_campaigns, 400, 40000, 0.7)
+    t.run("puts beside 1,000 waiting campaigns of 16 kB", waiting_campaigns, 1000, 16000, 0.8)
+    t.run("puts beside 400 waiting campaigns of 40 kB", waiting_campaigns, 400, 40000, 0.8)
     t.run("puts beside 600 waiting campaigns of 100 kB", waiting_campaigns, 600, 100000, 0.4)
+    t.run("2,000 campaigns of 20 kB at once, each in its own election", campaigns_at_once)
     t.run("idle clients that fit", idle_clients, 256)
     t.run("idle clients beyond maxSessions, which never close", idle_clients, 80)
     t.run("connections that send nothing", idle_clients, 80, False)
