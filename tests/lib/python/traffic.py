@@ -122,8 +122,8 @@ def children(parent):
 
 
 def gateway(method, **fields):
-    body = json.dumps({name: base64.b64encode(value).decode() for name, value in fields.items()})
-    return Http("etcd", "POST /v3/kv/" + method, body.encode())
+    body = json.dumps(fields, default=lambda value: base64.b64encode(value).decode())
+    return Http("etcd", "POST /v3/" + method, body.encode())
 
 
 TOUCH = ("set", "/parts", b"x")
@@ -147,8 +147,8 @@ REQUESTS = {
     "Consul's puts": Http("consul", "PUT /v1/kv/half", bytes(HALF)),
     "etcd's ranges": Grpc("Range", [(1, b"a"), (2, b"z")]),
     "etcd's puts": Grpc("Put", [(1, b"half"), (2, bytes(HALF))]),
-    "the gateway's ranges": gateway("range", key=b"half"),
-    "the gateway's puts": gateway("put", key=b"half", value=bytes(HALF)),
+    "the gateway's ranges": gateway("kv/range", key=b"half"),
+    "the gateway's puts": gateway("kv/put", key=b"half", value=bytes(HALF)),
 }
 # For particular situations. Seeds draw from those above.
 SIZED_SETS = {f"sets of {kb} kB": ZooKeeper(("set", "/", bytes(kb * 1000))) for kb in (12, 500)}

@@ -2,7 +2,6 @@
 """More connections than a container has memory for. The server survives, keeps the client that came first, disconnects
 others only when the container is nearly full, and takes connections again once the crowd has left."""
 
-import base64
 import contextlib
 import json
 import pathlib
@@ -172,17 +171,17 @@ def short_http_writes(t, is_chunked):
         member.holder.must("get", "/lock")
 
 
-def etcd_post(method, **fields):
-    return traffic.Http("etcd", "POST /v3/" + method, json.dumps(fields).encode()).text
+def post(sock, method, **fields):
+    sock.sendall(traffic.gateway(method, **fields).text)
 
 
-def base64_text(size):
-    return base64.b64encode(bytes(size // 4 * 3)).decode()
+def value_of(encoded_size):
+    return bytes(encoded_size // 4 * 3)
 
 
 def dial_with_lease(member, port, lease):
     sock = member.dial(port)
-    sock.sendall(etcd_post("lease/grant", ID=lease, TTL=3600))
+    post(sock, "lease/grant", ID=lease, TTL=3600)
     assert is_answered(sock, b"HTTP/1.1 200")
     return sock
 
@@ -200,11 +199,11 @@ def waiting_campaigns(t, count, size, tree_share):
         pandotest.wait_until(lambda: port.status("/health") == 200, "etcd's port")
         for lease in range(1, count + 1):
             sock = dial_with_lease(member, port, lease)
-            sock.sendall(etcd_post("election/campaign", name=base64_text(4), lease=lease, value=base64_text(size)))
+            post(sock, "election/campaign", name=b"one", lease=lease, value=value_of(size))
         pandotest.wait_until(is_queued, "the key of every campaign", PATIENCE)
         for put_size in 3000, 50000:
             sock = member.dial(port)
-            sock.sendall(etcd_post("kv/put", key=base64_text(8), value=base64_text(put_size)))
+            post(sock, "kv/put", key=b"other", value=value_of(put_size))
             t.ok(is_answered(sock, b"HTTP/1.1 200"), f"a put of {put_size} bytes")
 
 
@@ -218,8 +217,7 @@ def campaigns_at_once(t):
 
         member.server.process.send_signal(signal.SIGSTOP)
         for lease, sock in enumerate(sockets, 1):
-            name = base64.b64encode(b"%d" % lease).decode()
-            sock.sendall(etcd_post("election/campaign", name=name, lease=lease, value=base64_text(20000)))
+            post(sock, "election/campaign", name=b"%d" % lease, lease=lease, value=value_of(20000))
         member.server.process.send_signal(signal.SIGCONT)
         t.eq(sum(is_answered(sock, b"HTTP/1.1 200") for sock in sockets), len(sockets), "campaigns that win")
 
