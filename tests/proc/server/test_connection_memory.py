@@ -225,6 +225,7 @@ def campaigns_at_once(t):
 def idle_clients(t, mib, shake=True):
     with contextlib.ExitStack() as stack:
         member = Member(t, stack, mib, 0)
+        member.group.count_sockets()  # otherwise a recent kernel leaves most of a socket out of kernel_bytes
         for _ in range(30):
             member.gather(500, shake)
         member.check(all_stay=mib >= 256)
