@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "03cda9ac7b04b684"
+    pando/template: "ec489bf4940b1de6"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.11.0"
+          image: "pando:0.12.0-dev"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
