@@ -21,6 +21,7 @@ struct tls_context {
 	enum tls_port port;
 	const char *own_host;
 	_Atomic uint64_t streams, streams_max;
+	struct tls_established established;
 
 	pthread_mutex_t mutex; /* guards the next two */
 	struct tls_credentials current;
@@ -186,6 +187,7 @@ int tls_context_new(const struct tls_settings *settings, enum tls_port port, con
 		.seen_stamp = stamp,
 		.retry_ms = INT64_MAX };
 	pthread_mutex_init(&context->mutex, NULL);
+	tls_established_init(&context->established);
 	/* Only a warning: the member may still be of use on its other ports, and a reload can cure it. */
 	const char *flaw = certificate_flaw(context, loaded.ctx);
 	if (flaw != NULL)
@@ -203,6 +205,7 @@ void tls_context_free(struct tls_context *context)
 		return;
 	SSL_CTX_free(context->current.ctx);
 	pthread_mutex_destroy(&context->mutex);
+	tls_established_done(&context->established);
 	rt_free(context);
 }
 
@@ -214,6 +217,17 @@ SSL_CTX *tls_context_acquire(struct tls_context *context)
 	pthread_mutex_unlock(&context->mutex);
 	ASSERT(counted);
 	return ctx;
+}
+
+/* A reload that came during the handshake has not seen this connection. */
+void tls_context_add_established(
+	struct tls_context *context, struct tls_connection *connection, const SSL *ssl)
+{
+	tls_established_add(&context->established, connection, ssl);
+	SSL_CTX *current = tls_context_acquire(context);
+	if (current != SSL_get_SSL_CTX(ssl))
+		tls_established_end_revoked(&context->established, current, connection);
+	SSL_CTX_free(current);
 }
 
 /* Files that are well-formed but would lock others out must not replace ones that work. */
@@ -254,6 +268,7 @@ static void reload(struct tls_context *context, bool report_failure)
 	if (good) {
 		context->warn = (struct next_warnings){ 0 };
 		say(RUN_CONF_INFO, "TLS for %s: reloaded the files", audience(context));
+		tls_established_end_revoked(&context->established, next.ctx, NULL);
 	} else if (report_failure) {
 		say(RUN_CONF_ERROR, "TLS for %s: reload failed, the previous files stay in use: %s",
 			audience(context), err.text);

@@ -29,8 +29,8 @@ SSL_CTX *tls_context_acquire(struct tls_context *context);
 
 #define TLS_REFRESH_MS 500
 /* Call every TLS_REFRESH_MS. Reloads when the files have changed and then stayed the same for one
- * interval, or at once with `force`. Bad files leave the credentials as they are. Logs the
- * outcome, and warns of expiry. */
+ * interval, or at once with `force`. Bad files leave the credentials as they are. Ends the
+ * connections that the new files revoke, logs the outcome, and warns of expiry. */
 void tls_context_refresh(struct tls_context *context, bool force);
 
 /* Whether certificates on this port must name a member's host: false with a shared secret. */

@@ -2,10 +2,24 @@
 
 #include <errno.h>
 
+#include "schema/runtime/rt_mem.h"
+
 #define USUAL_HANDSHAKE_BYTES (32u << 10) /* from the client */
 
-static void uncount_stream(void *context) { tls_context_count_stream(context, -1); }
-static void release_nothing(void *context) {}
+struct stream_owner {
+	struct tls_context *context;
+	bool is_counted;
+	struct tls_connection connection;
+};
+
+static void release_owner(void *arg)
+{
+	struct stream_owner *owner = arg;
+	tls_established_remove(&owner->connection);
+	if (owner->is_counted)
+		tls_context_count_stream(owner->context, -1);
+	rt_free(owner);
+}
 
 static const char http2_first[] = "\x02h2\x08http/1.1", http2_last[] = "\x08http/1.1\x02h2";
 
@@ -44,9 +58,13 @@ struct tls_stream *tls_handshake_begin(struct tls_context *context, int fd, bool
 		SSL_set_accept_state(ssl);
 	if (https != NULL)
 		SSL_set_verify(ssl, modes[*https], SSL_get_verify_callback(ssl));
-	struct tls_stream *stream = tls_stream_new(ssl, fd, TLS_OUTPUT_DIRECT, context,
-		https != NULL ? release_nothing : uncount_stream);
-	if (stream != NULL && https == NULL)
+	struct stream_owner *owner = rt_alloc(sizeof *owner);
+	*owner = (struct stream_owner){ context, https == NULL, { .fd = fd } };
+	struct tls_stream *stream =
+		tls_stream_new(ssl, fd, TLS_OUTPUT_DIRECT, owner, release_owner);
+	if (stream == NULL)
+		rt_free(owner);
+	else if (owner->is_counted)
 		tls_context_count_stream(context, 1);
 	return stream;
 }
@@ -138,6 +156,9 @@ enum tls_step tls_handshake_step(struct tls_stream *stream, struct tls_refusal *
 	/* A handshake that used the pre-shared key counts as a resumption. */
 	bool lacks_secret = step == TLS_STEP_DONE && tls_psk_in_use(ssl) &&
 			    !SSL_session_reused(ssl);
+	struct stream_owner *owner = tls_stream_owner(stream);
+	if (step == TLS_STEP_DONE && !lacks_secret)
+		tls_context_add_established(owner->context, &owner->connection, ssl);
 	if (step != TLS_STEP_FAILED && !lacks_secret)
 		return step;
 	int error = tls_stream_status(stream)->error;

@@ -16,7 +16,7 @@ struct tls_refusal {
 	char text[400]; /* safe for a log */
 };
 
-/* A direct stream before its handshake. The context must outlive it. NULL if OpenSSL fails.
+/* A direct stream before its handshake. The context and the socket must outlive it. NULL if OpenSSL fails.
  * `https` and `http2` are as in struct tls_handshake. */
 struct tls_stream *tls_handshake_begin(struct tls_context *context, int fd, bool as_client,
 	const enum tls_client_auth *https, enum tls_http2 http2);

@@ -8,6 +8,7 @@
 
 #include "common/pki/tls_key_pair.h"
 #include "daemon/net/tls/tls_context.h"
+#include "daemon/net/tls/tls_established.h"
 #include "daemon/net/tls/tls_handshake.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_buf.h"
@@ -24,6 +25,9 @@ static inline const char *tls_key_prefix(enum tls_port port)
 void tls_context_count_stream(struct tls_context *context, int change);
 /* Whether the limit on streams is reached. */
 bool tls_context_is_full(const struct tls_context *context);
+/* Has later reloads check the certificate of a connection whose handshake is complete. */
+void tls_context_add_established(
+	struct tls_context *context, struct tls_connection *connection, const SSL *ssl);
 
 /* ---- tls_handshake.c ---- */
 
@@ -68,6 +72,8 @@ bool tls_revocation_install(
 	SSL_CTX *ctx, const struct tls_bundle *trust_store, const struct tls_bundle *crl_file);
 /* The verify callback that enforces them. */
 int tls_revocation_verify(int good, X509_STORE_CTX *check);
+/* Whether they revoke a certificate of a chain that was verified earlier, perhaps with another store. */
+bool tls_chain_is_revoked(const X509_STORE *store, STACK_OF(X509) * chain);
 
 /* ---- tls_psk.c ---- */
 

@@ -236,11 +236,9 @@ bool tls_revocation_install(
 
 /* ---- Verification ---- */
 
-static enum status status_in_chain(X509_STORE_CTX *check, int depth)
+static enum status status_at(const X509_STORE *store, STACK_OF(X509) * chain, int depth)
 {
-	const struct revocations *r =
-		X509_STORE_get_ex_data(X509_STORE_CTX_get0_store(check), revocations_index());
-	STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
+	const struct revocations *r = X509_STORE_get_ex_data(store, revocations_index());
 	X509 *certificate = sk_X509_value(chain, depth);
 	if (r == NULL || certificate == NULL)
 		return GOOD;
@@ -250,6 +248,19 @@ static enum status status_in_chain(X509_STORE_CTX *check, int depth)
 		if (X509_cmp(certificate, sk_X509_value(r->anchors, i)) == 0)
 			return REVOKED;
 	return GOOD;
+}
+
+static enum status status_in_chain(X509_STORE_CTX *check, int depth)
+{
+	return status_at(X509_STORE_CTX_get0_store(check), X509_STORE_CTX_get0_chain(check), depth);
+}
+
+bool tls_chain_is_revoked(const X509_STORE *store, STACK_OF(X509) * chain)
+{
+	for (int depth = 0; depth < sk_X509_num(chain); depth++)
+		if (status_at(store, chain, depth) == REVOKED)
+			return true;
+	return false;
 }
 
 /* Whether an error of OpenSSL's does not count. Only the CA that issued the other side's own

@@ -151,13 +151,13 @@ void conn_end(struct conn *c)
 	if (c->peer == NULL && c->state == CONN_GREETS)
 		c->pr->greeting--;
 	c->state = CONN_ENDED;
+	tls_stream_free(c->tls);
 	if (c->handshake != NULL) { /* pr_tls_work closes the socket when it comes back */
 		c->handshake->owner = NULL;
 		tls_handshake_cancel(c->handshake);
 	} else {
 		close(c->fd);
 	}
-	tls_stream_free(c->tls);
 	c->handshake = NULL;
 	c->tls = NULL;
 	c->fd = -1;

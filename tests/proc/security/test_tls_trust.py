@@ -218,6 +218,37 @@ def failed_reload(t, site):
             wait_until(lambda wanted=wanted: failing() == wanted, "the metric to be %r" % wanted)
 
 
+def is_closed(sock):
+    try:
+        while sock.recv(4096):
+            pass
+    except (ssl.SSLError, ConnectionError):
+        pass
+    return True
+
+
+def revoked_while_connected(t, site):
+    thief, honest = site.ca.client("thief"), site.ca.client("honest")
+    settings = site.settings([], [site.ca.crl()]) | {"httpIdleTimeoutMs": 600000, "maxSessionTimeout": 600000}
+    with t.server(settings) as server, contextlib.ExitStack() as stack:
+        def connect(who):
+            context = site.ca.context(who)
+            address = zkwire.TlsAddress((web.HOST, settings["secureClientPort"]), context)
+            client = stack.enter_context(zkwire.Client(address, timeout=600000))
+            https = web.Port(int(settings["httpsAddress"].split(":")[1]), context).connection()
+            stack.callback(https.close)
+            https.request("GET", "/v1/whoami")
+            https.getresponse().read()
+            return client, https
+        stolen, kept = connect(thief), connect(honest)
+        site.joined("crls.pem", site.ca.crl(thief))
+        for connection in stolen:
+            t.ok(is_closed(connection.sock), "the revoked client is disconnected")
+        t.eq(kept[0].err("exists", "/", False), 0, "another client goes on")
+        kept[1].request("GET", "/v1/whoami")
+        t.eq(kept[1].getresponse().status, 200, "also over HTTPS")
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with tempfile.TemporaryDirectory(prefix="pando-trust-") as folder:
@@ -231,6 +262,7 @@ def main():
         runner.run("an expired CA is blamed, and not its certificates", expired_ca, site)
         runner.run("a renewal in the same store takes over", renewal_takes_over, site)
         runner.run("a good reload clears the failure", failed_reload, site)
+        runner.run("a new CRL closes the connections that it revokes", revoked_while_connected, site)
     runner.finish()
 
 
