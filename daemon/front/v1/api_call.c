@@ -153,14 +153,14 @@ static void connect_caller(struct call *call)
  * handshake, and gets that guarantee from one sync that all calls share. */
 static void send_sync(struct call *call)
 {
-	if (!call->sync && call->api->caught_up)
+	if (!call->sync && !call->tries_sync && call->api->caught_up)
 		return;
 	struct rt_buf body;
 	rt_buf_init(&body, SIZE_MAX);
 	API_PUT(&body, sync_request, rt_slice_str(call->path != NULL ? call->path : "/"));
 	send_frame(call, call->sync ? XID_SYNC : XID_CATCH_UP, WIRE_OP_SYNC, &body);
 	rt_buf_done(&body);
-	call->sync = false;
+	call->sync = call->tries_sync = false;
 }
 
 static call_reply_fn hand_over, take_write_reply, take_handshake_permit;
@@ -469,6 +469,14 @@ static void take_event(
 		call->on_event(call, event.type, event.path, header->zxid);
 }
 
+/* The caller has not insisted on this sync, so a read-only member that refuses it still serves the request. */
+static void take_catch_up(struct call *call, const struct reply *reply)
+{
+	call->api->caught_up = reply->err == ZK_OK;
+	if (reply->err != ZK_OK)
+		http_set_header(call->req, "Pando-Stale", "true");
+}
+
 static void take_reply(
 	struct port_conn *conn, const struct wire_reply_header *header, struct rt_reader body)
 {
@@ -476,9 +484,8 @@ static void take_reply(
 	struct reply reply = { header->err, header->zxid, call->op, body };
 	if (header->xid == XID_COMMAND)
 		return;
-	/* Nobody has asked to catch up, so a read-only member that refuses it still serves the request. */
 	if (header->xid == XID_CATCH_UP)
-		call->api->caught_up = reply.err == ZK_OK;
+		take_catch_up(call, &reply);
 	else if (header->xid != XID_SYNC)
 		call->take(call, &reply);
 	else if (call_expect_ok(call, &reply))

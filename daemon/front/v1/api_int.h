@@ -70,6 +70,7 @@ struct call {
 	struct port_conn conn; /* closed before the first request */
 	char *path;            /* of the node; NULL for a route without one */
 	bool sync;             /* whether to sync before the next request */
+	bool tries_sync; /* the same, but a read-only member may answer without, and mark the reply */
 	/* Bytes that its steps have piled up so far. The next request fails if there is no space. */
 	size_t collected;
 	size_t held; /* the same for what outlasts a walk */
@@ -221,7 +222,7 @@ bool call_duration(
 	struct call *call, const char *name, int64_t min_ms, int64_t max_ms, int64_t *inout_ms);
 /* Refuses each of these parameters, up to a NULL, as one that does not go with `what`. */
 bool call_forbid(struct call *call, const char *const *names, const char *what);
-/* Sets call.sync from ?consistency. */
+/* Sets call.sync and call.tries_sync from ?consistency. */
 bool call_take_consistency(struct call *call);
 /* Sets call.token from the header Pando-Session, which must be there. */
 bool call_take_session(struct call *call);

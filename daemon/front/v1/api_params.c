@@ -70,6 +70,7 @@ bool call_take_consistency(struct call *call)
 {
 	const char *value = http_query(call->req, "consistency");
 	call->sync = value != NULL && strcmp(value, "linearizable") == 0;
+	call->tries_sync = value == NULL;
 	return value == NULL || call->sync || strcmp(value, "local") == 0 ||
 	       call_refuse(call, "?consistency must be local or linearizable");
 }

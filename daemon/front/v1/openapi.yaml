@@ -790,8 +790,10 @@ components:
     consistency:
       name: consistency
       in: query
-      schema: {enum: [local, linearizable], default: local}
-      description: A local read may lag behind writes at other members. A linearizable one asks the leader first.
+      schema: {enum: [local, linearizable]}
+      description: >-
+        A linearizable read asks the leader first, and a local one may lag behind writes at other members. Without this
+        parameter a read is linearizable, except that a read-only member answers it with the header Pando-Stale.
     index:
       name: index
       in: query

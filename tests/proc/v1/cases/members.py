@@ -81,6 +81,36 @@ def test_callers_may_change_members_at_every_step(t, ensemble):
     renew_past_the_ttl(t, [one, two, three])
 
 
+def test_a_read_sees_a_write_at_another_member(t, ensemble):
+    upgrade(ensemble)
+    leader = ensemble.wait_whole()
+    behind = ensemble.others(leader)[0]
+    persist(lambda: leader.api.put("/nodes/fresh", b"0"))
+    for number in range(1, 101):
+        value = b"%d" % number
+        behind.pause()
+        persist(lambda value=value: leader.api.put("/nodes/fresh", value))
+        read = behind.api.begin("GET", "/nodes/fresh?raw")
+        behind.resume()
+        reply = read.reply()
+        t.ok(reply.status == 503 or (reply.body, reply.headers["Pando-Stale"]) == (value, None), "read %d" % number)
+
+
+def test_a_read_only_member_marks_its_reads(t, _):
+    with Ensemble(t.server_class, settings={"readonlymode.enabled": "true"}, start=False) as own:
+        api = httpapi.Api(pandotest.free_port())
+        own[1].own = {"httpAddress": "127.0.0.1:%d" % api.port}
+        for member in own:
+            member.start()
+        persist(lambda: api.wait_ready().put("/nodes/kept", b"1"))
+        for member in own.others(own[1]):
+            member.kill9()
+        wait_until(lambda: own[1].word("isro") == "ro", "read-only mode")
+        reply = persist(lambda: api.get("/nodes/kept?raw"))
+        t.eq((reply.body, reply.headers["Pando-Stale"]), (b"1", "true"), "a read")
+        t.eq(api.get("/nodes/kept?consistency=linearizable").outcome, (503, "read_only"), "one that insists")
+
+
 def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
     upgrade(ensemble)
     leader = ensemble.wait_whole()
