@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "daemon/admin/admin_report.h"
+#include "daemon/admin/admin_viewer.h"
 
 /* Clients and agents compare versions with ZooKeeper's; what follows the dash says who really answers. */
 #define RUN_VERSION_TEXT "3.8.0-pando-" PANDO_VERSION ", built on " PANDO_BUILD_DATE
@@ -35,6 +36,9 @@ enum word_reveals {
 	WORD_REVEALS_ALL,     /* others are refused */
 };
 enum word_reveals words_reveal(const struct word *word);
+
+/* Whether the command lists the connections, which needs a session unless the viewer sees all. */
+bool words_list_clients(const struct word *word);
 
 /* Whether the command changes something: it resets statistics. */
 bool words_reset(const struct word *word);

@@ -91,6 +91,7 @@ struct captured_session {
 
 struct capture {
 	const struct state *state;
+	const struct viewer *viewer;
 	struct rt_buf *out;
 	uint32_t sessions_left, paths_max, paths_left;
 };
@@ -98,7 +99,7 @@ struct capture {
 static void capture_path(void *arg, struct rt_slice path)
 {
 	struct capture *capture = arg;
-	if (capture->paths_left == 0)
+	if (capture->paths_left == 0 || !viewer_sees(capture->viewer, capture->state, path))
 		return;
 	capture->paths_left--;
 	put_counted(capture->out, path);
@@ -107,28 +108,31 @@ static void capture_path(void *arg, struct rt_slice path)
 static bool capture_session(void *arg, const struct state_session_info *info)
 {
 	struct capture *capture = arg;
-	struct captured_session session = { *info,
-		info->ephemerals < capture->paths_max ? info->ephemerals : capture->paths_max };
+	struct captured_session session = { .info = *info };
+	size_t session_at = capture->out->len;
 	rt_buf_put(capture->out, &session, sizeof session);
 	/* Unless roles are enforced, anybody may ask, and must not learn the names of accounts. */
 	bool is_monitor = policy_mode(state_policy(capture->state)) == POLICY_ENFORCE;
 	put_counted(capture->out, is_monitor ? info->account : rt_slice_str(""));
-	capture->paths_left = session.listed;
+	capture->paths_left = capture->paths_max;
 	state_each_own(capture->state, info->id, capture_path, capture);
+	session.listed = capture->paths_max - capture->paths_left;
+	if (!capture->out->overflow)
+		memcpy(capture->out->p + session_at, &session, sizeof session);
 	return --capture->sessions_left > 0 && !capture->out->overflow;
 }
 
-void capture_dump(const struct state *state, struct command_page page, struct rt_buf *out)
+void capture_dump(const struct admin_report *r, struct command_page page, struct rt_buf *out)
 {
-	state_list_sessions(state, INT64_MIN, capture_session,
-		&(struct capture){ state, out, UINT32_MAX, UINT32_MAX, 0 });
+	state_list_sessions(r->state, INT64_MIN, capture_session,
+		&(struct capture){ r->state, r->viewer, out, UINT32_MAX, UINT32_MAX, 0 });
 }
 
 /* Captures one session more than the page holds. The next page begins with that session. */
-void capture_sessions(const struct state *state, struct command_page page, struct rt_buf *out)
+void capture_sessions(const struct admin_report *r, struct command_page page, struct rt_buf *out)
 {
-	state_list_sessions(state, page.from, capture_session,
-		&(struct capture){ state, out, page.limit + 1,
+	state_list_sessions(r->state, page.from, capture_session,
+		&(struct capture){ r->state, r->viewer, out, page.limit + 1,
 			page.limit == 1 ? UINT32_MAX : PATHS_A_SESSION, 0 });
 }
 

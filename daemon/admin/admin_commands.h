@@ -32,7 +32,7 @@ struct command {
 	bool always; /* is also answered by a server that does not serve, or has not started */
 	void (*part)(struct srv *shard, struct rt_buf *lines); /* or NULL */
 	/* May be NULL. */
-	void (*capture)(const struct state *state, struct command_page page, struct rt_buf *out);
+	void (*capture)(const struct admin_report *r, struct command_page page, struct rt_buf *out);
 	void (*fill)(const struct command_input *in, json_t *reply);
 };
 

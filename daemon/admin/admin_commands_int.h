@@ -25,9 +25,9 @@ static inline void put_counted(struct rt_buf *out, struct rt_slice text)
 
 /* Each is the `part`, `capture` or `fill` of the commands that its name says. */
 void part_connections(struct srv *shard, struct rt_buf *lines);
-void capture_dump(const struct state *state, struct command_page page, struct rt_buf *out);
-void capture_sessions(const struct state *state, struct command_page page, struct rt_buf *out);
-void capture_members(const struct state *state, struct command_page page, struct rt_buf *out);
+void capture_dump(const struct admin_report *r, struct command_page page, struct rt_buf *out);
+void capture_sessions(const struct admin_report *r, struct command_page page, struct rt_buf *out);
+void capture_members(const struct admin_report *r, struct command_page page, struct rt_buf *out);
 void fill_connections(const struct command_input *in, json_t *reply);
 void fill_brief_connections(const struct command_input *in, json_t *reply);
 void fill_dump(const struct command_input *in, json_t *reply);

@@ -3,9 +3,9 @@
 
 #include "daemon/admin/admin_standing.h"
 
-void capture_members(const struct state *state, struct command_page page, struct rt_buf *out)
+void capture_members(const struct admin_report *r, struct command_page page, struct rt_buf *out)
 {
-	const struct znode *config = state_find(state, rt_slice_str("/zookeeper/config"));
+	const struct znode *config = state_find(r->state, rt_slice_str("/zookeeper/config"));
 	if (config != NULL)
 		rt_buf_slice(out, state_node_data(config));
 }

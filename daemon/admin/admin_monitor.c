@@ -27,6 +27,8 @@ struct query {
 	const struct command *command;
 	struct command_page page;
 	bool without_clients;
+	/* Set if the reply depends on who asks. Its request owns it. */
+	const struct http_caller *caller;
 };
 
 struct waiter {
@@ -51,7 +53,8 @@ struct monitor {
 static bool same_query(const struct query *a, const struct query *b)
 {
 	return a->kind == b->kind && a->command == b->command && a->page.from == b->page.from &&
-	       a->page.limit == b->page.limit && a->without_clients == b->without_clients;
+	       a->page.limit == b->page.limit && a->without_clients == b->without_clients &&
+	       a->caller == b->caller;
 }
 
 static size_t buffer_bytes(const struct monitor *m) { return http_buffer_limit(m->server); }
@@ -59,6 +62,29 @@ static size_t buffer_bytes(const struct monitor *m) { return http_buffer_limit(m
 static void set_timer(struct event *timer, int64_t us)
 {
 	evtimer_add(timer, &((struct timeval){ .tv_sec = us / 1000000, .tv_usec = us % 1000000 }));
+}
+
+static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
+{
+	struct disk_identity identity = { scheme, id };
+	size_t bytes = disk_identity_size(&identity);
+	uint8_t *room = rt_buf_grow(out, bytes);
+	ASSERT(room != NULL);
+	struct rt_writer writer = rt_writer_of(room, bytes);
+	disk_identity_encode(&writer, &identity);
+}
+
+/* The caller's identities are its address and certificate, as for a four-letter command. A password does not count,
+ * because it would be checked here without the client port's throttle. Initialises *ret_encoded. */
+static struct rt_vec identities_of(const struct http_caller *caller, struct rt_buf *ret_encoded)
+{
+	rt_buf_init(ret_encoded, TEXT_BYTES);
+	put_identity(ret_encoded, rt_slice_str("ip"), rt_slice_str(caller->address));
+	for (size_t i = 0; i < caller->identity_count; i++)
+		put_identity(ret_encoded, caller->identities[i].scheme, caller->identities[i].id);
+	return (struct rt_vec){ .p = ret_encoded->p,
+		.bytes = (uint32_t)ret_encoded->len,
+		.count = (int32_t)caller->identity_count + 1 };
 }
 
 /* ---- Replies ---- */
@@ -169,10 +195,19 @@ static void answer_served(struct monitor *m)
 	rt_buf_init(&captured, buffer_bytes(m) / LIST_SHARE);
 	(void)m->source.lock_tree(m->source.arg);
 	m->source.report(m->source.arg, true, &report);
+	struct rt_buf identities;
+	rt_buf_init(&identities, 0);
+	struct viewer viewer = { .lacks_login = true };
+	if (m->query.caller != NULL && !rt_list_empty(&m->served))
+		viewer = viewer_of(report.conf, report.state,
+			identities_of(m->query.caller, &identities), false);
+	report.viewer = &viewer;
 	if (command != NULL && command->capture != NULL)
-		command->capture(report.state, m->query.page, &captured);
+		command->capture(&report, m->query.page, &captured);
 	report.tree = admin_tree_of(&report);
 	report.state = NULL;
+	report.viewer = NULL;
+	rt_buf_done(&identities);
 	m->source.unlock_tree(m->source.arg);
 	bool complete = !captured.overflow;
 	for (uint32_t i = 0; i < report.shard_count; i++)
@@ -217,29 +252,6 @@ static void submit(struct monitor *m, struct http_request *req, struct query que
 
 /* ---- Who may see paths and sessions ---- */
 
-static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
-{
-	struct disk_identity identity = { scheme, id };
-	size_t bytes = disk_identity_size(&identity);
-	uint8_t *room = rt_buf_grow(out, bytes);
-	ASSERT(room != NULL);
-	struct rt_writer writer = rt_writer_of(room, bytes);
-	disk_identity_encode(&writer, &identity);
-}
-
-/* The caller's identities are its address and certificate, as for a four-letter command. A password does not count,
- * because it would be checked here without the client port's throttle. Initialises *ret_encoded. */
-static struct rt_vec identities_of(const struct http_caller *caller, struct rt_buf *ret_encoded)
-{
-	rt_buf_init(ret_encoded, TEXT_BYTES);
-	put_identity(ret_encoded, rt_slice_str("ip"), rt_slice_str(caller->address));
-	for (size_t i = 0; i < caller->identity_count; i++)
-		put_identity(ret_encoded, caller->identities[i].scheme, caller->identities[i].id);
-	return (struct rt_vec){ .p = ret_encoded->p,
-		.bytes = (uint32_t)ret_encoded->len,
-		.count = (int32_t)caller->identity_count + 1 };
-}
-
 static void audit_refusal(const struct monitor *m, const struct http_caller *caller,
 	const struct word *word, const char *reason, bool dry_run)
 {
@@ -273,6 +285,21 @@ static bool has_monitor_right(
 	return !refused;
 }
 
+/* Only a certificate can be a login here. */
+static bool needs_login(struct monitor *m, const struct http_caller *caller)
+{
+	const char *schemes = run_conf_required_schemes(m->source.conf);
+	if (schemes == NULL || (caller->identity_count > 0 && strstr(schemes, "x509") != NULL))
+		return false;
+	struct rt_buf encoded;
+	struct rt_vec identities = identities_of(caller, &encoded);
+	const struct state *tree = m->source.lock_tree(m->source.arg);
+	bool sees_all = viewer_of(m->source.conf, tree, identities, true).sees_all;
+	m->source.unlock_tree(m->source.arg);
+	rt_buf_done(&encoded);
+	return !sees_all;
+}
+
 /* Why the caller could not run that four-letter command; NULL if it could. */
 static const char *refusal(
 	struct monitor *m, const struct http_caller *caller, const struct word *word)
@@ -282,8 +309,7 @@ static const char *refusal(
 		audit_refusal(m, caller, word, "whitelist", false);
 		return "Its four-letter command is not in 4lw.commands.whitelist.";
 	}
-	if (!run_conf_has_plain_port(conf) && conf->client_tls.client_auth == TLS_AUTH_NEED &&
-		caller->identity_count == 0) {
+	if (run_conf_needs_certificates(conf) && caller->identity_count == 0) {
 		audit_refusal(m, caller, word, "login_required", false);
 		return "It needs a client certificate, as the client port does; use httpsAddress.";
 	}
@@ -292,6 +318,11 @@ static const char *refusal(
 		!has_monitor_right(m, caller, word))
 		return "No role of this caller's address or certificate has the monitor right. "
 		       "Passwords do not count here, not even the super user's.";
+	if (m->started && words_reveal(word) != WORD_REVEALS_NOTHING && needs_login(m, caller)) {
+		audit_refusal(m, caller, word, "login_required", false);
+		return "It needs a client certificate, because this server requires a login, or its "
+		       "four-letter command in 4lw.commands.whitelist. Passwords do not count here.";
+	}
 	return NULL;
 }
 
@@ -368,6 +399,8 @@ static void serve_command(struct http_request *req, void *m)
 							      : NULL;
 	const char *why = word != NULL ? refusal(m, http_caller(req), word) : NULL;
 	query.without_clients = why != NULL;
+	if (word != NULL && query.command->capture != NULL)
+		query.caller = http_caller(req);
 	if (why != NULL && words_reveal(word) != WORD_REVEALS_CLIENTS)
 		send_once(req, render_error(403, command_error(query.command->name, why)));
 	else

@@ -59,6 +59,7 @@ struct admin_tree {
 };
 
 struct admin_report {
+	const struct viewer *viewer; /* for dump; valid as long as `state` */
 	const struct run_conf *conf;
 	int64_t now_ms; /* monotonic, like status.contact_ms */
 	uint64_t uptime_ms;

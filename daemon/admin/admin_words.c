@@ -297,36 +297,46 @@ static void print_hash(const struct admin_report *r, struct rt_buf *out)
 		(unsigned long long)state_digest(view));
 }
 
+struct dump {
+	const struct admin_report *report;
+	struct rt_buf lines;
+	uint64_t sessions;
+	bool has_named_session;
+};
+
 static void dump_line(void *arg, int64_t session_id, const struct rt_slice *path)
 {
-	struct rt_buf *out = arg;
+	struct dump *dump = arg;
 	if (path == NULL) {
-		rt_buf_fmt(out, "0x%llx:\n", (unsigned long long)session_id);
+		dump->has_named_session = false;
 		return;
 	}
-	rt_buf_char(out, '\t');
-	rt_buf_slice(out, *path);
-	rt_buf_char(out, '\n');
-}
-
-static void dump_count(void *arg, int64_t session_id, const struct rt_slice *path)
-{
-	if (path == NULL)
-		++*(uint64_t *)arg;
+	if (!viewer_sees(dump->report->viewer, dump->report->state, *path))
+		return;
+	if (!dump->has_named_session) {
+		rt_buf_fmt(&dump->lines, "0x%llx:\n", (unsigned long long)session_id);
+		dump->has_named_session = true;
+		dump->sessions++;
+	}
+	rt_buf_char(&dump->lines, '\t');
+	rt_buf_slice(&dump->lines, *path);
+	rt_buf_char(&dump->lines, '\n');
 }
 
 static void print_dump(const struct admin_report *r, struct rt_buf *out)
 {
-	const struct state *view = r->state;
-	uint64_t with = 0;
-	state_each_ephemeral(view, dump_count, &with);
+	struct dump dump = { .report = r };
+	rt_buf_init(&dump.lines, (size_t)r->conf->max_reply_bytes);
+	state_each_ephemeral(r->state, dump_line, &dump);
 	rt_buf_str(out, "SessionTracker dump:\n");
 	struct state_counts n;
-	state_counts(view, &n);
+	state_counts(r->state, &n);
 	rt_buf_fmt(out, "Sessions (%llu)\n", (unsigned long long)n.sessions);
 	rt_buf_fmt(out, "ephemeral nodes dump:\nSessions with Ephemerals (%llu):\n",
-		(unsigned long long)with);
-	state_each_ephemeral(view, dump_line, out);
+		(unsigned long long)dump.sessions);
+	rt_buf_slice(out, rt_buf_view(&dump.lines));
+	out->overflow = out->overflow || dump.lines.overflow;
+	rt_buf_done(&dump.lines);
 }
 
 static void print_mntr(const struct admin_report *r, struct rt_buf *out) { metrics_print(r, out); }
@@ -396,6 +406,11 @@ enum word_reveals words_reveal(const struct word *word)
 		word->print == print_dump || word->print == print_hash)
 		return WORD_REVEALS_ALL;
 	return word->part == part_stat ? WORD_REVEALS_CLIENTS : WORD_REVEALS_NOTHING;
+}
+
+bool words_list_clients(const struct word *word)
+{
+	return word->part == part_cons || word->part == part_stat;
 }
 
 bool words_reset(const struct word *word)

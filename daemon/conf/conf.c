@@ -603,6 +603,11 @@ const char *run_conf_given_at(const struct run_conf *conf, const char *name)
 	return conf->set_at[run_conf_place(name)];
 }
 
+bool run_conf_has_whitelist(const struct run_conf *conf)
+{
+	return run_conf_given_at(conf, "4lw.commands.whitelist") != NULL;
+}
+
 static int finish_sessions(struct run_conf *conf, struct rt_err *ret_err)
 {
 	if (conf->min_session_timeout_ms == -1)

@@ -391,12 +391,16 @@ char **run_conf_hide_secrets(int argc, char **argv);
 
 /* Whether client_port is served. It is not if only secureClientPort was given. */
 bool run_conf_has_plain_port(const struct run_conf *conf);
+/* Whether every client port admits only clients with a certificate. */
+bool run_conf_needs_certificates(const struct run_conf *conf);
 
 /* The folder of the log: dataLogDir if given, else dataDir. */
 const char *run_conf_log_dir(const struct run_conf *conf);
 
 /* Whether the whitelist lets this four-letter word be answered. `word` has at least four bytes. */
 bool run_conf_allows_word(const struct run_conf *conf, const char *word);
+/* Whether the administrator has set the whitelist, and so chosen what strangers may see. */
+bool run_conf_has_whitelist(const struct run_conf *conf);
 
 /* Appends the value of a used key as it would be written in a file, unescaped; a secret as "***"
  * (nothing when it is not set); "" for a key that is not used. */

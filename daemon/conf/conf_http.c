@@ -87,7 +87,11 @@ static void add_keyspace(struct ports *ports, const char *key, enum conf_http_se
 static void list_ports(struct ports *ports)
 {
 	const struct conf_http *http = &ports->conf->http;
-	add_address(ports, (struct conf_http_port){ .key = "httpAddress" }, http->address);
+	/* The packages set httpAddress, so it must not be a way around the administrator's own ports. */
+	add_address(ports,
+		(struct conf_http_port){ .key = "httpAddress",
+			.monitoring = run_conf_needs_certificates(ports->conf) },
+		http->address);
 	add_address(ports,
 		(struct conf_http_port){
 			.key = "httpsAddress", .tls = true, .client_auth = http->client_auth },
@@ -249,9 +253,14 @@ static void check_tls(const struct run_conf *conf, struct run_conf_report *repor
 	if (http->tls_address != NULL)
 		run_conf_check_certificates(
 			conf, "httpsAddress", "httpsClientAuth", http->client_auth, report);
-	if (http->address != NULL && !run_conf_has_plain_port(conf))
+	if (http->address != NULL && run_conf_needs_certificates(conf))
+		run_conf_notice(report->notices,
+			"%s: httpAddress serves only probes and metrics, because the client port needs a "
+			"certificate; set httpsAddress for the API and the web page",
+			run_conf_given_at(conf, "httpAddress"));
+	else if (http->address != NULL && !run_conf_has_plain_port(conf))
 		run_conf_warn(report->notices,
-			"%s: httpAddress serves the tree without TLS or a client certificate, although "
+			"%s: httpAddress serves the tree without TLS, although "
 			"the client port needs TLS; use httpsAddress, or admin.serverPort for monitoring",
 			run_conf_given_at(conf, "httpAddress"));
 }

@@ -67,7 +67,7 @@ struct conf_http_port {
 	enum conf_http_service service;
 	bool tls;
 	int client_auth; /* enum conf_https_client_auth; unless it is for monitoring */
-	bool monitoring; /* one of ZooKeeper's: serves nothing else, and may fail to open */
+	bool monitoring; /* serves nothing else, and may fail to open */
 };
 
 struct run_conf;

@@ -132,7 +132,7 @@ static const struct run_conf_key table[] = {
 		"conf,cons,crst,dirs,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,stmk,wchs"),
 	USED("reconfigEnabled", NULL, BOOL, reconfig_enabled, 0, 0, "no"),
 	USED("enforceQuota", NULL, BOOL, enforce_quota, 0, 0, "yes"),
-	USED("existsNeedsRead", NULL, BOOL, exists_needs_read, 0, 0, "no"),
+	USED("existsNeedsRead", NULL, BOOL, exists_needs_read, 0, 0, "yes"),
 	USED("skipACL", NULL, BOOL, skip_acl, 0, 0, "no"),
 	{ .name = "DigestAuthenticationProvider.superDigest",
 		.type = RUN_CONF_T_STRING,

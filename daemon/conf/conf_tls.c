@@ -148,3 +148,8 @@ bool run_conf_has_plain_port(const struct run_conf *conf)
 	return conf->secure_port == 0 ||
 	       (where != NULL && (conf->client_port != 0 || strncmp(where, "--", 2) == 0));
 }
+
+bool run_conf_needs_certificates(const struct run_conf *conf)
+{
+	return !run_conf_has_plain_port(conf) && conf->client_tls.client_auth == TLS_AUTH_NEED;
+}

@@ -190,7 +190,7 @@ static int listen_on(
 	return 0;
 }
 
-/* A port of ZooKeeper's that cannot be opened is no error: 8080 is often taken. */
+/* A monitoring port that cannot be opened is no error: 8080 is often taken. */
 static int open_port(struct run_http *h, const struct conf_http_port *port, struct rt_err *ret_err)
 {
 	const char *host = port->host[0] != '\0' ? port->host : NULL;

@@ -206,11 +206,21 @@ void words_finish(struct run_io *io, struct io_gather *g)
 	enum word_reveals reveals = words_reveal(word);
 	bool hidden = reveals != WORD_REVEALS_NOTHING &&
 		      !srv_word_may_monitor(io->shard.srv, report.state, &g->word);
-	if (hidden)
+	struct srv_word_caller caller = srv_word_caller(io->shard.srv, &g->word);
+	struct viewer viewer =
+		viewer_of(report.conf, report.state, caller.identities, caller.lacks_login);
+	bool lacks_session = words_list_clients(word) && !viewer.sees_all && !caller.has_session;
+	report.viewer = &viewer;
+	if (hidden || lacks_session)
 		report.shard_count = 0;
 	if (hidden && reveals == WORD_REVEALS_ALL)
 		rt_buf_fmt(&out,
 			"%s is not executed because no role of this caller has the monitor right.\n",
+			word->name);
+	else if (lacks_session && reveals == WORD_REVEALS_ALL)
+		rt_buf_fmt(&out,
+			"%s is not executed because it needs a session; use `pando sessions`, or add it "
+			"to 4lw.commands.whitelist.\n",
 			word->name);
 	else
 		words_print(word, &report, &out);

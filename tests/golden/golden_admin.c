@@ -215,6 +215,7 @@ static void render(struct world *w, const struct word *word, struct rt_buf *out)
 		report.watch_history_bytes = 301;
 		report.history_floor = 302;
 	}
+	report.viewer = &(struct viewer){ .sees_all = true };
 	words_print(word, &report, out);
 	for (uint32_t i = 0; i < SHARDS; i++)
 		rt_buf_done(&lines[i]);

@@ -271,7 +271,7 @@ class Comparison:
 def differential(t):
     begun = time.monotonic()
     with pandotest.ZooKeeper(dict(SETTINGS, forceSync="no", **t.options.real)) as real:
-        with t.server(SETTINGS) as pando:
+        with t.server(dict(SETTINGS, existsNeedsRead="yes" if real.minor() >= 9 else "no")) as pando:
             c = Comparison(t, t.options.seed, pando, real)
             c.batch(0, zk_sequence.SETUP)
             while c.done < t.options.requests and c.differences < 1000:

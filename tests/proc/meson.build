@@ -108,6 +108,7 @@ proc_tests = {
   'audit-recovery': ['security/test_audit.py', ['big'], audit_args + ['--group', 'recovery']],
   'secrets': ['security/test_secrets.py', ['quick']],
   'secrets-at-rest': ['security/test_secrets_at_rest.py', ['big']],
+  'strangers': ['security/test_strangers.py', ['quick']],
   'tenants': ['security/test_tenants.py', ['threads']],
   'tls': ['security/test_tls.py', ['quick', 'asan']],
   'tls-peers': ['security/test_tls_peers.py'],

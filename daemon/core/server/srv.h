@@ -297,6 +297,13 @@ bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
 	struct rt_vec identities, const char *command);
 /* The same for the connection that waits for the word. */
 bool srv_word_may_monitor(struct srv *s, const struct state *view, const struct srv_word *word);
+/* Who waits for the word. The identities are valid until the next call of the shard. */
+struct srv_word_caller {
+	struct rt_vec identities;
+	bool has_session;
+	bool lacks_login; /* that the server requires */
+};
+struct srv_word_caller srv_word_caller(struct srv *s, const struct srv_word *word);
 
 /* Gives the audit log an event, with the session and identities of that connection if it is still there. */
 void srv_audit(struct srv *s, uint64_t conn, const struct audit_event *event);

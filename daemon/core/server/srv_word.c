@@ -76,3 +76,13 @@ void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text)
 		conn_finish(s, c);
 	}
 }
+
+struct srv_word_caller srv_word_caller(struct srv *s, const struct srv_word *word)
+{
+	struct srv_conn *c = conn_by_token(s, word->conn);
+	if (c == NULL)
+		return (struct srv_word_caller){ .lacks_login = true };
+	return (struct srv_word_caller){ .identities = conn_identities(c),
+		.has_session = c->phase == CONN_OPEN,
+		.lacks_login = auth_is_missing(s, c, WIRE_OP_PANDO_WORD) };
+}

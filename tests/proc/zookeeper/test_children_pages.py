@@ -72,7 +72,7 @@ def acls(t: Runner, server: Pandod) -> None:
         t.eq(c.err("children_page", "/acl/closed"), NOAUTH, "the parent needs READ")
         hidden, shown = c.must("children_page", "/acl", flags=PAGE_DATA | PAGE_WATCH_FIRST).details
         t.eq((hidden, shown[:2]), ((NOAUTH, None, (0,) * 11), (OK, b"public")), "data needs READ on the child")
-        t.eq(c.must("children_page", "/acl", flags=PAGE_STAT).details[0][0], OK, "the Stat is open, as with exists")
+        t.eq(c.must("children_page", "/acl", flags=PAGE_STAT).details[0][0], NOAUTH, "so does the Stat, as with exists")
         c.must("delete", "/acl/closed")
         t.eq(c.take_events(), [], "no watch on what may not be read")
 
@@ -120,10 +120,10 @@ def roles(t: Runner, server: Pandod) -> None:
         t.eq(c.must("children_page", "/app", flags=PAGE_DATA).details[0][:2], (OK, b"data"), "with one")
 
 
-def exists_needs_read(t: Runner) -> None:
-    with t.server({"existsNeedsRead": "true"}) as server, server.client() as c:
+def exists_without_read(t: Runner) -> None:
+    with t.server({"existsNeedsRead": "false"}) as server, server.client() as c:
         c.must("create", "/closed", b"", zkwire.acl_world(zkwire.WRITE))
-        t.eq(c.must("children_page", "/", flags=PAGE_STAT, limit=1).details[0][0], NOAUTH, "the Stat")
+        t.eq(c.must("children_page", "/", flags=PAGE_STAT, limit=1).details[0][0], OK, "the Stat")
 
 
 def main() -> None:
@@ -131,7 +131,7 @@ def main() -> None:
     with runner.server({**SETTINGS, "ioThreads": 4}) as server:
         for test in details, refusals, watches, acls, shared_index, plain_ls, roles:
             runner.run(test.__name__.replace("_", " "), test, server)
-    runner.run("exists needs read", exists_needs_read)
+    runner.run("exists without read", exists_without_read)
     runner.finish()
 
 

@@ -310,7 +310,7 @@ def ipv6(t):
     except OSError:
         print("# this machine has no ::1")
         return
-    with ServerOnV6(dict(SETTINGS, clientPortAddress="::1", maxClientCnxns=3)) as s:
+    with ServerOnV6(dict(SETTINGS, clientPortAddress="::1", maxClientCnxns=3, **{"4lw.commands.whitelist": "*"})) as s:
         with s.client() as c:
             t.ok("/[::1]:%d[1]" % c.sock.getsockname()[1] in s.word("cons"), "its address in cons: %s" % s.word("cons"))
             t.ok(("ip", "::1") in [tuple(who) for who in c.must("who_am_i")], "its identity")

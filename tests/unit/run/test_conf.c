@@ -474,10 +474,6 @@ TEST(test_sample_is_good_and_complete)
 			ck_assert_str_eq(conf.http.address, "127.0.0.1:8181");
 			continue;
 		}
-		if (strcmp(rows[i].name, "existsNeedsRead") == 0) {
-			ck_assert(conf.exists_needs_read); /* the sample sets these two */
-			continue;
-		}
 		ck_assert_msg(at != NULL, "%s is not in the sample", rows[i].name);
 		char line[200];
 		snprintf(line, sizeof line, "%.*s", (int)strcspn(at + 2, "\n"), at + 2);

@@ -235,7 +235,8 @@ static void check_encryption(struct doctor *d, int i)
 			"with a rolling restart after each step" SEE_SECURITY,
 			"whoever reaches the peer port can act as a member");
 	struct value http = value_of(d, i, "httpAddress");
-	if (http.set && (!plain || !is_loopback(http.text)))
+	bool only_monitors = !plain && is(d, i, "ssl.clientAuth", "need");
+	if (http.set && !only_monitors && (!plain || !is_loopback(http.text)))
 		doctor_note(d, VERDICT_WARNING, i, "use httpsAddress instead of httpAddress",
 			"the data API is served without TLS");
 	for (const struct keys_port *p = keys_ports; p < keys_ports + KEYS_PORTS; p++) {
@@ -262,7 +263,7 @@ static bool needs_certificates(const struct doctor *d, int i)
 	bool lax_https = value_of(d, i, "httpsAddress").set &&
 			 asks_for_less(d, i, "httpsClientAuth");
 	return !value_of(d, i, "clientPort").set && is(d, i, "ssl.clientAuth", "need") &&
-	       !value_of(d, i, "httpAddress").set && !lax_https;
+	       !lax_https;
 }
 
 /* A port that admits only certificates or SASL logins has let the client in before it can show a password. */

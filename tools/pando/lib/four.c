@@ -19,6 +19,7 @@
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
 #define NO_RIGHT "is not executed because no role"
+#define NO_SESSION "is not executed because it needs a session"
 #define GRANT_RIGHT "as the super user, run `pando access grant monitor m /` and `pando access bind monitor "
 #define TLS_ALERT "\x15\x03" /* how such a record begins */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
@@ -190,6 +191,8 @@ static void receive(struct four *f)
 		fail(f, "this is a secure port; use --tls");
 	else if ((f->lacks_right = strstr((char *)f->answer.p, NO_RIGHT) != NULL))
 		fail(f, "this address or certificate needs the right m; log in, or " GRANT_RIGHT "ip:ADDRESS`");
+	else if ((f->lacks_session = strstr((char *)f->answer.p, NO_SESSION) != NULL))
+		fail(f, "the command needs a session");
 	else if ((f->not_allowed = strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
 				   strstr((char *)f->answer.p, "is not executed because") != NULL))
 		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
@@ -275,6 +278,8 @@ static void end_session(struct four *f)
 	} else if (s->stage < WORD_CLOSING) {
 		fail(f, f->silent ? "no response to the login"
 				  : "it closed the connection during the login; see its log");
+	} else if (s->text.len == 0 && f->lacks_session) {
+		fail(f, "the server lists its clients only after a login; use --auth-file or --cert");
 	} else if (s->text.len == 0) {
 		fail(f, "this address needs the right m, since the server does not accept the login for that; "
 			GRANT_RIGHT "ip:ADDRESS`");
@@ -284,7 +289,7 @@ static void end_session(struct four *f)
 		struct rt_buf empty = f->answer;
 		f->answer = s->text;
 		s->text = empty;
-		f->lacks_right = f->silent = false;
+		f->lacks_right = f->lacks_session = f->silent = false;
 		*f->trouble = 0;
 	}
 	word_session_done(s);
@@ -298,16 +303,17 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 	struct raw_credentials credentials = { 0 };
 	bool is_needed = false;
 	for (int i = 0; i < n; i++)
-		is_needed |= fs[i].lacks_right;
+		is_needed |= fs[i].lacks_right || fs[i].lacks_session;
 	int r = is_needed ? raw_credentials_load(a, &credentials) : OK;
-	if (credentials.auth == NULL && !credentials.uses_sasl)
+	if (!is_needed || r != OK)
 		return r;
+	bool has_login = credentials.auth != NULL || credentials.uses_sasl;
 	/* A client that reconnects logs in on a thread of its own, and Cyrus SASL is not thread-safe. */
 	while (credentials.uses_sasl && a->main.client != NULL && !a->main.up)
 		if ((r = app_turn(a, -1, -1)) != OK)
 			return r == INTERRUPTED ? r : app_stopped(a, r);
 	for (struct four *f = fs; f < fs + n; f++) {
-		if (!f->lacks_right)
+		if (!f->lacks_session && !(f->lacks_right && has_login))
 			continue;
 		f->session = rt_alloc(sizeof *f->session);
 		word_session_init(f->session, &credentials, f->to.host, word);

@@ -14,6 +14,7 @@ struct four {
 	bool silent;      /* it was waited for in vain */
 	bool not_allowed; /* by its whitelist */
 	bool lacks_right; /* roles keep the answer from this caller */
+	bool lacks_session; /* the word is answered only in one */
 	struct word_session *session; /* while it is asked again with a login, or NULL */
 	int64_t session_id;           /* of that; 0: none */
 	int fd;
@@ -31,7 +32,8 @@ struct four {
 
 /* Asks each address of a->servers. before: the answers to another word, or NULL; then the same servers are asked, in
  * the same order, and who was silent is not waited for again.
- * A server whose roles refuse the word is asked again with the command's login, if there is one.
+ * A server whose roles refuse the word is asked again with the command's login, if there is one. So is a server
+ * that answers the word only in a session.
  * OK, or a status after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);

@@ -14,6 +14,7 @@ const WALK_PERIOD_MS = 10000;
 const JOBS_PERIOD_MS = 60000; // of the search for new jobs
 const LOCKS_SHOWN = 50;
 const SCAN_MAX = 10000; // sessions
+const PATHS_LISTED = 100; // of each session, on a page of several
 const LARGE_SESSIONS_MAX = 20;
 
 /** A sequential node. Whether it is a contender is for the server to say. */
@@ -47,12 +48,17 @@ export function lineTable({ path, holders, waiters, numWaiters, guess }) {
   guess && note(sentence(guess)));
 }
 
+/** Null if the server has left out nodes, which the login may be able to list. */
 async function scanSessions(signal) {
   const { sessions, next } = await get('commands/sessions', { limit: SCAN_MAX }, signal);
   const large = sessions.filter(session => session.ephemeral_count > session.ephemerals.length);
   for (const session of large.slice(0, LARGE_SESSIONS_MAX)) {
     const [whole] = (await get('commands/sessions', { from: session.id, limit: 1 }, signal)).sessions;
     session.ephemerals = whole?.ephemerals ?? [];
+  }
+  const unread = large.slice(LARGE_SESSIONS_MAX);
+  if (large.some(each => each.ephemerals.length < (unread.includes(each) ? PATHS_LISTED : each.ephemeral_count))) {
+    return null;
   }
   const partial = next !== null || large.length > LARGE_SESSIONS_MAX;
   const paths = sessions.flatMap(session => session.ephemerals);
@@ -74,7 +80,7 @@ function scanner(signal) {
     if (!walk) {
       const { value, failure } = await attempt(scanSessions(signal));
       if (value) return value;
-      if (failure.code !== 'not_monitor') throw failure;
+      if (failure && failure.code !== 'not_monitor') throw failure;
       walk = cached(WALK_PERIOD_MS, top => scanTree(top, signal));
     }
     return walk(root);

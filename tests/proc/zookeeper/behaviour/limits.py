@@ -148,7 +148,7 @@ def watches_end_the_session(t):
 
     for setting, value, exceed in (("maxClientBytes", "16m", fill), ("maxWatchBytesPerConnection", 4096, renew),
                                    ("maxReplyBytes", 1300000, watch_children)):
-        settings = {"jute.maxbuffer": 200000, "maxReplyBytes": 1300000, setting: value}
+        settings = {"jute.maxbuffer": 200000, "maxReplyBytes": 1300000, "4lw.commands.whitelist": "*", setting: value}
         with start(t, **settings) as s, s.client(timeout=600000) as c:
             with contextlib.suppress(Closed, ConnectionError):
                 exceed(c)

@@ -45,8 +45,7 @@ def no_event_zxid(t):
 @rule("existsNeedsRead: exists needs READ on a node that is there, and then sets no watch", own_server=True)
 def exists_needs_read(t):
     t.only_pandod()  # it depends on the release, not on a key
-    for settings, err in (({}, OK), ({"existsNeedsRead": "yes"}, NOAUTH),
-                          ({"existsNeedsRead": "yes", "skipACL": "yes"}, OK)):
+    for settings, err in (({}, NOAUTH), ({"existsNeedsRead": "no"}, OK), ({"skipACL": "yes"}, OK)):
         with t.server(settings) as s, s.client() as c:
             c.must("create", "/shut", b"", acl=acl_world(ALL & ~READ))
             t.eq([c.err("exists", path, True) for path in ("/shut", "/shut/none", "/")], [err, NONODE, OK], settings)

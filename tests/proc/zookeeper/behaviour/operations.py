@@ -286,6 +286,7 @@ def acl_entries(t, s):
 
 @rule("ACL: which permission is asked for what")
 def acl_permissions(t, s):
+    checks_exists = not t.real or is_39(t, s)
     with s.client() as c:
         root = area(c)
         for bit, name in ((READ, "read"), (WRITE, "write"), (CREATE, "create"), (DELETE, "delete"),
@@ -300,13 +301,13 @@ def acl_permissions(t, s):
                                      ("create", (path + "/new",), CREATE),
                                      ("delete", (path + "/child",), DELETE),
                                      ("set_acl", (path, acl_world(bit)), ADMIN),
-                                     ("exists", (path,), READ if is_39(t, s) else ALL)):
+                                     ("exists", (path,), READ if checks_exists else ALL)):
                 t.eq(c.err(op, *args), OK if bit & needed else NOAUTH, "%s with %s only"
                      % (op, name))
         c.must("create", root + "/nothing", b"", acl_world(0))
         for op in ("get", "children", "get_acl", "set"):
             t.eq(c.err(op, root + "/nothing"), NOAUTH, "%s with no permission" % op)
-        t.eq(c.err("exists", root + "/nothing"), NOAUTH if is_39(t, s) else OK, "exists with no permission")
+        t.eq(c.err("exists", root + "/nothing"), NOAUTH if checks_exists else OK, "exists with no permission")
 
 
 @rule("check: existence, READ, version")

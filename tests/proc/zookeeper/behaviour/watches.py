@@ -544,10 +544,7 @@ def persistent_acl(t, s):
         t.eq(c.take_events(), [(CREATED, below), (DELETED, below)], "who may not")
         c.err("exists", secret, True)
         w.must("create", secret, b"", acl=acl)
-        # Debian's 3.8.0 has the later versions' check, which keeps silent here too: a client that waits
-        # for a node to go would wait for ever
-        t.saner(c.take_events(), [(CREATED, secret)], [],
-                "exists asks for no permission, and nor does its watch")
+        t.eq(c.take_events(), [], "nor does the watch of an exists")
 
 
 @rule("setWatches2: lasting watches are told what happened meanwhile, in order")

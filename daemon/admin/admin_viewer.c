@@ -1,0 +1,36 @@
+#include "daemon/admin/admin_viewer.h"
+
+struct viewer viewer_of(const struct run_conf *conf, const struct state *state,
+	struct rt_vec identities, bool lacks_login)
+{
+	const struct policy *policy = state_policy(state);
+	struct viewer viewer = { .lacks_login = lacks_login, .who = caller_of(identities) };
+	caller_assign_roles(&viewer.who, policy);
+	viewer.who.skips_acls = conf->skip_acl;
+	viewer.sees_all = viewer.who.is_super || run_conf_has_whitelist(conf) ||
+			  policy_mode(policy) == POLICY_ENFORCE;
+	return viewer;
+}
+
+static bool may_list(const struct viewer *viewer, const struct state *state, struct rt_slice path)
+{
+	const struct znode *node = state_find(state, path);
+	if (node == NULL)
+		return false;
+	struct access request = access_begin(&viewer->who, WIRE_PERM_READ, path);
+	return access_decide(&request, WIRE_PERM_READ, state_acl(state, node));
+}
+
+/* A path names all its ancestors, and ACLs are not inherited, so the parent's ACL is not enough. */
+bool viewer_sees(const struct viewer *viewer, const struct state *state, struct rt_slice path)
+{
+	if (viewer->sees_all)
+		return true;
+	if (viewer->lacks_login)
+		return false;
+	for (uint32_t i = 0; i < path.len; i++)
+		if (path.p[i] == '/' &&
+			!may_list(viewer, state, rt_slice_of(path.p, i > 0 ? i : 1)))
+			return false;
+	return true;
+}

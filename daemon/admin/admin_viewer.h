@@ -1,0 +1,23 @@
+/* What the commands that list sessions and ephemeral nodes show to a caller. */
+#ifndef PANDO_ADMIN_VIEWER_H
+#define PANDO_ADMIN_VIEWER_H
+
+#include "common/policy/access.h"
+#include "daemon/conf/conf.h"
+#include "daemon/core/node/node.h"
+
+struct viewer {
+	/* The super user, or a caller whom the administrator has admitted by a whitelist or by the monitor right. */
+	bool sees_all;
+	bool lacks_login;
+	struct access_caller who;
+};
+
+/* For a caller whom the whitelist and the roles let run the command. Borrows the identities and the state's policy. */
+struct viewer viewer_of(const struct run_conf *conf, const struct state *state,
+	struct rt_vec identities, bool lacks_login);
+
+/* Whether the viewer could have found the node by listing the tree from its root. */
+bool viewer_sees(const struct viewer *viewer, const struct state *state, struct rt_slice path);
+
+#endif

@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""What a stranger learns from a server whose administrator has set no option against it."""
+
+import os
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+import web  # noqa: E402
+import zkwire  # noqa: E402
+from command import expect, pando  # noqa: E402
+from pandotest import free_port, wait_until  # noqa: E402
+
+
+def with_http(t, settings):
+    http = web.Port(free_port())
+    server = t.server({"httpAddress": "127.0.0.1:%d" % http.number, **settings})
+    wait_until(lambda: http.status("/readyz") == 200, "the HTTP port")
+    return server, http
+
+
+def dump_follows_acls(t):
+    for settings, shown in ({}, ["/open"]), ({"4lw.commands.whitelist": "dump"}, ["/open", "/shut/inner/secret"]):
+        server, http = with_http(t, settings)
+        with server, server.client() as owner:
+            owner.must("create", "/shut", b"", acl=zkwire.acl_world(zkwire.ALL & ~zkwire.READ))
+            owner.must("create", "/shut/inner", b"")
+            for path in "/open", "/shut/inner/secret":
+                owner.must("create", path, b"", flags=zkwire.EPHEMERAL)
+            t.eq(sorted(line.strip() for line in server.word("dump").splitlines() if "/" in line), shown, "dump")
+            t.eq(sorted(sum(http.command("dump")["session_id_to_ephemeral_paths"].values(), [])), shown, "over HTTP")
+            t.eq(sorted(path for session in http.command("sessions")["sessions"] for path in session["ephemerals"]),
+                 shown, "the page's sessions")
+
+
+def clients_need_a_session(t):
+    with t.server() as server, server.client() as client:
+        session = "0x%x" % client.session.id
+        t.ok("needs a session" in server.word("cons"), "cons is refused")
+        stat = server.word("stat")
+        t.ok("Mode: standalone" in stat and "127.0.0.1" not in stat, "stat lists nobody: " + stat)
+        expect(t, pando("-s", server.hosts, "sessions"), 0, session)
+
+
+def clients_need_a_required_login(t):
+    server, http = with_http(t, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
+    with server, server.client() as client:
+        client.must("auth", "digest", b"ann:secret")
+        client.must("create", "/lock", b"", flags=zkwire.EPHEMERAL)
+        session = "0x%x" % client.session.id
+        for word in "dump", "cons", "stat":
+            t.ok(not any(text in server.word(word) for text in (session + ":", "queued=", "/lock")), word)
+        t.eq([http.status("/commands/" + name) for name in ("dump", "sessions", "cons", "mntr")], [403, 403, 403, 200],
+             "over HTTP")
+        expect(t, pando("-s", server.hosts, "sessions"), 8, "only after a login")
+        expect(t, pando("-s", server.hosts, "--auth", "digest:ann:secret", "sessions"), 0, session)
+
+
+def plain_http_is_no_way_around_certificates(t):
+    with tempfile.TemporaryDirectory() as folder:
+        site, http = pki.Certificates(folder), web.Port(free_port())
+        server = t.server({"secureClientPort": free_port(), "httpAddress": "127.0.0.1:%d" % http.number,
+                           "clientPort": 0, **site.ca.settings(site.server)}, start=False)
+        server.command = lambda: [server.path, "-c", site.file("pando.conf", "".join(
+            f"{key}={value}\n" for key, value in {**server.settings, "dataDir": server.data}.items()).encode())]
+        with server:
+            server.spawn()
+            wait_until(lambda: http.status("/readyz") == 200, "the probe")
+            t.eq([http.status("/metrics"), http.status("/v1/nodes/"), http.request("PUT", "/v1/nodes/a").status],
+                 [200, 404, 404], "metrics, but not the tree")
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    runner.run("dump names only what its caller may list", dump_follows_acls)
+    runner.run("clients are listed only within a session", clients_need_a_session)
+    runner.run("and only after a login that is required", clients_need_a_required_login)
+    runner.run("plain HTTP is no way around client certificates", plain_http_is_no_way_around_certificates)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
