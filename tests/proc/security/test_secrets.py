@@ -96,11 +96,14 @@ def key_rings(t):
         t.ok(not any(key.hex()[:16] in said for key in keys.values()), "no output has a key")
         expect(t, pando("key", "remove", "a", ring), 0)
         t.eq((listed(), cipher.read_ring(ring)), ([("b", True)], {"b": keys["b"]}), "after use and remove")
+        retired = ring.with_name("ring.retired")
+        t.eq((cipher.read_ring(retired), retired.stat().st_mode & 0o777), ({"a": keys["a"]}, 0o600), "the retired key")
+        expect(t, pando("key", "list", retired), 0, "decrypts")
         t.eq((ring.stat().st_mode & 0o777, link.is_symlink(), "# kept" in ring.read_text()), (0o640, True, True),
              "mode, link and comments stay")
         adders = [subprocess.Popen([TOOL, "key", "new", ring], stdout=subprocess.DEVNULL) for _ in range(8)]
         t.eq(([adder.wait() for adder in adders], len(listed())), ([0] * 8, 9), "concurrent additions")
-        t.eq(sorted(os.listdir(folder)), ["link", "ring"], "no temporary file is left")
+        t.eq(sorted(os.listdir(folder)), ["link", "ring", "ring.retired"], "no temporary file is left")
         ring.chmod(0o644)
         expect(t, pando("key", "list", ring), 0, "every user can read")
         ring.write_text("password=hunter2\n")

@@ -27,18 +27,12 @@ static int lock_directory(struct app *a, struct keyring_file *f)
 	return OK;
 }
 
-int keyring_file_open(struct app *a, const char *path, bool may_miss, struct keyring_file *ret)
+/* Reads ret->path, which messages call `path`. */
+static int read_ring(struct app *a, const char *path, bool may_miss, struct keyring_file *ret)
 {
 	struct tls_error unreadable;
 	struct cipher_error error;
 	struct stat st;
-	secret_forbid_core_dumps();
-	*ret = (struct keyring_file){ .path = realpath(path, NULL) ?: strdup(path),
-		.directory = -1 };
-	MUST(ret->path != NULL);
-	int r = lock_directory(a, ret);
-	if (r != OK)
-		return r;
 	ret->exists = lstat(ret->path, &st) == 0 || errno != ENOENT;
 	if (!ret->exists && may_miss)
 		return OK;
@@ -50,6 +44,15 @@ int keyring_file_open(struct app *a, const char *path, bool may_miss, struct key
 		app_warn(
 			a, "every user can read the key ring %s; restrict it with chmod o-r", path);
 	return OK;
+}
+
+int keyring_file_open(struct app *a, const char *path, bool may_miss, struct keyring_file *ret)
+{
+	secret_forbid_core_dumps();
+	*ret = (struct keyring_file){ .path = realpath(path, NULL) ?: strdup(path),
+		.directory = -1 };
+	MUST(ret->path != NULL);
+	return lock_directory(a, ret) ?: read_ring(a, path, may_miss, ret);
 }
 
 void keyring_file_close(struct keyring_file *f)
@@ -105,4 +108,32 @@ int keyring_file_replace(
 			f->path, strerror(-rc));
 	return app_fail(
 		a, FAILED, "%s: cannot write it: %s; nothing was changed", f->path, strerror(-rc));
+}
+
+static int add_retired(struct app *a, const struct keyring_file *f, const struct keyring_key *key)
+{
+	const struct keyring_key *known = keyring_find(&f->ring, key->name);
+	if (known != NULL && memcmp(known->id, key->id, sizeof key->id) == 0)
+		return OK;
+	if (known != NULL || f->ring.count == KEYRING_KEYS_MAX)
+		return app_fail(a, FAILED, "%s %s; rename that file, and keep it", f->path,
+			known != NULL ? "has another key of this name" : "is full");
+	char line[KEYRING_LINE_SIZE];
+	keyring_format(key, line);
+	int r = keyring_file_replace(a, f, (struct keyring_line){ 0, 0 }, line);
+	explicit_bzero(line, sizeof line);
+	return r;
+}
+
+/* The ring's lock on the directory covers this file too. */
+int keyring_file_retire(
+	struct app *a, const struct keyring_file *f, const struct keyring_key *key, char **ret_path)
+{
+	struct keyring_file retired = { .directory = -1 };
+	MUST(asprintf(&retired.path, "%s.retired", f->path) > 0);
+	*ret_path = strdup(retired.path);
+	MUST(*ret_path != NULL);
+	int r = read_ring(a, retired.path, true, &retired) ?: add_retired(a, &retired, key);
+	keyring_file_close(&retired);
+	return r;
 }
