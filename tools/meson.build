@@ -63,6 +63,7 @@ pando_sources = files(
   'pando/cli/shell_history.c',
   'pando/cli/shell_state.c',
   'pando/cli/source_options.c',
+  'pando/cli/script_line.c',
   'pando/cli/text.c',
   'pando/cli/threaded.c',
   'pando/cli/tls_options.c',

@@ -73,12 +73,23 @@ def at_the_prompt(t, server):
     check_stored(t, server, "/prompt")
 
 
-def other_scripts_warn(t, server):
+def other_scripts_keep_their_values(t, server):
     tool = Tool(t, server)
     tool.must("shell", data=b"create /same 'two words'\n# comment\nconfig set app key='a b'\n")
-    for i, (typed, stored) in enumerate([('{"a":1}', "{a:1}"), (r"C:\new", "C:new"), ("#ff0000", None)]):
-        tool.fails(0, "line 2: zkCli would read", "shell", data=("\ncreate /warned%d %s\n" % (i, typed)).encode())
-        t.eq(tool.json("get", "/warned%d" % i)["data"], stored, "the documented quoting")
+    for command in "shell", "multi":
+        for i, (typed, stored) in enumerate([
+                ('{"host":"a"}', '{"host":"a"}'), ('["a\\"b", {"c": "#"}] # note', '["a\\"b", {"c": "#"}]'),
+                ('key={"a":1}', 'key={"a":1}'), (r'\{\"a\":1\}', '{"a":1}'), ("name='two words'", "name=two words"),
+                (r"'C:\new'", r"C:\new"), (r"two\ words", "two words"), ("[::1]:2181", "[::1]:2181")]):
+            t.eq(tool.run(command, data=f"create /{command}{i} {typed}\n".encode())[0], 0, typed)
+            t.eq(tool.json("get", f"/{command}{i}")["data"], stored, "what is stored")
+        for typed in r"C:\data\new", r"^\d+$", r"a\.b", "#ff0000", "{'a':1}", '{"a":1,}':
+            tool.fails(2, "would be dropped", command, data=f"\ncreate /refused {typed}\n".encode())
+            tool.fails(3, "/refused", "get", "/refused")
+    tool.fails(0, "line 1: zkCli would read", "shell", data=b"create /warned a'b'\n")
+    tool.fails(2, "give a unit", "create", "--ttl", "3600", "/timed")
+    for words in ("backup.pando",), ("/var/backups/backup.pando",):
+        tool.fails(2, "pandod --restore", "restore", *words)
 
 
 def older_arguments(t, server):
@@ -156,7 +167,7 @@ def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     with runner.server() as server:
-        for test in (scripts, zkcli_agrees, at_the_prompt, other_scripts_warn, older_arguments, watches,
+        for test in (scripts, zkcli_agrees, at_the_prompt, other_scripts_keep_their_values, older_arguments, watches,
                      history_has_no_passwords, completion):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()

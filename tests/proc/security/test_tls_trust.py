@@ -230,7 +230,7 @@ def is_closed(sock):
 def revoked_while_connected(t, site):
     thief, honest = site.ca.client("thief"), site.ca.client("honest")
     settings = site.settings([], [site.ca.crl()]) | {"httpIdleTimeoutMs": 600000, "maxSessionTimeout": 600000}
-    with t.server(settings) as server, contextlib.ExitStack() as stack:
+    with t.server(settings), contextlib.ExitStack() as stack:
         def connect(who):
             context = site.ca.context(who)
             address = zkwire.TlsAddress((web.HOST, settings["secureClientPort"]), context)

@@ -98,6 +98,10 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 				"%.200s: paths must begin with /, and only the first argument can be an id, "
 				"as `history` lists them", path);
 			r = -1;
+		} else if (*path != '/' && strcmp(c->cmd->name, "restore") == 0) {
+			snprintf(c->error, sizeof c->error,
+				"%.200s: paths must begin with /; " RESTORE_FILE_ADVICE, path);
+			r = -1;
 		} else if (*path != '/') {
 			snprintf(c->error, sizeof c->error,
 				"%.200s: paths must begin with /; try /%.100s%s", path, path,

@@ -185,6 +185,10 @@ static int long_option(struct call *c, struct source *s, const char *word, bool 
 	} else if (value != NULL) {
 		value++;
 	}
+	/* zkCli's -t counts milliseconds, and the --ttl of etcdctl seconds. */
+	if (strcmp(o->name, "ttl") == 0 && value != NULL && *value != 0 &&
+		value[strspn(value, "0123456789.")] == 0)
+		return wrong(c, "--ttl %.20s: give a unit, as in %.20ss or %.20sms", value, value, value);
 	set_option(c, o, global, value != NULL ? value : "");
 	return 0;
 }

@@ -10,7 +10,7 @@ void shell_above(struct app *a);
 void shell_below(struct app *a);
 
 /* Splits a line that a command reads from standard input the way the shell splits its own; outside the shell, as
- * words_split does. */
+ * script_split does. */
 void shell_split(const struct app *a, struct words *ret, const char *line, size_t len);
 
 /* Where to print watch events and changes of the connection, which do not belong in a pipe of the prompt. */

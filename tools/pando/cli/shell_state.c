@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "tools/pando/cli/script_line.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/cli/zkcli.h"
 
@@ -71,5 +72,5 @@ void shell_split(const struct app *a, struct words *ret, const char *line, size_
 	else if (a->shell != NULL && a->shell->zkcli)
 		zkcli_split(ret, line, len);
 	else
-		words_split(ret, line, len);
+		script_split(ret, line, len);
 }

@@ -12,8 +12,7 @@
 
 /* ---- Words ---- */
 
-/* Copies one word that begins at line[at] to *to; returns where it ends. */
-static size_t take_word(struct words *w, const char *line, size_t len, size_t at, char **to)
+size_t words_take(struct words *w, const char *line, size_t len, size_t at, char **to)
 {
 	char quote = 0, *p = *to;
 	for (; at < len; at++) {
@@ -54,7 +53,7 @@ void words_split(struct words *ret, const char *line, size_t len)
 		ret->fresh = false;
 		ret->last = at;
 		ret->word[ret->n++] = to;
-		at = take_word(ret, line, len, at, &to);
+		at = words_take(ret, line, len, at, &to);
 	}
 	if (ret->fresh)
 		ret->last = len;

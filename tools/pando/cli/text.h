@@ -18,11 +18,14 @@ struct words {
 	const char **source; /* where each begins in the line, its quote included; NULL after words_split */
 	char *text;  /* what they point into */
 	char open;   /* the quote that was not closed, or 0 */
+	const char *doubt; /* why the line must not be run, with the remedy; or NULL */
 	bool fresh;  /* the line ends behind a blank: the next character begins a word */
 	size_t last; /* where the last word begins in the line, its quote included */
 };
 
 void words_split(struct words *ret, const char *line, size_t len);
+/* Copies one word that begins at line[at] to *to, and sets w->open; returns where it ends. */
+size_t words_take(struct words *w, const char *line, size_t len, size_t at, char **to);
 void words_done(struct words *w);
 
 /* A whole number from low to high, decimal or 0x...: false when it is none. */

@@ -266,7 +266,7 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 	shell_split(a, &w, line, len);
 	app_calm();
 	a->doing = NULL;
-	if (sh->edit == NULL && !sh->zkcli && zkcli_differs(&w, line, len))
+	if (sh->edit == NULL && !sh->zkcli && w.doubt == NULL && zkcli_differs(&w, line, len))
 		app_warn(a,
 			"%s, line %llu: zkCli would read the quotes, backslashes or # in this line differently; "
 			"run a zkCli script with `shell --zkcli`",
@@ -276,6 +276,9 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 			"not run: the line has bytes that are not UTF-8 text, shown as \ufffd; "
 			"correct it, or give the value with -f FILE");
 		drop_paste(sh);
+	} else if (w.doubt != NULL) {
+		sh->status = app_fail(a, USAGE, "%s, line %llu: not run: %s; a script for zkCli needs --zkcli",
+			sh->script->name, (unsigned long long)sh->script->number, w.doubt);
 	} else if (w.n > 0) {
 		bool json = a->out.json;
 		int64_t timeout_ms = a->timeout_ms;
