@@ -10,6 +10,7 @@
 #include "daemon/base/minmax.h"
 #include "daemon/front/page/page.h"
 #include "daemon/front/v1/api.h"
+#include "daemon/front/v1/api_tree.h"
 #include "daemon/net/http/http_server.h"
 #include "daemon/run/run_consul.h"
 #include "daemon/run/run_etcd.h"
@@ -59,6 +60,22 @@ static bool has_acl_tags(void *run)
 	return status.level >= DISK_ACL_TAG_LEVEL;
 }
 
+static struct api_glance glance(void *run, const char *path)
+{
+	struct run *r = run;
+	struct api_glance found = { 0 };
+	os_rwlock_read(&r->tree);
+	const struct state *state = node_state(r->data.node);
+	const struct znode *node = state != NULL ? state_find(state, rt_slice_str(path)) : NULL;
+	if (node != NULL) {
+		struct base_stat stat;
+		state_node_stat(state, node, &stat);
+		found = (struct api_glance){ true, state_node_ttl_ms(node) < 0, stat.mzxid };
+	}
+	os_rwlock_unlock(&r->tree);
+	return found;
+}
+
 static bool defers(void *run, bool stale)
 {
 	struct node_status status;
@@ -82,6 +99,7 @@ static void on_started(struct http_thread *t)
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
 		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_acl_tags, r });
+	api_set_tree(t->api, (struct api_tree){ glance, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);
 	consul_start(t->consul, t->hub);

@@ -137,3 +137,5 @@ void api_stop(struct api *api)
 	port_scale_free(api->scale);
 	rt_free(api);
 }
+
+void api_set_tree(struct api *api, struct api_tree tree) { api->tree = tree; }

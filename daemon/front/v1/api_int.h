@@ -14,6 +14,7 @@
 #include "daemon/front/port/port_wait.h"
 #include "daemon/front/v1/api.h"
 #include "daemon/front/v1/api_parse.h"
+#include "daemon/front/v1/api_tree.h"
 #include "daemon/os/os_json.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_list.h"
@@ -38,6 +39,7 @@ struct api {
 	uint32_t frame_bytes;
 	bool requires_login;
 	struct api_level level;
+	struct api_tree tree;
 	struct api_secrets secrets;
 	struct rt_list calls;
 	bool caught_up; /* a sync has passed since this member last dropped a connection */

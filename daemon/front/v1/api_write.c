@@ -250,8 +250,70 @@ static void create_with_parents(struct call *call)
 		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created_with_parents);
 }
 
+/* ---- Containers. A lock creates them as parents, and they vanish with it, so a PUT makes one persistent. ---- */
+
+static struct api_glance glance(const struct call *call)
+{
+	return call->api->tree.glance(call->api->tree.arg, call->path);
+}
+
+static void set_and_persist(
+	struct call *call, struct rt_slice data, int32_t version, unsigned flags, call_reply_fn *next)
+{
+	struct rt_slice path = rt_slice_str(call->path);
+	struct rt_buf *body = call_body(call);
+	api_put_multi_op(body, WIRE_OP_SET_DATA);
+	API_PUT(body, set_data_request, path, data, version);
+	api_put_multi_op(body, WIRE_OP_PANDO_AMEND);
+	API_PUT(body, amend_request, .path = path, .persists = true);
+	api_put_multi_end(body);
+	call_write(call, WIRE_OP_MULTI, flags, next);
+}
+
+/* Turns the reply to set_and_persist into that of its setData. False after it has failed the call. */
+static bool take_persisted(struct call *call, struct reply *reply)
+{
+	size_t index;
+	struct wire_multi_header header;
+	reply->err = reply->err ?: api_multi_error(reply->body, &index);
+	if (reply->err == ZK_OK) {
+		API_DECODE(reply, multi_header, &header);
+		reply->op = WIRE_OP_SET_DATA;
+	} else if (is_unsupported(reply->err)) {
+		call_fail_for_level(call, "making a container persistent needs feature version 8");
+		return false;
+	} else if (reply->err == ZK_NO_AUTH) {
+		struct http_error error = call_error_of(call, ZK_NO_AUTH);
+		error.remedy = "log in as someone with the write and admin permissions, which a container "
+			       "needs to become persistent";
+		call_fail(call, error);
+		return false;
+	}
+	return true;
+}
+
+/* ---- Setting the data or the ACL ---- */
+
+static void on_set(struct call *call, struct reply *reply);
+
+/* This member may have learnt of a container only from the write to it. Returns whether the call goes on. */
+static bool persist_late(struct call *call, struct reply reply)
+{
+	struct api_glance now = glance(call);
+	struct wire_stat stat;
+	if (reply.op != WIRE_OP_SET_DATA || !now.is_container)
+		return false;
+	API_DECODE(&reply, stat, &stat);
+	if (stat.mzxid == now.mzxid)
+		set_and_persist(call, api_node_data(&write_of(call)->node), stat.version, 0, on_set);
+	return stat.mzxid == now.mzxid;
+}
+
 static void on_set(struct call *call, struct reply *reply)
 {
+	bool persists = reply->op == WIRE_OP_MULTI;
+	if (persists ? !take_persisted(call, reply) : reply->err == ZK_OK && persist_late(call, *reply))
+		return;
 	if (reply->err == ZK_OK)
 		answer_written(call, reply);
 	else if (reply->err == ZK_NO_NODE && write_of(call)->may_create)
@@ -263,13 +325,17 @@ static void on_set(struct call *call, struct reply *reply)
 static void set_node(struct call *call)
 {
 	struct write_call *write = write_of(call);
+	if (glance(call).is_container) {
+		set_and_persist(call, api_node_data(&write->node), write->version, CALL_FINAL, on_set);
+		return;
+	}
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, set_data_request, rt_slice_str(call->path), api_node_data(&write->node),
 		write->version);
 	call_write(call, WIRE_OP_SET_DATA, CALL_FINAL, on_set);
 }
 
-static void write_acl(struct call *call)
+static void send_acl(struct call *call)
 {
 	struct write_call *write = write_of(call);
 	struct rt_buf *body = call_body(call);
@@ -277,6 +343,40 @@ static void write_acl(struct call *call)
 		write->version);
 	call_write(call, WIRE_OP_SET_ACL, CALL_FINAL, on_set);
 }
+
+static void on_persisted(struct call *call, struct reply *reply)
+{
+	if (!take_persisted(call, reply))
+		return;
+	if (reply->err == ZK_BAD_VERSION)
+		fail_contended(call);
+	else if (reply->err == ZK_OK || reply->err == ZK_NO_NODE)
+		send_acl(call);
+	else
+		fail_write(write_of(call), reply->err);
+}
+
+static void on_container_read(struct call *call, struct reply *reply)
+{
+	struct wire_get_data_response node;
+	if (reply->err == ZK_NO_NODE) {
+		send_acl(call);
+	} else if (call_expect_ok(call, reply)) {
+		API_DECODE(reply, get_data_response, &node);
+		set_and_persist(call, node.data, node.stat.version, 0, on_persisted);
+	}
+}
+
+/* An amend can only follow a setData, so a container's data is written again. */
+static void write_acl(struct call *call)
+{
+	if (glance(call).is_container)
+		call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_container_read);
+	else
+		send_acl(call);
+}
+
+static void on_synced(struct call *call, struct reply *reply) { write_acl(call); }
 
 /* The write is sent even if it must fail, since its Idempotency-Key may have an earlier reply. */
 static void on_acl_read(struct call *call, struct reply *reply)
@@ -295,12 +395,17 @@ static void set_acl(struct call *call)
 		"ephemeral", "container", "ttl", NULL };
 	if (!call_forbid(call, foreign, "?acl"))
 		return;
-	if (call->if_mzxid < 0) {
+	if (call->if_mzxid < 0 && glance(call).exists) {
 		write_acl(call);
 		return;
 	}
-	/* Below DISK_ACL_TAG_LEVEL apply ignores the czxid, and this read is the only check. */
 	struct rt_buf *body = call_body(call);
+	if (call->if_mzxid < 0) {
+		API_PUT(body, sync_request, rt_slice_str(call->path));
+		call_read(call, WIRE_OP_SYNC, 0, on_synced);
+		return;
+	}
+	/* Below DISK_ACL_TAG_LEVEL apply ignores the czxid, and this read is the only check. */
 	API_PUT(body, get_acl_request, rt_slice_str(call->path));
 	call->sync = true;
 	call_read(call, WIRE_OP_GET_ACL, 0, on_acl_read);

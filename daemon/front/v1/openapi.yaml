@@ -97,6 +97,7 @@ paths:
       description: |
         Sets the node, or creates it if it is missing. With If-Match or version it only sets. With create,
         If-None-Match, sequential, ephemeral, container, ttl or an ACL in the body it only creates.
+        Setting the data or the ACL of a container makes it persistent, which needs the admin permission.
       parameters:
         - name: json
           in: query

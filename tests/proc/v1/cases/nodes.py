@@ -370,3 +370,16 @@ def test_a_large_delete_is_undone_in_parts(t, server):
     t.eq([node["data"] for node in api.get("/nodes/parts/big?tree&truncate=1")["nodes"]], ["", *"abc"], "the nodes")
     steps = api.post("/history/restore/parts?at=%d&dry-run&data" % zxid)["steps"]
     t.eq((len(steps[0]["before"]["data"]), "after" in steps[0]), (600000, False), "the values of a restore")
+
+
+def test_a_written_container_becomes_persistent(t, server):
+    api = server.api
+    for path, query, body in ("/by-data", "", b"kept"), ("/by-acl", "?acl", {"acl": ["ip:127.0.0.1:cdrwa"]}):
+        api.put("/nodes%s?container" % path, b"kept")
+        tag = api.get("/nodes" + path + query).etag
+        t.eq(api.put("/nodes" + path + query, body, {"If-Match": tag}).status, 200, path)
+        node = api.get("/nodes" + path)
+        t.eq((node["data"], node["stat"].get("container")), ("kept", None), "it is persistent")
+        t.eq(api.put("/nodes" + path + query, body, {"If-Match": tag}).status, 412, "a stale condition")
+    api.put("/nodes/foreign?container&json", {"data": "old", "acl": ["world:anyone:cdrw"]})
+    t.eq((api.put("/nodes/foreign", b"new").status, api.get("/nodes/foreign")["data"]), (401, "old"), "without admin")

@@ -1,0 +1,24 @@
+/* A look at this member's tree that costs no request. */
+#ifndef PANDO_API_TREE_H
+#define PANDO_API_TREE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct api;
+
+struct api_glance {
+	bool exists, is_container;
+	int64_t mzxid;
+};
+
+/* It checks no permission, so its result may steer a request but must not be shown. */
+struct api_tree {
+	struct api_glance (*glance)(void *arg, const char *path);
+	void *arg;
+};
+
+/* Call it before the first request. */
+void api_set_tree(struct api *api, struct api_tree tree);
+
+#endif
