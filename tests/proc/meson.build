@@ -136,6 +136,7 @@ proc_tests = {
   'write-rules': ['command/test_write_rules.py', ['quick']],
   'move': ['command/test_move.py'],
   'copy': ['command/test_copy.py', ['big']],
+  'faithful': ['command/test_faithful.py', ['quick']],
   'hold': ['command/test_hold.py', ['quick']],
   'scheduling': ['command/test_scheduling.py'],
   'habits': ['command/test_habits.py'],

@@ -48,7 +48,8 @@ def edit_saves_the_text(t, tool, client):
     t.eq(client.must("get", "/a.json"), before, "an unchanged text is not written")
     if not tool.server.real:
         tool.must("create", "-c", "/container")
-        tool.fails(0, "is a container", "edit", "/container", **editor(tool, 'echo x > "$1"'))
+        tool.must("edit", "/container", **editor(tool, 'echo x > "$1"'))
+        t.ok("container" not in tool.must("dump", "-p", "/container").replace("/container", ""), "it is persistent")
         tool.must("keyspace", "create", "/keys")
         tool.must("create", "/keys/k=", "old")
         tool.must("edit", "/keys/k=", **editor(tool, 'echo new > "$1"'))

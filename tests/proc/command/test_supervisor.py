@@ -309,20 +309,6 @@ def bad_options(t, server):
     Tool(t, server).fails(2, "usage: semaphore PATH N -- COMMAND", "semaphore", "/a")
 
 
-def changing_a_container_warns(t, server):
-    tool = Tool(t, server)
-    tool.must("create", "/lasting")
-    with Holder(server, "lock", "/lasting/app/locks/x", *SLEEPER) as holder:
-        holder.pids()
-        tool.fails(0, "/lasting/app is a container", "set", "/lasting/app", "data")
-        tool.fails(0, "/lasting/app is a container", "acl", "set", "/lasting/app", "world:anyone:cdrwa")
-        tool.fails(0, "/lasting/app is a container", "acl", "set", "-R", "/lasting", "world:anyone:cdrwa")
-        tool.fails(0, "/lasting/app is a container", "acl", "set", "/lasting/app", "ip:127.0.0.2:r")
-        tool.must("set", "/lasting", "data")
-        tool.must("acl", "set", "/lasting", "world:anyone:w")
-        tool.must("set", "/lasting", "unreadable")
-
-
 # Each of its processes says when it is ready, and when it gets SIGTERM. prctl(PR_SET_DUMPABLE, 0) hides one.
 FAMILY = """
 import ctypes, os, signal
@@ -363,7 +349,7 @@ def main():
              a_suspended_job_dies_before_the_expiry, a_stopped_process_is_not_resumed_after_a_loss,
              sigterm_arrives_once, sigint_stops_the_job, signals_are_forwarded, inherited_children_are_left_alone,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
-             changing_a_container_warns, a_resumed_job_waits_until_the_lock_is_checked]
+             a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:
         tests.append(a_process_of_another_user_keeps_the_lock)
     else:

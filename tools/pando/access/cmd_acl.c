@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/access/shut_out.h"
+#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/put.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -42,13 +43,12 @@ static int set_all(struct app *a, const char *path, const struct pando_acl *acl,
 	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
 	struct put *p = put_new(a, &a->main);
 	const struct walk_node *n;
-	unsigned long long containers = 0;
 	int r;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if ((r = tree_whole(a, n)) != OK)
 			break;
-		if (n->stat != NULL && n->stat->container && containers++ == 0)
-			container_warn(a, n->path);
+		if (n->stat != NULL && n->stat->container && (r = container_persist(a, n->path)) != OK)
+			break;
 		struct put_one *o = put_begin(p, n->path, 0);
 		if (o == NULL)
 			break;
@@ -57,12 +57,32 @@ static int set_all(struct app *a, const char *path, const struct pando_acl *acl,
 	}
 	if (r == OK)
 		r = put_end(p);
-	if (containers > 1)
-		app_warn(a, "%llu of these nodes are containers", containers);
 	if (r == OK && a->out.terminal)
 		out_fmt(&a->out, "%llu nodes\n", (unsigned long long)p->done);
 	put_free(p);
 	walk_free(w);
+	return r;
+}
+
+static int set_one(struct app *a, const struct call *c, const struct pando_acl *acl, int version)
+{
+	const char *path = c->args[0];
+	bool is_container;
+	int r = container_test(a, path, &is_container);
+	if (r == OK && is_container)
+		r = container_persist(a, path);
+	if (r != OK)
+		return r;
+	struct ask *k = ask_new();
+	r = ask_wait(
+		a, k, pando_set_acl_async(a->main.client, path, acl, version, 0, ask_done, k), path);
+	if (r == OK && a->out.json) {
+		stat_json(&a->out, k->reply->stat);
+		js_end(&a->out);
+	} else if (r == OK && call_has(c, 's')) {
+		stat_show(&a->out, k->reply->stat);
+	}
+	ask_free(k);
 	return r;
 }
 
@@ -82,22 +102,7 @@ static int acl_set(struct app *a, const struct call *c)
 		return USAGE;
 	}
 	struct ask *before = shut_out_read_acl(a, path);
-	if (call_has(c, 'R')) {
-		r = set_all(a, path, acl, version);
-	} else {
-		struct ask *kind = container_ask(a, path), *k = ask_new();
-		r = ask_wait(a, k,
-			pando_set_acl_async(a->main.client, path, acl, version, 0, ask_done, k),
-			path);
-		if (r == OK && a->out.json) {
-			stat_json(&a->out, k->reply->stat);
-			js_end(&a->out);
-		} else if (r == OK && call_has(c, 's')) {
-			stat_show(&a->out, k->reply->stat);
-		}
-		ask_free(k);
-		container_check(a, kind, path, r);
-	}
+	r = call_has(c, 'R') ? set_all(a, path, acl, version) : set_one(a, c, acl, version);
 	shut_out_by_acl(a, path, call_has(c, 'R'), before);
 	rt_free(acl);
 	return r;

@@ -16,6 +16,8 @@
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/dump_check.h"
+#include "tools/pando/tree/new_parents.h"
+#include "tools/pando/tree/snapshot.h"
 
 /* ---- dump ---- */
 
@@ -71,14 +73,13 @@ static int dump(struct app *a, const struct call *c)
 	int r = keyspaces_load(a, &a->main), hidden = OK;
 	if (r != OK)
 		return r;
-	struct walk *w =
-		walk_new(a, &a->main, call_arg(c, 0, "/"), WALK_WHOLE, WALK_ALL_DEPTHS);
+	struct snapshot *snapshot = snapshot_new(a, call_arg(c, 0, "/"));
 	const struct walk_node *n;
 	struct progress p;
 	uint64_t count = 0, doubtful = 0;
 	a->hint = "the dump is incomplete";
 	progress_begin(&p, a, "dump", 0);
-	while (hidden == OK && (r = walk_next(w, &n)) == OK && n != NULL &&
+	while (hidden == OK && (r = snapshot_next(snapshot, &n)) == OK && n != NULL &&
 		out_pace(&a->out) == 0) {
 		if (!ephemerals && tree_may_be_locked(&a->main, n) && doubtful++ == 0)
 			app_warn(a,
@@ -95,8 +96,14 @@ static int dump(struct app *a, const struct call *c)
 	}
 	progress_end(&p);
 	a->hint = NULL;
-	walk_free(w);
-	return r != OK ? r : hidden;
+	r = r ?: hidden;
+	if (r == OK && snapshot_changed_path(snapshot) != NULL)
+		r = app_fail(a, BAD_VERSION,
+			"%s was written during the dump, which may therefore lack or repeat nodes that moved; "
+			"stop the writers, and dump again",
+			snapshot_changed_path(snapshot));
+	snapshot_free(snapshot);
+	return r;
 }
 
 /* ---- load ---- */
@@ -157,19 +164,16 @@ static bool take_data(struct source *s, struct item *ret)
 static bool take_acl(struct source *s, struct item *ret)
 {
 	json_t *list = json_object_get(s->json, "acl"), *one;
-	struct rt_buf text;
-	size_t i;
+	size_t i, count = json_array_size(list);
 	if (list == NULL)
 		return true;
-	rt_buf_init(&text, SIZE_MAX / 4);
+	struct rt_slice *entries = rt_calloc(count + 1, sizeof *entries);
 	json_array_foreach(list, i, one)
 	{
-		rt_buf_str(&text, i > 0 ? "," : "");
-		rt_buf_str(&text, json_is_string(one) ? json_string_value(one) : "?");
+		entries[i] = rt_slice_str(json_is_string(one) ? json_string_value(one) : "?");
 	}
-	rt_buf_char(&text, 0);
-	s->acl = acl_read_stored((const char *)text.p);
-	rt_buf_done(&text);
+	s->acl = count > 0 ? acl_of_entries(entries, count) : NULL;
+	rt_free(entries);
 	ret->acl = s->acl;
 	return s->acl != NULL;
 }
@@ -318,10 +322,11 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 	int r = OK;
 	bool first = true, differ;
 	struct builtins builtins = { 0 };
+	struct new_parents parents = { 0 };
 	transfer_init(&t, a, &a->main, policy_of(c), s->count, &s->losses);
 	while (r == OK && next_item(a, s, &one, &r)) {
 		if (first) {
-			r = node_parents(a, &a->main, one.path);
+			r = new_parents_create(a, &one, &parents);
 			t.is_moved = s->top != NULL && strcmp(s->top, s->as) != 0;
 			t.keeps_paths = !t.is_moved;
 		}
@@ -330,7 +335,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 		if (r == OK)
 			r = transfer_put(&t, &one);
 	}
-	r = transfer_end(&t, r);
+	r = new_parents_close(a, &parents, NULL, transfer_end(&t, r));
 	if (r == OK)
 		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
 	builtins_done(&builtins);

@@ -15,6 +15,7 @@
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/follow.h"
+#include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/surplus.h"
 
 enum { OPT_RESCAN = OPT_LONG };
@@ -59,12 +60,11 @@ static int copy(struct app *a, const struct call *c, const char *path, int64_t s
 	struct builtins *builtins, struct sum *ret)
 {
 	struct transfer t;
+	struct new_parents parents = { 0 };
 	const struct walk_node *n;
 	uint64_t total;
 	struct losses losses = { .modes_hidden = !link_is_pandod(&a->other), .source_zxid = source_zxid };
 	int r = tree_count(a, &a->other, path, &total);
-	if (r == OK)
-		r = node_parents(a, &a->main, path);
 	if (r != OK)
 		return r;
 	struct walk *w = walk_new(a, &a->other, path, WALK_WHOLE, WALK_ALL_DEPTHS);
@@ -84,6 +84,8 @@ static int copy(struct app *a, const struct call *c, const char *path, int64_t s
 		struct item one = item_of_node(n);
 		losses_see_stat(&losses, n->stat);
 		r = tree_readable(a, n);
+		if (r == OK && n->depth == 0)
+			r = new_parents_create(a, &one, &parents);
 		if (r == OK)
 			r = transfer_put(&t, &one);
 		if (r != OK)
@@ -93,7 +95,7 @@ static int copy(struct app *a, const struct call *c, const char *path, int64_t s
 		else
 			builtins_keep(builtins, &one);
 	}
-	r = transfer_end(&t, r);
+	r = new_parents_close(a, &parents, &a->other, transfer_end(&t, r));
 	losses_done(&losses);
 	walk_free(w);
 	return r;
@@ -248,7 +250,7 @@ static int read_acl(struct app *a, struct link *l, const char *path, struct ask 
 	return k->result == PANDO_OK ? r : OK;
 }
 
-/* The subtree's parents are created open to all, and a parent's ACL decides who may delete its children. */
+/* Parents that were there already keep their ACLs, which decide who may delete their children. */
 static int warn_of_open_parents(struct app *a, const char *path)
 {
 	static const struct item open = { 0 };
@@ -266,7 +268,7 @@ static int warn_of_open_parents(struct app *a, const char *path)
 			item_has_acl(&open, copy->reply->acl))
 			app_warn(a,
 				"%s: open to all here, but not in the source; "
-				"the ACLs above %s are not copied, so use `acl set`",
+				"existing nodes above %s keep their ACLs, so use `acl set`",
 				parent, path);
 		ask_free(source);
 		ask_free(copy);

@@ -7,9 +7,11 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
+#include "tools/pando/cli/script_line.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
+#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/write_rules.h"
@@ -220,9 +222,11 @@ static int add_line(struct app *a, struct batch *b, const char *text, size_t len
 	if (b->from_stdin)
 		shell_split(a, &w, text, len);
 	else
-		words_split(&w, text, len);
+		script_split(&w, text, len);
 	if (w.open != 0)
 		r = app_fail(a, USAGE, "line %d: unclosed quote (%c)", line, w.open);
+	else if (w.doubt != NULL)
+		r = app_fail(a, USAGE, "line %d: %s", line, w.doubt);
 	else if (w.n > 0 && is_keyword(w.word[0]))
 		r = add_keyword(a, b, &w, line);
 	else if (w.n > 0 && app_parse(&c, NULL, w.word, w.n) != 0)
@@ -371,6 +375,28 @@ static int show_outcome(struct app *a, const struct batch *b, const struct pando
 		reply->parts_count > 0 ? "the else branch ran" : "nothing was applied");
 }
 
+/* An amend in the multi itself would take a round trip for each line, to find the containers first. */
+static int persist_containers(struct app *a, const struct batch *b, const struct pando_reply *reply)
+{
+	const struct step *steps = branch_of(b, reply);
+	struct ask **asks = rt_calloc(reply->parts_count + 1, sizeof(struct ask *));
+	int status = OK;
+	for (size_t i = 0; i < reply->parts_count; i++)
+		if (strcmp(steps[i].verb, "set") == 0)
+			asks[i] = container_ask(a, steps[i].path);
+	a->hint = "the multi itself was applied";
+	for (size_t i = 0; i < reply->parts_count; i++) {
+		bool is_container;
+		int r = container_wait(a, asks[i], &is_container);
+		if (r == OK && is_container)
+			r = container_persist(a, steps[i].path);
+		status = status ?: r;
+	}
+	a->hint = NULL;
+	rt_free(asks);
+	return status;
+}
+
 static int multi(struct app *a, const struct call *c)
 {
 	struct batch b = { .multi = pando_multi_new(a->main.client) };
@@ -379,10 +405,12 @@ static int multi(struct app *a, const struct call *c)
 		struct ask *k = ask_new_quiet();
 		r = ask_wait(
 			a, k, pando_multi_run_async(a->main.client, b.multi, 0, ask_done, k), NULL);
-		if (r == OK)
+		if (r == OK) {
 			r = show_outcome(a, &b, k->reply);
-		else if (k->result != PANDO_OK)
+			r = persist_containers(a, &b, k->reply) ?: r;
+		} else if (k->result != PANDO_OK) {
 			r = tell_failure(a, &b, k);
+		}
 		ask_free(k);
 	}
 	for (size_t i = 0; i < b.n; i++)

@@ -12,6 +12,7 @@
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
+#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/put.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -260,7 +261,7 @@ static int encrypt_data(struct app *a, const struct call *c, char **ret_text)
 }
 
 /* Runs a multi of one write of a key, and frees it. Replaces *ret, quietly, and sets *ret_reply to its part. */
-static int write_key(
+static int write_in_multi(
 	struct app *a, struct pando_multi *m, struct ask **ret, const struct pando_reply **ret_reply)
 {
 	ask_free(*ret);
@@ -274,22 +275,34 @@ static int write_key(
 static int set_data(struct app *a, const struct call *c, const void *data, size_t len, int version)
 {
 	const char *path = c->args[0];
+	bool is_container;
+	int r = container_test(a, path, &is_container);
+	if (r != OK)
+		return r;
 	struct ask *k = ask_new_quiet();
-	int r = ask_wait(
-		a, k, pando_set_async(a->main.client, path, data, len, version, 0, ask_done, k), path);
-	const struct pando_reply *reply = k->reply;
+	const struct pando_reply *reply;
+	if (is_container) {
+		struct pando_multi *m = pando_multi_new(a->main.client);
+		pando_multi_set(m, path, data, len, version);
+		container_amend(m, path);
+		r = write_in_multi(a, m, &k, &reply);
+	} else {
+		r = ask_wait(a, k,
+			pando_set_async(a->main.client, path, data, len, version, 0, ask_done, k), path);
+		reply = k->reply;
+	}
 	int result = k->result;
 	if (result == PANDO_TOO_LARGE && names_a_key(path) && link_has_keyspaces(&a->main)) {
 		struct pando_multi *m = pando_multi_new(a->main.client);
 		pando_multi_set_key(m, path, data, len, version, NULL);
-		r = write_key(a, m, &k, &reply);
+		r = write_in_multi(a, m, &k, &reply);
 		if (k->result != PANDO_BAD_ARGUMENTS) /* which says that it is no key */
 			result = k->result;
 	}
 	if (result == PANDO_NO_NODE) {
 		r = keyspace_fail_set(a, path);
 	} else if (result != PANDO_OK) {
-		r = app_refused(a, result, path);
+		r = is_container ? container_refused(a, result, path) : app_refused(a, result, path);
 	} else if (r == OK && a->out.json) {
 		stat_json(&a->out, reply->stat);
 		js_end(&a->out);
@@ -318,11 +331,7 @@ static int set(struct app *a, const struct call *c)
 	}
 	if (r == OK && !call_has(c, OPT_FORCE_SET) && version == PANDO_ANY_VERSION)
 		r = write_check_holders(a, path, WRITE_SET);
-	if (r == OK) {
-		struct ask *kind = container_ask(a, path);
-		r = set_data(a, c, data, len, version);
-		container_check(a, kind, path, r);
-	}
+	r = r ?: set_data(a, c, data, len, version);
 	if (r == OK && encrypted != NULL)
 		clear_copies_of_node(a, path);
 	free(encrypted);
@@ -370,7 +379,7 @@ static bool create_key(struct app *a, const struct made *m, struct ask **ret, in
 	const struct pando_reply *reply;
 	struct pando_multi *multi = pando_multi_new(a->main.client);
 	pando_multi_create_key(multi, m->path, n->data, n->data_len, n->acl, NULL);
-	int r = write_key(a, multi, ret, &reply), result = (*ret)->result;
+	int r = write_in_multi(a, multi, ret, &reply), result = (*ret)->result;
 	if (result == PANDO_BAD_ARGUMENTS || result == PANDO_UNIMPLEMENTED) {
 		ask_free(*ret);
 		*ret = NULL;

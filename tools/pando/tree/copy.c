@@ -168,16 +168,9 @@ static int read_snapshot(struct copy *x)
 	int r = OK;
 	x->is_snapshot = load_snapshot(x, &snapshot);
 	for (size_t i = 0; r == OK && x->is_snapshot && i < snapshot.state.count; i++) {
-		const struct pando_past_node *n = snapshot.state.nodes[i];
-		r = take_node(x, &(struct walk_node){ .path = n->path,
-					 .depth = i > 0,
-					 .stat = n->stat,
-					 .data = n->data,
-					 .data_len = n->data_len,
-					 .acl = n->acl,
-					 .class = node_class_of(n),
-					 .has_flags = n->is_consul && n->key_role == PANDO_ROLE_KEY,
-					 .flags = n->key_flags });
+		struct walk_node n = walk_node_of_past(snapshot.state.nodes[i]);
+		n.depth = i > 0;
+		r = take_node(x, &n);
 	}
 	history_state_done(&snapshot);
 	return r;

@@ -12,6 +12,7 @@
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/secrets/secrets.h"
+#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/write_rules.h"
@@ -109,14 +110,15 @@ static int save(struct app *a, const char *path, const struct pando_stat *old, s
 		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
 	else
 		pando_multi_set(m, path, text.p, text.len, old->version);
+	if (old->container)
+		container_amend(m, path);
 	if (r == OK)
 		r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
 	if (k->result == PANDO_BAD_VERSION || (r == OK && k->reply->number != 0))
 		r = refuse_conflict(a, path);
 	else if (k->result != PANDO_OK)
-		r = app_refused(a, k->result, path);
-	else if (r == OK && old->container)
-		container_warn(a, path);
+		r = old->container ? container_refused(a, k->result, path)
+				   : app_refused(a, k->result, path);
 	ask_free(k);
 	pando_multi_free(m);
 	return r;

@@ -3,6 +3,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/keyspace/ports.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/write_rules.h"
 
@@ -13,7 +14,10 @@ static int write_once(struct app *a, const char *path, const struct pando_node *
 	int *ret_result)
 {
 	bool is_key = keyspace_of(&a->main, path) != NULL;
-	int r = creates && !is_key ? node_parents(a, &a->main, path) : OK;
+	bool is_container = false;
+	int r = is_key    ? OK
+		: creates ? node_parents(a, &a->main, path)
+			  : container_test(a, path, &is_container);
 	if (r != OK)
 		return r;
 	struct pando_multi *m = pando_multi_new(a->main.client);
@@ -25,13 +29,15 @@ static int write_once(struct app *a, const char *path, const struct pando_node *
 		pando_multi_set_key(m, path, node->data, node->data_len, PANDO_ANY_VERSION, NULL);
 	else
 		pando_multi_set(m, path, node->data, node->data_len, PANDO_ANY_VERSION);
-	struct ask *kind = container_ask(a, path), *k = ask_new();
-	k->quiet = true;
+	if (is_container)
+		container_amend(m, path);
+	struct ask *k = ask_new_quiet();
 	r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
-	container_check(a, kind, path, r);
 	*ret_result = k->result;
 	ask_free(k);
 	pando_multi_free(m);
+	if (is_container && *ret_result != PANDO_OK && *ret_result != PANDO_NO_NODE)
+		return container_refused(a, *ret_result, path);
 	return *ret_result != PANDO_OK ? OK : r;
 }
 

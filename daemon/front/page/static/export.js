@@ -1,6 +1,6 @@
 // Saving a subtree as a file in the form of `pando dump`, which `pando load` reads. It is complete, or there is none.
 import { isMasked, readAcl } from './acl.js';
-import { Failure, attempt, getNode, isEphemeral, mapRequests } from './api.js';
+import { Failure, attempt, getNode, isEphemeral, mapRequests, request, urlOf } from './api.js';
 import { dialog, download, h, note, patch } from './dom.js';
 import { count, plural, size, unmasked } from './format.js';
 import { nameOf, parentOf } from './paths.js';
@@ -39,8 +39,19 @@ async function aclOf({ path, error }, signal) {
 /** The ACLs of the nodes of a ?tree page. Throws if one of them cannot be copied faithfully. */
 export const aclsOf = (nodes, signal) => mapRequests(nodes, node => aclOf(node, signal));
 
+/** A deletion shows in the parent's pzxid or as a missing child, but so does every ephemeral node that goes. */
+function checkUnchanged(nodes, zxid) {
+  const children = Map.groupBy(nodes.filter(({ path }) => path !== '/'), ({ path }) => parentOf(path));
+  const hasLostChild = (stat, own = []) => !own.some(child => isEphemeral(child.stat))
+    && (BigInt(stat.pzxid) > zxid || own.length !== stat.numChildren);
+  const changed = nodes.find(({ path, stat }) => !isEphemeral(stat) && !/^\/zookeeper(\/|$)/.test(path)
+    && (BigInt(stat.mzxid) > zxid || hasLostChild(stat, children.get(path))));
+  if (changed) throw incomplete(unmasked(changed.path), 'somebody has meanwhile written', 'use pando dump');
+}
+
 async function readLines(root, signal, onProgress) {
-  const lines = [], saved = new Set();
+  const lines = [], saved = new Set(), seen = [];
+  const { zxid } = await request(urlOf('nodes', root), { query: { stat: true }, signal });
   let after, bytes = 0;
   do {
     const page = await getNode(root, { tree: true, limit: PAGE_NODES, after }, signal);
@@ -48,8 +59,10 @@ async function readLines(root, signal, onProgress) {
     const leases = nodes.find(({ path }) => path !== root && nameOf(path) === '%leases');
     if (leases) throw incomplete(unmasked(parentOf(leases.path)), 'there is a keyspace at', 'use pando dump');
     const acls = await aclsOf(nodes, signal);
+    seen.push(...page.nodes.filter(({ stat }) => stat).map(({ path, stat }) => ({ path, stat })));
+    if (acls.includes(undefined)) throw incomplete(unmasked(root), 'somebody has meanwhile written', 'use pando dump');
     for (const [i, node] of nodes.entries()) {
-      if (!acls[i] || (node.path !== root && !saved.has(parentOf(node.path)))) continue;
+      if (node.path !== root && !saved.has(parentOf(node.path))) continue;
       saved.add(node.path);
       lines.push(lineOf(node, acls[i]));
       bytes += lines.at(-1).length;
@@ -61,6 +74,7 @@ async function readLines(root, signal, onProgress) {
     onProgress(lines.length);
     after = page.next;
   } while (after !== undefined);
+  checkUnchanged(seen, BigInt(zxid));
   return lines;
 }
 

@@ -635,25 +635,31 @@ void history_scan_done(struct history_scan *scan)
 	scan->page = NULL;
 }
 
-int history_state(struct app *a, struct pando_history_query query, struct history_state *ret)
+int history_nodes_page(struct app *a, struct pando_history_query query, struct pando_history **ret)
 {
 	struct question q = { .kind = ASK_NODES, .query = &query };
-	size_t count = 0;
-	*ret = (struct history_state){ 0 };
 	query.size = sizeof query;
 	query.flags |= PANDO_PARTIAL;
+	int r = ask_any(a, &q);
+	*ret = r == OK && q.result == PANDO_OK ? q.history : NULL;
+	return r != OK || *ret != NULL || q.result == PANDO_NO_NODE ? r : fail_question(a, &q);
+}
+
+int history_state(struct app *a, struct pando_history_query query, struct history_state *ret)
+{
+	struct pando_history *page;
+	size_t count = 0;
+	*ret = (struct history_state){ 0 };
 	do {
-		int r = ask_any(a, &q);
-		if (r != OK || (q.result == PANDO_NO_NODE && count == 0))
-			return r;
-		if (q.result != PANDO_OK)
-			return fail_question(a, &q);
-		keep_page(&ret->pages, q.history);
+		int r = history_nodes_page(a, query, &page);
+		if (r != OK || page == NULL)
+			return r != OK || count == 0 ? r : app_refused(a, PANDO_NO_NODE, query.path);
+		keep_page(&ret->pages, page);
 		if (check_size(a, &ret->pages) != OK)
 			return REFUSED;
-		count += q.history->node_count;
-		query.previous = q.history;
-	} while (q.history->stop == PANDO_STOP_MORE);
+		count += page->node_count;
+		query.previous = page;
+	} while (page->stop == PANDO_STOP_MORE);
 	ret->state.nodes = rt_calloc(count + 1, sizeof(const struct pando_past_node *));
 	for (size_t i = 0; i < ret->pages.count; i++)
 		for (size_t k = 0; k < ret->pages.page[i]->node_count; k++)

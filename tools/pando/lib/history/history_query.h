@@ -75,6 +75,8 @@ struct history_state {
 /* Call history_state_done even after a failure. */
 int history_state(struct app *a, struct pando_history_query query, struct history_state *ret);
 void history_state_done(struct history_state *s);
+/* One page of such nodes, after query.previous, for pando_history_free. *ret is NULL if the path did not exist. */
+int history_nodes_page(struct app *a, struct pando_history_query query, struct pando_history **ret);
 
 enum { HISTORY_PREFETCH_MAX = 5000 };
 /* Asks now for the first page of a later history_state or history_scan with the same query, so that many of them share

@@ -78,21 +78,43 @@ static bool read_entry(struct pando_acl *ret, const char *text, size_t len, char
 	return true;
 }
 
-struct pando_acl *acl_read_stored(const char *text)
+struct pando_acl *acl_of_entries(const struct rt_slice *entries, size_t count)
 {
-	size_t count = 1;
-	for (const char *p = text; *p != 0; p++)
-		count += *p == ',';
-	struct pando_acl *acl = rt_calloc(1, (count + 1) * sizeof *acl + strlen(text) + 1);
+	size_t bytes = 0;
+	for (size_t i = 0; i < count; i++)
+		bytes += entries[i].len + 1;
+	struct pando_acl *acl = rt_calloc(1, (count + 1) * sizeof *acl + bytes);
 	char *to = (char *)(acl + count + 1);
 	for (size_t i = 0; i < count; i++) {
-		size_t len = strcspn(text, ",");
-		if (!read_entry(&acl[i], text, len, &to)) {
+		if (!read_entry(&acl[i], (const char *)entries[i].p, entries[i].len, &to)) {
 			rt_free(acl);
 			return NULL;
 		}
-		text += len + 1;
 	}
+	return acl;
+}
+
+/* The commas of a certificate's subject are followed by NAME=, and those between entries by SCHEME:. */
+static size_t entry_len(const char *text)
+{
+	size_t len = strcspn(text, ",\n");
+	while (strncmp(text, "x509:", 5) == 0 && text[len] == ',' &&
+		(text[len - 1] == '\\' || text[len + 1 + strcspn(text + len + 1, "=:,\n")] == '='))
+		len += 1 + strcspn(text + len + 1, ",\n");
+	return len;
+}
+
+static struct pando_acl *read_list(const char *text)
+{
+	struct rt_slice *entries = NULL;
+	size_t count = 0, cap = 0;
+	do {
+		RT_MAKE_ROOM(entries, count, cap, 8);
+		entries[count] = rt_slice_of(text, entry_len(text));
+		text += entries[count++].len;
+	} while (*text++ != 0);
+	struct pando_acl *acl = acl_of_entries(entries, count);
+	rt_free(entries);
 	return acl;
 }
 
@@ -103,7 +125,7 @@ bool acl_is_retired(const struct pando_acl *one)
 
 struct pando_acl *acl_read(const char *text)
 {
-	struct pando_acl *acl = acl_read_stored(text);
+	struct pando_acl *acl = read_list(text);
 	for (const struct pando_acl *one = acl; one != NULL && one->scheme != NULL; one++) {
 		if (one->perms == 0 && !acl_is_retired(one)) {
 			rt_free(acl);
@@ -350,28 +372,4 @@ int node_parents(struct app *a, struct link *l, const char *path)
 	}
 	rt_free(above);
 	return r;
-}
-
-struct ask *container_ask(struct app *a, const char *path)
-{
-	struct ask *k = ask_new();
-	if (!link_is_pandod(&a->main) || /* ZooKeeper hides containers */
-		pando_exists_async(a->main.client, path, NULL, 0, ask_done, k) != PANDO_OK)
-		k->answered = true;
-	return k;
-}
-
-void container_check(struct app *a, struct ask *k, const char *path, int status)
-{
-	if (status == OK && k->reply->stat != NULL && k->reply->stat->container)
-		container_warn(a, path);
-	ask_free(k);
-}
-
-void container_warn(struct app *a, const char *path)
-{
-	app_warn(a,
-		"%s is a container: it is deleted, with its data and ACL, once its last child is gone; "
-		"to keep it, give it a lasting child: `create %s/keep`",
-		path, path);
 }

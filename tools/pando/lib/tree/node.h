@@ -8,13 +8,13 @@
 void stat_show(struct out *o, const struct pando_stat *s);
 void stat_json(struct out *o, const struct pando_stat *s);
 
-/* An ACL: SCHEME:ID:PERMS with commas between. A list for libpando in one block, for rt_free; NULL when the text is
- * none. PERMS are letters of cdrwa. */
+/* An ACL: SCHEME:ID:PERMS with commas or newlines between. A list for libpando in one block, for rt_free; NULL when
+ * the text is none. PERMS are letters of cdrwa. */
 struct pando_acl *acl_read(const char *text);
 /* Refuses a digest entry whose id has no hash, since nobody could log in as that. OK, or USAGE after a message. */
 int acl_check_digests(struct app *a, const struct pando_acl *acl);
-/* The same for what a server has shown, where any PERMS may be empty. */
-struct pando_acl *acl_read_stored(const char *text);
+/* Like acl_read, for single entries that a server has shown. Their ids may hold anything, and PERMS may be empty. */
+struct pando_acl *acl_of_entries(const struct rt_slice *entries, size_t count);
 /* Whether the entry is as a server shows that of a deleted account. */
 bool acl_is_retired(const struct pando_acl *one);
 /* One entry, as acl_read takes it; with `escaped`, control characters cannot break the line. */
@@ -48,12 +48,6 @@ int set_read(struct app *a, const struct call *c, struct rt_buf *file, const voi
 
 /* Creates the nodes above path that are missing, from the top. OK, or a status after a message. */
 int node_parents(struct app *a, struct link *l, const char *path);
-
-/* For warning that a change will not last. Only replies to reads show a container, so container_ask goes just before
- * the write, and is answered before it. container_check frees its result, and warns if the write's status is OK. */
-struct ask *container_ask(struct app *a, const char *path);
-void container_check(struct app *a, struct ask *k, const char *path, int status);
-void container_warn(struct app *a, const char *path);
 
 /* Whether the server creates parents and deletes subtrees in one request, and takes conditions. */
 bool link_has_transactions(struct link *l);

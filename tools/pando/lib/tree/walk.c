@@ -779,3 +779,16 @@ void walk_free(struct walk *w)
 	if (w->on_way == 0)
 		walk_end(w);
 }
+
+struct walk_node walk_node_of_past(const struct pando_past_node *n)
+{
+	return (struct walk_node){ .path = n->path,
+		.path_len = strlen(n->path),
+		.stat = n->stat,
+		.data = n->data,
+		.data_len = n->data_len,
+		.acl = n->acl,
+		.class = node_class_of(n),
+		.has_flags = n->is_consul && n->key_role == PANDO_ROLE_KEY,
+		.flags = n->key_flags };
+}

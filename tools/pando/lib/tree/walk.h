@@ -40,6 +40,9 @@ struct walk_node {
 /* False for the stand-in Stat of a node whose real one the caller may not read. */
 static inline bool walk_has_stat(const struct pando_stat *stat) { return stat->num_children >= 0; }
 
+/* A node of the history as a walk would give it, without its name and place. It points into that node. */
+struct walk_node walk_node_of_past(const struct pando_past_node *n);
+
 /* Begins at path, whose depth is 0, and goes down to depth `deepest`. */
 struct walk *walk_new(
 	struct app *a, struct link *l, const char *path, unsigned what, unsigned deepest);

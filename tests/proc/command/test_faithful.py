@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""What a command says that it has stored or copied is there, whatever other clients do."""
+
+import json
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import pandotest  # noqa: E402
+from command import TOOL, Tool, environment  # noqa: E402
+from zkwire import EPHEMERAL  # noqa: E402
+
+CONFLICT, DENIED = 5, 7
+ITEMS = 3000  # more than a pipe and a page of the history hold
+SUBJECT = "x509:CN=app,OU=Shop,O=Example:cdrwa"
+
+
+def lines(text):
+    return [json.loads(line) for line in text.splitlines()]
+
+
+def a_written_container_stays(t, tool):
+    writes = [("set", "@", "kept"), ("set", "-v", "0", "@", "kept"), ("put", "@", "kept"), ("multi",),
+              ("acl", "set", "@", "ip:127.0.0.1:cdrwa"), ("acl", "set", "-R", "@", "ip:127.0.0.1:cdrwa")]
+    for i, words in enumerate(writes):
+        path = f"/container{i}"
+        tool.must("create", "-c", path, "old")
+        tool.must(*(word.replace("@", path) for word in words), data=f"set {path} kept\n".encode())
+        (node,) = lines(tool.must("dump", "-p", path))
+        t.eq((node.get("container"), node["data"]), (None, "old" if words[0] == "acl" else "kept"), words)
+    tool.must("create", "-c", "/foreign", "old", "world:anyone:cdrw")
+    for verb in "set", "put":
+        tool.fails(DENIED, "making it persistent needs", verb, "/foreign", "new")
+    t.eq(tool.must("get", "/foreign").strip(), "old", "a refused write changes nothing")
+
+
+def acls_are_read_as_printed(t, tool):
+    tool.must("create", "/subject", "", SUBJECT + ",world:anyone:cdrwa")
+    shown = tool.must("acl", "get", "/subject")
+    t.eq(shown.split(), [SUBJECT, "world:anyone:cdrwa"], "create")
+    tool.must("create", "/same")
+    tool.must("acl", "set", "/same", shown.strip())
+    tool.must("load", "--as", "/loaded", data=tool.must("dump", "/subject").encode())
+    t.eq([tool.must("acl", "get", path) for path in ("/same", "/loaded")], [shown] * 2, "acl set and load")
+    tool.fails(2, "expected an ACL", "acl", "set", "/same", "x509:CN=app,world:anyone:r")
+
+
+def new_parents_are_closed(t, tool):
+    closed, readable = "ip:127.0.0.1:cdrwa", "ip:127.0.0.1:cdrwa,world:anyone:r"
+    tool.must("create", "/apps", "", readable)
+    tool.must("create", "/apps/shop", "", closed)
+    tool.must("load", "--as", "/new/deep/shop", data=tool.must("dump", "/apps/shop").encode())
+    t.eq([tool.must("acl", "get", path).strip() for path in ("/new", "/new/deep")], [closed] * 2, "load")
+    with t.server() as server:
+        t.eq(Tool(t, server).run("import", tool.server.hosts, "/apps/shop")[0], 0, "the import")
+        t.eq(Tool(t, server).must("acl", "get", "/apps").split(), readable.split(","), "import")
+
+
+def dump_around(tool, meanwhile):
+    """Runs a dump that cannot end before `meanwhile` has run, since nobody reads its output."""
+    with subprocess.Popen([TOOL, "dump", "-p", "/work"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+                          env=environment(tool.server)) as dump:
+        first = dump.stdout.readline()
+        meanwhile()
+        return lines(first + dump.stdout.read()), dump.wait()
+
+
+def a_dump_is_of_one_moment(t, _):
+    for settings, status in ({}, 0), ({"history.enable": "false"}, CONFLICT):
+        with t.server(settings) as server, server.client() as client:
+            tool = Tool(t, server)
+            paths = ["/work", "/work/done", "/work/new", *(f"/work/new/{i:04}" for i in range(ITEMS)), "/work/workers"]
+            tool.must("load", data="".join(json.dumps({"path": path, "data": "x" * 4000}) + "\n"
+                                           for path in paths).encode())
+            nodes, got = dump_around(tool, lambda: client.must("create", "/work/workers/a", b"", flags=EPHEMERAL))
+            t.eq(([node["path"] for node in nodes], got), (paths, 0), "ephemeral nodes do not matter")
+            nodes, got = dump_around(tool, lambda: [tool.must("mv", paths[-2], "/work/done/last"),
+                                                    tool.must("set", "/work/workers", "later")])
+            t.eq(got, status, f"the status with {settings}")
+            t.ok(got != 0 or [node["path"] for node in nodes] == paths, "the item is where it was")
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with runner.server() as server:
+        for test in (a_written_container_stays, acls_are_read_as_printed, new_parents_are_closed,
+                     a_dump_is_of_one_moment):
+            runner.run(test.__name__.replace("_", " "), test, Tool(runner, server))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,71 @@
+#include "tools/pando/tree/new_parents.h"
+
+#include <string.h>
+
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/lib/tree/keyspaces.h"
+#include "tools/pando/lib/tree/node.h"
+#include "tools/pando/lib/tree/tree.h"
+
+int new_parents_create(struct app *a, const struct item *top, struct new_parents *ret)
+{
+	char *path = rt_strdup(top->path);
+	int r = OK, result = PANDO_NO_NODE;
+	for (path_up(path); strlen(path) > 1; path_up(path)) {
+		r = tree_stat(a, &a->main, path, &result, NULL);
+		if (r != OK || result != PANDO_NO_NODE)
+			break;
+		if (ret->count++ == 0)
+			ret->deepest = rt_strdup(path);
+	}
+	rt_free(path);
+	ret->top = item_copy(top);
+	if (r == OK && ret->count > 0)
+		r = node_parents(a, &a->main, top->path);
+	if (r != OK)
+		ret->count = 0;
+	return r;
+}
+
+/* A server shows x in place of a password's hash to those who lack ADMIN. */
+static bool is_masked(const struct pando_acl *acl)
+{
+	for (; acl->scheme != NULL; acl++) {
+		const char *colon = strrchr(acl->id, ':');
+		if (strcmp(acl->scheme, "digest") == 0 && colon != NULL && strcmp(colon, ":x") == 0)
+			return true;
+	}
+	return false;
+}
+
+static int close_parent(
+	struct app *a, const char *path, const struct pando_acl *acl, struct link *source)
+{
+	struct ask *original = ask_new_quiet(), *k = ask_new();
+	if (source != NULL &&
+		ask_wait(a, original,
+			pando_get_acl_async(source->client, path, 0, ask_done, original), path) == OK &&
+		!is_masked(original->reply->acl))
+		acl = original->reply->acl;
+	/* A keyspace's directories have inherited their ACL. */
+	int r = acl_is_open(acl) || keyspace_of(&a->main, path) != NULL
+			? OK
+			: ask_wait(a, k,
+				  pando_set_acl_async(
+					  a->main.client, path, acl, PANDO_ANY_VERSION, 0, ask_done, k),
+				  path);
+	ask_free(original);
+	ask_free(k);
+	return r;
+}
+
+/* They were open until now, because an ACL need not let this client create the nodes below. */
+int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status)
+{
+	int r = OK;
+	for (size_t i = 0; r == OK && i < parents->count; i++, path_up(parents->deepest))
+		r = close_parent(a, parents->deepest, parents->top->acl, source);
+	rt_free(parents->deepest);
+	rt_free(parents->top);
+	return status ?: r;
+}

@@ -1,0 +1,21 @@
+/* The missing ancestors of a subtree that load or import creates. A parent's ACL decides who may delete and replace
+ * its children, so they must not stay open above a closed node. */
+#ifndef PANDO_TOOL_NEW_PARENTS_H
+#define PANDO_TOOL_NEW_PARENTS_H
+
+#include "tools/pando/lib/tree/transfer.h"
+
+/* Starts zeroed. */
+struct new_parents {
+	char *deepest; /* NULL if none was missing */
+	size_t count;
+	struct item *top;
+};
+
+/* Creates the missing ancestors of the subtree's top node. OK, or a status after a message. */
+int new_parents_create(struct app *a, const struct item *top, struct new_parents *ret);
+/* Call it after the subtree has been written, or has failed with `status`. Gives each the ACL that it has in `source`,
+ * or the top node's if `source` is NULL or does not show it, and frees *parents. Returns `status`, or else its own. */
+int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status);
+
+#endif

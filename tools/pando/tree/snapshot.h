@@ -1,0 +1,21 @@
+/* The nodes of a subtree as they were at one zxid, in the order of a walk.
+ *
+ * They come from the history, a page at a time. Where that cannot give them, as on ZooKeeper, they come from the live
+ * tree, which shows the same unless it has been written meanwhile. The caller learns at the end whether it was. */
+#ifndef PANDO_TOOL_SNAPSHOT_H
+#define PANDO_TOOL_SNAPSHOT_H
+
+#include "tools/pando/lib/tree/walk.h"
+
+struct snapshot;
+
+/* Borrows the path. Call it after keyspaces_load. */
+struct snapshot *snapshot_new(struct app *a, const char *path);
+/* Like walk_next with WALK_WHOLE, except that only `path`, `stat`, the data, the ACL, the class and the flags are set. */
+int snapshot_next(struct snapshot *s, const struct walk_node **ret);
+/* After the last node: a node whose value or lasting children have changed during the reading, or NULL. It lives as
+ * long as the snapshot. */
+const char *snapshot_changed_path(const struct snapshot *s);
+void snapshot_free(struct snapshot *s);
+
+#endif
