@@ -57,6 +57,7 @@ struct cl_config {
 	bool read_only;
 	bool renew;
 	bool linearizable;  /* of the calls that are made with it */
+	bool has_unordered_reads;
 	int64_t session_id; /* 0, or a session to take up */
 	uint8_t passwd[CL_PASSWD_BYTES];
 	size_t queue_bytes;
@@ -197,6 +198,8 @@ bool cl_admit(struct cl *cl, struct cl_request *r);
 
 /* Sets what cl_make_... leaves open. timeout_ms as in pando.h. */
 void cl_request_set(struct cl_request *r, int timeout_ms, pando_done_fn *done, void *arg);
+/* Lets a read be repeated even if it may then show writes that were submitted after it. */
+void cl_request_unorder(struct cl_request *r);
 struct cl_post *cl_request_post(struct cl_request *r);
 struct cl_request *cl_request_of_post(struct cl_post *post);
 /* One that was never submitted; refuse tells its caller. */

@@ -71,6 +71,8 @@ enum {
 	REQUEST_ACCEPTED = 128, /* an identity that a server has accepted */
 	REQUEST_EPHEMERAL = 256, /* creates an ephemeral node */
 	REQUEST_SMALL_PAGE = 512, /* if the server cuts it */
+	REQUEST_ORDERED = 1024,   /* a read that must not show the writes of later calls */
+	REQUEST_OVERTAKEN = 2048, /* such a write went out on a connection that has lost this read's answer */
 };
 
 enum window_kind { WINDOW_REQUESTS, WINDOW_REPLIES, WINDOWS };

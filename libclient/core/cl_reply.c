@@ -343,7 +343,9 @@ void reply_tell(struct cl *cl, struct cl_request *r, const struct wire_reply_hea
 		.absolute = r->flags & REQUEST_ABSOLUTE };
 	int bad = 0;
 	uint8_t behind = bytes[len];
-	if (h->err != 0) {
+	if (r->flags & REQUEST_OVERTAKEN) {
+		bad = PANDO_CONNECTION_LOST;
+	} else if (h->err != 0) {
 		/* No body. A server cannot decode a multi with operations that it does not know. */
 		if (h->err == PANDO_MARSHALLING_ERROR && r->parts != NULL && r->parts->txn)
 			reply.result = PANDO_UNIMPLEMENTED;

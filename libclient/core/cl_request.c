@@ -120,6 +120,8 @@ int request_with_values(const struct cl_config *config, int32_t op, size_t len, 
 	r->due.kind = DUE_REQUEST;
 	if (reads(op) && __atomic_load_n(&config->linearizable, __ATOMIC_RELAXED))
 		r->flags |= REQUEST_AFTER_SYNC;
+	if (reads(op) && !config->has_unordered_reads)
+		r->flags |= REQUEST_ORDERED;
 	*ret = r;
 	*ret_w = rt_writer_of(r->frame + FRAME_ROOM, len);
 	return 0;
@@ -515,3 +517,5 @@ int cl_make_auth(const struct cl_config *config, const char *scheme, const void 
 		wire_auth_packet_encode(&w, &b);
 	return err;
 }
+
+void cl_request_unorder(struct cl_request *r) { r->flags &= (uint16_t)~REQUEST_ORDERED; }

@@ -42,6 +42,18 @@ static void sort_out(struct cl *cl, struct cl_request *r, uint64_t went, struct 
 		rt_list_append(again, &r->in);
 }
 
+/* They are sent again all the same, and fail when their turn has come, so that callbacks keep their order. */
+static void mark_overtaken(struct cl *cl, uint64_t went)
+{
+	bool has_later_write = false;
+	for (struct rt_list *l = cl->sent.prev; l != &cl->sent; l = l->prev) {
+		struct cl_request *r = rt_list_entry(l, struct cl_request, in);
+		if (has_later_write && r->flags & REQUEST_ORDERED)
+			r->flags |= REQUEST_OVERTAKEN;
+		has_later_write |= r->flags & REQUEST_WRITE && r->end_at <= went;
+	}
+}
+
 static void drop_all(struct cl *cl, struct rt_list *list)
 {
 	rt_list_each (list, l, next)
@@ -88,6 +100,7 @@ void session_lost(struct cl *cl, const char *why)
 	struct rt_list again;
 	rt_list_init(&again);
 	rt_list_move(&again, &cl->later);
+	mark_overtaken(cl, out.went);
 	rt_list_each (&cl->sent, l, next)
 		sort_out(cl, rt_list_entry(l, struct cl_request, in), out.went, &again);
 	rt_list_move(&again, &cl->waiting);

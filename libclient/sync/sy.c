@@ -178,6 +178,14 @@ int pando_set_linearizable(struct pando *c, bool on)
 	return err;
 }
 
+int pando_set_ordered_reads(struct pando *c, bool on)
+{
+	int err = setting(c, true);
+	if (err == 0)
+		c->config.has_unordered_reads = !on;
+	return err;
+}
+
 int pando_set_renew(struct pando *c, bool renew)
 {
 	int err = setting(c, true);

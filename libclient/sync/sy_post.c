@@ -244,6 +244,7 @@ int call_wait(struct pando *c, struct cl_request *r, int timeout_ms, struct pand
 		cl_request_free(r);
 		return err;
 	}
+	cl_request_unorder(r); /* only other threads can write meanwhile */
 	pthread_mutex_init(&w.lock, NULL);
 	pthread_cond_init(&w.answered, NULL);
 	err = call_start(c, r, timeout_ms, wait_done, &w);

@@ -134,6 +134,10 @@ int pando_set_read_only(struct pando *c, bool accept);
  * occasionally does not show the very latest write yet. */
 int pando_set_linearizable(struct pando *c, bool on);
 
+/* Whether an asynchronous read fails with PANDO_CONNECTION_LOST if the connection broke after a later write had been
+ * sent. The default is true. With false, the read is repeated like any other, and may show that write. */
+int pando_set_ordered_reads(struct pando *c, bool on);
+
 /* Whether to open a new session when the current one expires. The default is true. With false, expiry is final; use
  * this in programs that must not continue the old session's work in a new one. */
 int pando_set_renew(struct pando *c, bool renew);

@@ -68,6 +68,7 @@ ACTION(configure, NO_OBJECT, ANYWHERE)
 	pando_set_request_timeout(client, draw(2) ? PANDO_FOREVER : some_ms());
 	pando_set_read_only(client, draw(2));
 	pando_set_linearizable(client, draw(2));
+	pando_set_ordered_reads(client, draw(2));
 	pando_set_renew(client, draw(6));
 	pando_set_queue_limit(client, draw(4) ? 1 << 20 : 3000);
 	pando_set_request_limit(client, draw(4) ? 1 << 20 : 1024);

@@ -54,6 +54,39 @@ TEST(test_a_write_that_was_given_up_leaves_no_gap)
 	peer_free(p);
 }
 
+static void get(struct peer *p, struct got *g)
+{
+	struct cl_request *r;
+	*g = (struct got){ 0 };
+	ck_assert_int_eq(cl_make_read(cl_config(p->cl), CL_EXISTS, "/a", NULL, &r), 0);
+	cl_request_set(r, 0, got_reply, g);
+	ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+}
+
+TEST(test_a_repeated_read_never_shows_a_later_write)
+{
+	static const int32_t ops[] = { WIRE_OP_SET_DATA, WIRE_OP_EXISTS, WIRE_OP_SET_DATA,
+		WIRE_OP_EXISTS };
+	struct peer *p = peer_new(NULL);
+	struct got g[4];
+	peer_accept(p, 7, 0);
+	for (int i = 0; i < 4; i += 2) {
+		set(p, "/a", 0, &g[i]);
+		get(p, &g[i + 1]);
+	}
+	for (int i = 0; i < 4; i++)
+		(void)peer_expect(p, ops[i]);
+	peer_drop(p);
+	peer_accept(p, 7, 2);
+	for (int i = 0; i < 4; i++) {
+		ck_assert_int_eq(g[i].calls, 0);
+		peer_reply(p, peer_expect(p, ops[i]).xid, ZK_OK, stat_answer());
+		ck_assert_int_eq(g[i].calls, 1);
+		ck_assert_int_eq(g[i].result, i == 1 ? PANDO_CONNECTION_LOST : PANDO_OK);
+	}
+	peer_free(p);
+}
+
 TEST(test_a_write_that_was_put_off_and_given_up_leaves_no_gap)
 {
 	struct peer *p = peer_new(NULL);

@@ -469,6 +469,8 @@ static int start(struct app *a, struct link *l, struct ask *identity)
 		e = pando_set_linearizable(l->client, a->linearizable);
 	if (e == PANDO_OK)
 		e = pando_set_read_only(l->client, a->read_only);
+	if (e == PANDO_OK) /* a walk reads ahead of the writes, and has to outlast a failover */
+		e = pando_set_ordered_reads(l->client, false);
 	if (e == PANDO_OK)
 		e = pando_set_state_callback(l->client, on_state, l);
 	if (e != PANDO_OK)
