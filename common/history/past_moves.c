@@ -151,7 +151,7 @@ static struct past_move_query query_of(const struct past_moves *m, const struct 
 
 static bool begin_lookup(struct past_moves *m, size_t first)
 {
-	if (first == m->surveyed_count || m->lookup_count == m->lookups_max || is_full(m))
+	if (first == m->surveyed_count || is_full(m))
 		return false;
 	m->lookup_count++;
 	m->lookup = (struct past_lookup){ .first = first, .end = lookup_end(m, first) };
@@ -161,7 +161,7 @@ static bool begin_lookup(struct past_moves *m, size_t first)
 
 bool past_moves_peek(const struct past_moves *m, size_t ahead, struct past_move_query *ret)
 {
-	if (m->destinations != NULL || ahead > m->lookups_max - m->lookup_count)
+	if (m->destinations != NULL)
 		return false;
 	struct past_lookup l = m->lookup;
 	for (; ahead > 0; ahead--) {

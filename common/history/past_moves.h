@@ -42,7 +42,6 @@ struct past_moves {
 	const struct past_extent *extent; /* of an undo by id, or NULL */
 	int64_t base;                     /* the newest zxid */
 	size_t bytes_max;                 /* beyond it, moves count as unseen */
-	size_t lookups_max;               /* beyond it, moves are not looked for */
 	bool is_survey_partial;
 
 	/* The query to run: newest first, with data and folds. Its scope is COMMAND or WRITER. */

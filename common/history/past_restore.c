@@ -13,8 +13,6 @@
 #include "schema/runtime/rt_mem.h"
 
 enum { ATTEMPTS_MAX = 8 };
-/* A restore looks for moves only to warn, and each lookup gives writers a round trip more to spoil its plan. */
-enum { RESTORE_LOOKUPS_MAX = 10 };
 
 struct past_subtree {
 	struct past_state then, now;
@@ -380,14 +378,9 @@ bool past_restore_has_risk(const struct past_restore *x)
 	return x->verdict.risk != PAST_NO_RISK;
 }
 
-/* A restore asks for a subtree's old state, wherever its nodes have been since. So it only gets a warning, unless
- * that state is unknown. */
 static bool is_too_risky(const struct past_restore *x)
 {
-	const struct past_restore_options *o = &x->options;
-	if (!o->is_undo)
-		return x->verdict.risk == PAST_UNRESTORABLE && !o->skips_conflicts;
-	return past_restore_has_risk(x) && (x->verdict.is_final || !o->skips_conflicts);
+	return past_restore_has_risk(x) && (x->verdict.is_final || !x->options.skips_conflicts);
 }
 
 static void review(struct past_restore *x)
@@ -539,8 +532,7 @@ static void on_planned(struct past_restore *x)
 	}
 	x->at = 0;
 	x->moves = (struct past_moves){ x->options.roots, x->options.root_count, x->options.extent,
-		x->base, .bytes_max = x->options.undo_bytes_max,
-		.lookups_max = x->options.is_undo ? SIZE_MAX : RESTORE_LOOKUPS_MAX };
+		x->base, .bytes_max = x->options.undo_bytes_max };
 	/* The conditions cover the time since the base, and the history the time before. */
 	if (!allows_writers(x) && x->checked_zxid < x->base)
 		check_unchanged(x, survey);

@@ -411,8 +411,8 @@ static void fail_moved(struct call *call, const struct past_verdict *verdict)
 {
 	char *risk = past_verdict_text(verdict);
 	fail(call, ZK_BAD_VERSION, risk,
-		verdict->is_final && restore_of(call)->options.is_undo
-			? "nothing was undone; use pando mv, or pando undo with the id and the old path"
+		verdict->is_final
+			? "nothing was changed; use pando mv, or pando undo with the id and the old path"
 			: "nothing was restored; move it back, or go on anyway with ?skip-conflicts");
 	rt_free(risk);
 }

@@ -95,7 +95,8 @@ def half_of_a_move_since(t, tool, client):
     for more in [], ["--skip-conflicts"]:
         tool.fails(CONFLICT, "only copy", "undo", "-y", "--since", at, *more, "/half/to")
     tool.fails(CONFLICT, "exist twice", "undo", "-y", "--since", at, "/half/from")
-    expect(t, pando(tool.server, "restore", "-n", "--at", at, "/half/to"), 0, "only copy")
+    tool.fails(CONFLICT, "only copy", "restore", "--at", at, "/half/to")
+    tool.fails(CONFLICT, "exist twice", "restore", "--at", at, "/half/from")
     tool.must("undo", "-y", "--since", at, "/half/from", "/half/to")
     t.eq([client.must("children", "/half/" + name) for name in ("from", "to")], [["x"], []], "both halves")
 

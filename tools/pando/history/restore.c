@@ -25,29 +25,16 @@ static void steps_json(struct out *o, const struct past_plan *plan)
 	js_close(o, ']');
 }
 
-/* Prints the start of what the step changes, or of what it would have changed. */
+/* Prints what the step changes, or of what it would have changed. */
 static void show_values(struct out *o, const struct past_step *step)
 {
-	enum { LINES_MAX = 10, LINE_BYTES_MAX = 160 };
 	const struct pando_past_node *from = step->action != PAST_CREATE ? step->now : NULL;
 	const struct pando_past_node *to = step->action != PAST_DELETE ? step->then : NULL;
 	bool is_conflict = step->action == PAST_SKIP_CHANGED || step->action >= PAST_SKIP_HELD;
 	if ((step->action > PAST_SET_ACL && !is_conflict) || from == to ||
 		(step->action == PAST_SET_ACL && past_compare(from, to) & PAST_DIFF_DATA))
 		return;
-	struct out all;
-	out_init(&all, -1);
-	versions_show(&all, from, to);
-	out_char(&all, 0);
-	const char *line = (const char *)all.buf.p;
-	for (int i = 0; i < LINES_MAX && *line != 0; i++) {
-		size_t len = strcspn(line, "\n");
-		out_bytes(o, line, len < LINE_BYTES_MAX ? len : LINE_BYTES_MAX);
-		out_str(o, len > LINE_BYTES_MAX ? " ...\n" : "\n");
-		line += len + (line[len] == '\n');
-	}
-	out_str(o, *line != 0 ? "    ... (`diff` shows all)\n" : "");
-	out_done(&all);
+	versions_show(o, from, to);
 }
 
 void restore_show_steps(struct out *o, const struct past_plan *plan, size_t limit, bool with_values)
