@@ -1,7 +1,9 @@
 #include "daemon/core/recent/key_restrictions.h"
 
+#include "common/secrets/cipher_text.h"
 #include "common/text/key_path.h"
 #include "common/text/path.h"
+#include "daemon/core/state/keys/keyspace.h"
 #include "schema/archive_gen.h"
 #include "schema/disk_gen.h"
 
@@ -114,6 +116,19 @@ static void note_purge(struct key_restrictions *restrictions, struct rt_slice li
 			(struct key_restriction){ RESTRICTION_PURGE, revision, purge.path, { 0 } });
 }
 
+static bool is_secret(const struct rt_blob *block)
+{
+	struct rt_slice value = keyspace_pair(block).value;
+	return cipher_is_secret((const char *)value.p, value.len);
+}
+
+static bool encrypts_value(const struct change *ch)
+{
+	const struct change_key *key = ch->node.key;
+	return ch->kind == CHANGE_DATA && key != NULL && key->before != NULL && key->after != NULL &&
+	       is_secret(key->after) && !is_secret(key->before);
+}
+
 void key_restrictions_note(struct key_restrictions *restrictions, const struct change *ch,
 	struct rt_slice root, int64_t revision)
 {
@@ -123,6 +138,10 @@ void key_restrictions_note(struct key_restrictions *restrictions, const struct c
 		note_purge(restrictions, rt_blob_slice(n->data), root, revision);
 		return;
 	}
+	/* An unknown ACL keeps the clear values for the super user, and lets live watchers pass. */
+	if (encrypts_value(ch))
+		add(restrictions,
+			(struct key_restriction){ RESTRICTION_LAST_ACL, revision, n->path, { 0 } });
 	bool has_own_acl = acl.p != NULL &&
 			   (n->stat.aversion != 0 || n->readers != n->parent_readers);
 	if (ch->kind == CHANGE_DATA || (ch->kind != CHANGE_ACL && !has_own_acl) ||

@@ -33,6 +33,7 @@
  * D4  A stalled connection serves only the read at the head of its queue. So no other request can take the memory that
  *     the pool grants to that read, or disturb its half-built listing. The read goes on when the memory is granted, the
  *     client has taken earlier output, the listing is finished, or its next slice is due (deferred.sliced). */
+#include "daemon/core/server/srv_copies.h"
 #include "daemon/core/server/srv_int.h"
 
 #include "daemon/base/minmax.h"
@@ -101,7 +102,8 @@ static bool can_defer(const struct srv *s, struct srv_conn *c, int32_t op, struc
 		return false;
 	if (op == WIRE_OP_PING)
 		return !ping_ends_connection(c, body);
-	return op == WIRE_OP_SYNC || op_def(op)->route == OP_ROUTE_WATCH || state_can_capture(op);
+	return op == WIRE_OP_SYNC || op_def(op)->route == OP_ROUTE_WATCH ||
+	       (state_can_capture(op) && !copies_need_view(op, body));
 }
 
 /* A name is shorter than the write that creates it, so a connection's own writes cannot make a capture fail.

@@ -3,6 +3,7 @@
  *
  * A few bytes of request can ask for any amount of work, and all of it is done under one hold of
  * the tree's lock. So a first pass only measures, and stops at a limit before anything is copied. */
+#include "daemon/core/server/srv_copies.h"
 #include "daemon/core/server/srv_int.h"
 
 struct multi_read {
@@ -11,6 +12,7 @@ struct multi_read {
 	struct read_source *source;
 	struct node_image room;
 	struct acl_memo acls;
+	struct copies copies; /* of the current pass */
 	uint64_t children;
 	int32_t xid;
 	size_t reply_bytes;
@@ -37,6 +39,7 @@ static enum policy_verdict look_up(struct multi_read *m, struct part *part)
 	struct access access = read_access(m->s, m->c, right, part->path);
 	access.memo = &m->acls;
 	part->node = read_next_node(m->source, part->path, &m->room);
+	part->node = copies_guard(&m->copies, part->path, part->node, &m->room);
 	part->node = read_masked(m->s, m->c, part->path, part->node, &m->room);
 	part->refused_by_acl = access.roles != POLICY_REFUSED && part->node != NULL &&
 			       !access_decide(&access, right, part->node->acl);
@@ -99,6 +102,7 @@ static void answer(struct multi_read *m, struct rt_reader parts)
 	if (w.full)
 		return; /* the connection has been closed */
 	m->source->next = 0;
+	m->copies.work_bytes = 0;
 	while (next_part(&parts, &part))
 		put_part(m, &part, &w);
 	wire_multi_header_encode(
@@ -125,7 +129,7 @@ void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_reque
 		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	struct multi_read m = { s, c, source, .xid = h->xid,
+	struct multi_read m = { s, c, source, .copies = { s, c, source->view, 0 }, .xid = h->xid,
 		.reply_bytes = WIRE_MULTI_HEADER_BYTES };
 	enum cost_limit limit = COST_WITHIN_LIMITS;
 	r = *body;

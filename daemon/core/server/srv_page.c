@@ -1,5 +1,6 @@
 /* One page of a znode's children, in order. A page is made under one hold of the tree's lock, so it is as of one zxid.
  * Its cursor is a name: the server keeps nothing between pages. */
+#include "daemon/core/server/srv_copies.h"
 #include "daemon/core/server/srv_int.h"
 
 #define FIXED_BYTES (3 * 4u + WIRE_STAT_BYTES) /* of a reply: three counts and the parent's Stat */
@@ -92,8 +93,14 @@ static struct wire_child_detail detail_of(struct page *p, struct rt_slice name)
 		child = read_next_node(p->source, name, &room);
 	else
 		state_image(p->source->view, p->child, &room);
-	bool needs_path = p->srv->policy != NULL || p->srv->accounts != NULL;
+	bool has_records = copies_is_directory(p->request.path);
+	bool needs_path = p->srv->policy != NULL || p->srv->accounts != NULL || has_records;
 	struct rt_slice path = needs_path ? child_path(p, name) : p->request.path;
+	if (has_records) {
+		struct copies copies = { p->srv, p->conn, p->source->view, 0 };
+		child = copies_guard(&copies, path, child, &room);
+		p->work_bytes += copies.work_bytes;
+	}
 	child = read_masked(p->srv, p->conn, path, child, &room);
 	if (!may_read_child(p, path, child))
 		return (struct wire_child_detail){ .err = ZK_NO_AUTH };

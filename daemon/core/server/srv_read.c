@@ -1,4 +1,5 @@
 /* Reads: answered from the tree or from a capture of it, in one atomic step with the watches that they leave. */
+#include "daemon/core/server/srv_copies.h"
 #include "daemon/core/server/srv_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -47,7 +48,9 @@ const struct node_image *read_next_node(struct read_source *source, struct rt_sl
 
 static const struct node_image *find(const struct reading *q, struct rt_slice path)
 {
-	return read_masked(q->s, q->c, path, read_next_node(q->source, path, q->room), q->room);
+	const struct node_image *n = read_next_node(q->source, path, q->room);
+	n = copies_guard(&(struct copies){ q->s, q->c, q->source->view, 0 }, path, n, q->room);
+	return read_masked(q->s, q->c, path, n, q->room);
 }
 
 static struct wire_stat stat_of(const struct reading *q, const struct node_image *n) { return read_stat(q->c, n); }

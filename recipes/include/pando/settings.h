@@ -164,7 +164,7 @@ int pando_settings_prune_async(struct pando *c, const char *root, int64_t keep, 
 	unsigned flags, int timeout_ms, pando_settings_number_fn *done, void *arg);
 
 /* Restricts the ACLs of the history's records to those who may read their layers now. A record gets the ACL that its
- * layers have at the time, so call this after restricting a layer; see "config protect" in pando-config(1). ret_count,
+ * layers have at the time, so on ZooKeeper call this after restricting a layer; see pando-config(1). ret_count,
  * which may be NULL, or `done` gets the number of records changed. PANDO_NO_AUTH means that it skipped some, for lack
  * of the read or admin permission on a record or layer. */
 int pando_settings_protect(struct pando *c, const char *root, int timeout_ms, int64_t *ret_count);

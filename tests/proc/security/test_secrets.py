@@ -438,29 +438,51 @@ def differences_show_labels(t, rig):
         t.ok(re.search(LABEL, text) and "hunter" not in text and "{cipher}" not in text, text)
 
 
-def clear_copies_are_reported(t, rig):
-    def warning(*words):
-        status, _, err = rig.run(*words, data=b"hunter2")
-        t.eq(status, 0, f"{words}: {err}")
-        return err.decode()
-    encrypt = ("config", "set", "--encrypt", "mail", "pw", "--root", rig.root)
+def shown_of(rig, *login):
+    commands = [("log", "-r", "-v", rig.root), ("dump", rig.root), ("config", "diff", "0", "1", "--root", rig.root),
+                ("get", rig.root + "/history/change-0000000000")]
+    return "".join(rig.run(*login, *words)[1].decode() for words in commands)
+
+
+def clear_copies_are_hidden(t, rig):
     rig.config("set", "mail", "pw=hunter2")
     rig.config("set", "mail", "port=25")
     rig.config("set", "mail,prod", "pw=other")
-    rig.config("unset", "mail", "pw")
-    said = warning(*encrypt)
-    t.ok(f"pw in mail: clear values remain in 2 records of the configuration's history and {0 if t.real else 5} changes"
-         in said and "hunter2" not in said, said)
-    rig.config("prune", "--keep", "1")
-    if t.real:
-        t.eq(warning(*encrypt), "", "after pruning")
-        return
-    t.ok("in 0 records" in warning(*encrypt), "the server's history still has them")
     node = rig.root + "/node"
     rig.must("create", node, "hunter2")
-    t.ok("clear values remain in 2 changes" in warning("set", "--encrypt", node), "a node")
-    rig.must("--auth", "digest:super:right", "history", "purge", rig.root)
-    t.eq((warning(*encrypt), warning("set", "--encrypt", node)), ("", ""), "after following the advice")
+    created = str(rig.json("stat", node)["czxid"])
+    rig.encrypt("mail", "pw", "new")
+    rig.must("set", "--encrypt", node, data=b"new")
+    shown = shown_of(rig)
+    t.ok("hunter2" not in shown and "port=25" in shown and "pw=other" in shown, shown)
+    t.ok("pw" not in rig.config("diff", "1", "2"), "an unchanged value is no difference")
+    if not t.real:
+        rig.fails(12, "only for the super user", "get", "--at", created, node)
+        t.eq(rig.must("--auth", "digest:super:right", "get", "--at", created, node), "hunter2", "nothing is purged")
+    rig.config("rollback", "1")
+    t.eq(rig.config("get", "--name", "mail", "pw"), "hunter2\n", "a rollback")
+    t.ok(rig.stored("mail")["pw"].startswith("{cipher}"), "which stays encrypted")
+
+
+def closing_a_layer_closes_its_copies(t, rig):
+    ann, layer = ("--auth", "digest:ann:secret"), rig.root + "/layers/mail"
+    rig.config("set", "mail", "pw=hunter2")
+    rig.config("set", "shop", "pw=hunter3")
+    rig.must(*ann, "acl", "set", layer, "auth::cdrwa")
+    t.ok("hunter2" not in shown_of(rig) and "hunter2" in shown_of(rig, *ann), "after acl set")
+    rig.must(*ann, "delete", layer)
+    t.ok("hunter2" not in shown_of(rig), "after its deletion")
+    if t.real:
+        return
+    record = rig.root + "/history/change-0000000001"
+    with rig.server.client() as client:
+        client.must("set_acl", rig.root + "/layers/shop", [(31, "ip", "192.0.2.1")])
+        requests = [("set", rig.root, b"1"), ("get", record), ("set", rig.root, b"2")] * 50
+        client.send_bytes(b"".join(client.encode(*request) for request in requests))
+        t.eq({reply.err for reply in [client.recv() for _ in requests][1::3]}, {-102}, "between writes")
+    t.ok("hunter3" not in shown_of(rig), "after another client's setACL")
+    rig.config("prune", "--keep", "1", "--auth", "digest:super:right")
+    t.ok("hunter3" not in shown_of(rig), "after pruning")
 
 
 def importing_a_repository(t, rig):
@@ -506,8 +528,9 @@ def importing_from_spring(t, rig):
     def one(value, *options):
         return "import", rig.file("application.properties", f"k={{cipher}}{value}\n"), *options
     rig.config("set", "application", "k=clear")
-    rig.config_fails(0, "clear values remain", *one(cipher.spring_encrypt("pä ss", b"v", "0123abcd"), "--spring-salt",
-                                                    "0123ABCD", "--spring-key-file", rig.file("u.key", "pä ss")))
+    rig.config(*one(cipher.spring_encrypt("pä ss", b"v", "0123abcd"), "--spring-salt", "0123ABCD", "--spring-key-file",
+                    rig.file("u.key", "pä ss")))
+    t.ok("k=clear" not in rig.must("dump", rig.root), "the earlier value is encrypted too")
     t.eq(rig.config("get", "k"), "v\n", "another salt, and a key that is not ASCII")
     rig.config_fails(1, "Spring's key would be stored", *one(FROM_SPRING + "\nencrypt.key=pie", *pie))
     env = rig.file("other.env", "ENCRYPT_KEY=pie\n")
@@ -530,7 +553,7 @@ def main():
         for case in (the_manual_describes_the_format, reading, input_forms, prompt, a_wrong_key, an_altered_value,
                      a_value_in_the_wrong_place, chroots, moving, rotation, rotation_of_large_secrets,
                      rotation_beside_writers, a_running_reader_follows_a_rotation, differences_show_labels,
-                     clear_copies_are_reported, importing_a_repository, importing_from_spring):
+                     clear_copies_are_hidden, closing_a_layer_closes_its_copies, importing_a_repository, importing_from_spring):
             t.run(case.__name__, case, Rig(t, server, "/" + case.__name__))
     t.finish()
 

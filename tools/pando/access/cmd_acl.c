@@ -3,9 +3,12 @@
 #include <string.h>
 
 #include "common/pki/secret.h"
+#include <pando/settings.h>
+
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/access/shut_out.h"
+#include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/put.h"
@@ -86,6 +89,39 @@ static int set_one(struct app *a, const struct call *c, const struct pando_acl *
 	return r;
 }
 
+static void on_protected(struct pando *c, int result, int64_t count, void *ask)
+{
+	ask_done(c, &(struct pando_reply){ .result = result }, ask);
+}
+
+/* pandod checks a record's layers at each read, but ZooKeeper does not, and nobody can once the layer is deleted. */
+static int close_copies(struct app *a, const char *path, bool is_recursive)
+{
+	size_t root_len;
+	char *layer = full_path(path, is_recursive ? "/any" : "");
+	bool has_layers = cipher_path_is_layer(path, strlen(path), &root_len) ||
+			  cipher_path_is_layer(layer, strlen(layer), &root_len);
+	int r = OK;
+	if (has_layers && root_len > 0) {
+		struct ask *k = ask_new_quiet();
+		layer[root_len] = 0;
+		r = ask_wait(a, k,
+			pando_settings_protect_async(
+				a->main.client, layer, (int)a->timeout_ms, on_protected, k),
+			layer);
+		if (k->result == PANDO_NO_AUTH && !link_is_pandod(&a->main))
+			r = app_fail(a, NOT_ALLOWED,
+				"the ACL is set, but copies in %s/history may still be open; "
+				"run `config protect` with the admin permission on them",
+				layer);
+		else if (k->result != PANDO_OK)
+			r = k->result == PANDO_NO_AUTH ? OK : app_refused(a, k->result, layer);
+		ask_free(k);
+	}
+	rt_free(layer);
+	return r;
+}
+
 static int acl_set(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
@@ -103,6 +139,7 @@ static int acl_set(struct app *a, const struct call *c)
 	}
 	struct ask *before = shut_out_read_acl(a, path);
 	r = call_has(c, 'R') ? set_all(a, path, acl, version) : set_one(a, c, acl, version);
+	r = r ?: close_copies(a, path, call_has(c, 'R'));
 	shut_out_by_acl(a, path, call_has(c, 'R'), before);
 	rt_free(acl);
 	return r;

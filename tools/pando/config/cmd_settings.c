@@ -14,11 +14,11 @@
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/threaded.h"
+#include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
 #include "tools/pando/config/spring_import.h"
 #include "tools/pando/lib/config_author.h"
-#include "tools/pando/lib/history/clear_copies.h"
 #include "tools/pando/lib/secrets/secrets.h"
 
 enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };
@@ -424,16 +424,15 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 	return r != OK ? r : change_layer(a, c, t, edits, (size_t)count);
 }
 
-static int store_secret(struct app *a, const struct call *c, const char *text)
+static int store_secret(
+	struct app *a, const struct call *c, const struct keyring *ring, const char *text)
 {
 	struct pando_settings_edit edits[] = { { 0 }, { c->args[0], c->args[1], text } };
 	struct pando *t;
 	int r = threaded_open(a, &t);
 	if (r == OK)
 		r = change_layer(a, c, t, edits, 1);
-	if (r == OK)
-		clear_copies_of_edits(a, root_of(c), &edits[1], 1);
-	return r;
+	return r ?: clear_copies_encrypt(a, ring, root_of(c), &edits[1], 1);
 }
 
 /* One key only, since a second word is more likely the secret than a key. */
@@ -448,9 +447,11 @@ static int set_secret(struct app *a, const struct call *c)
 	char **path = layer_paths(servers_chroot(a->servers), root_of(c), (char *[]){ c->args[0], NULL });
 	char *text = NULL;
 	MUST(path != NULL);
-	int r = secret_ask(a, c, call_value(c, 'f'), (struct cipher_place){ *path, c->args[1] }, &text);
-	if (r == OK)
-		r = store_secret(a, c, text);
+	struct keyring ring;
+	int r = ring_open(a, ring_file(a, c), RING_TO_ENCRYPT, &ring);
+	r = r ?: secret_ask(a, &ring, call_value(c, 'f'), (struct cipher_place){ *path, c->args[1] }, &text);
+	r = r ?: store_secret(a, c, &ring, text);
+	ring_close(a, &ring);
 	free(text);
 	layer_names_free(path);
 	return r;
@@ -466,7 +467,8 @@ static int config_set(struct app *a, const struct call *c)
 
 static int config_unset(struct app *a, const struct call *c) { return edit_layer(a, c, false); }
 
-static int store_import(struct app *a, const struct call *c, struct config_import *import)
+static int store_import(
+	struct app *a, const struct call *c, const struct keyring *ring, struct config_import *import)
 {
 	struct pando *t;
 	int r = threaded_open(a, &t);
@@ -488,21 +490,19 @@ static int store_import(struct app *a, const struct call *c, struct config_impor
 			(int)a->timeout_ms, &number);
 	if (rc == PANDO_OK)
 		config_import_summarize(&a->out, import);
-	r = changed(a, c, t, rc, number);
-	if (r == OK && call_has(c, OPT_SPRING_KEY))
-		clear_copies_of_edits(a, root_of(c), import->edits, import->edit_count);
-	return r;
+	return changed(a, c, t, rc, number)
+		       ?: clear_copies_encrypt(a, ring, root_of(c), import->edits, import->edit_count);
 }
 
 /* Converts their secrets and, in a dry run, prints them. */
 static int prepare_layers(struct app *a, const struct call *c, struct config_layer *layers,
-	size_t count, struct keyring *repository_ring)
+	size_t count, struct keyring *ret_ring)
 {
 	int r = import_secrets_convert(a,
 		&(struct import_secrets){ ring_file(a, c), call_value(c, OPT_SPRING_KEY),
-			call_value(c, OPT_SPRING_SALT), root_of(c), repository_ring,
-			call_has(c, OPT_KEEP_CIPHER) },
-		layers, count);
+			call_value(c, OPT_SPRING_SALT), root_of(c),
+			call_has(c, OPT_SPRING), call_has(c, OPT_KEEP_CIPHER) },
+		layers, count, ret_ring);
 	for (size_t i = 0; r == OK && call_has(c, 'n') && i < count; i++) {
 		struct pair *all = pairs_in_order(&layers[i].values);
 		MUST(all != NULL);
@@ -550,12 +550,14 @@ static int config_import(struct app *a, const struct call *c)
 	if (call_has(c, OPT_SEARCH_PATHS))
 		return app_fail(a, USAGE, "--search-paths needs --spring");
 	struct config_import import;
+	struct keyring ring = { 0 };
 	int r = config_import_read(
 		a, c->args[0], call_value(c, 'f'), call_value(c, OPT_LAYER), &import);
 	if (r == OK)
-		r = prepare_layers(a, c, import.file.layers, import.file.layer_count, NULL);
+		r = prepare_layers(a, c, import.file.layers, import.file.layer_count, &ring);
 	if (r == OK && !call_has(c, 'n'))
-		r = store_import(a, c, &import);
+		r = store_import(a, c, &ring, &import);
+	ring_close(a, &ring);
 	config_import_done(&import);
 	return r;
 }

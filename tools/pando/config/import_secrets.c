@@ -130,10 +130,10 @@ static int convert_layers(
 }
 
 int import_secrets_convert(struct app *a, const struct import_secrets *options,
-	struct config_layer *layers, size_t count)
+	struct config_layer *layers, size_t count, struct keyring *ret_ring)
 {
 	struct conversion c = { .app = a,
-		.must_convert = options->repository_ring != NULL && !options->keeps_cipher,
+		.must_convert = options->is_repository && !options->keeps_cipher,
 		.keeps_cipher = options->keeps_cipher };
 	bool converts = options->spring_key_file != NULL;
 	if (!converts && options->spring_salt != NULL)
@@ -147,10 +147,7 @@ int import_secrets_convert(struct app *a, const struct import_secrets *options,
 	if (r == OK)
 		r = convert_layers(&c, options->root, layers, count);
 	explicit_bzero(&c.spring_key, sizeof c.spring_key);
-	if (options->repository_ring != NULL)
-		*options->repository_ring = c.ring;
-	else
-		ring_close(a, &c.ring);
+	*ret_ring = c.ring;
 	return r;
 }
 

@@ -11,15 +11,14 @@ struct import_secrets {
 	const char *spring_key_file; /* NULL: Spring's values stay as they are */
 	const char *spring_salt;     /* NULL: Spring's default */
 	const char *root;
-	/* Only for a Config Server's repository: receives the ring, for ring_close. Starts zeroed. */
-	struct keyring *repository_ring;
+	bool is_repository; /* of a Config Server */
 	bool keeps_cipher; /* a repository's values may stay as they are, since its clients decrypt them */
 };
 
 /* Encrypts Spring's values again, for their layers under that root. With a ring, it also warns of values that it will
- * not decrypt there. OK, or a status after a message. */
+ * not decrypt there. *ret_ring gets that ring, for ring_close. OK, or a status after a message. */
 int import_secrets_convert(struct app *a, const struct import_secrets *options,
-	struct config_layer *layers, size_t count);
+	struct config_layer *layers, size_t count, struct keyring *ret_ring);
 
 /* Encrypting a text twice gives different results, which would look like a change. So a secret in `values` gets its
  * stored text back if both have the same clear text under the ring's encrypting key. */

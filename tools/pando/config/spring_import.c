@@ -4,9 +4,9 @@
 
 #include "common/settings/spring_root.h"
 #include "schema/runtime/rt_array.h"
+#include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
-#include "tools/pando/lib/history/clear_copies.h"
 
 /* A layer that changes. */
 struct step {
@@ -20,7 +20,7 @@ struct plan {
 	struct spring_repository stored; /* the branch's layers, as they are */
 	struct step *steps;
 	size_t step_count, changes;
-	int read_error;
+	int read_error, copies_status;
 };
 
 bool is_spring_root(const struct app *a, struct pando *client, const char *root)
@@ -296,8 +296,8 @@ static int write_change(struct plan *p, const struct step *steps, size_t count)
 				count_keys(step->before, step->after));
 		config_print_change(out, number);
 		p->changes++;
-		if (import->has_new_secrets)
-			clear_copies_of_edits(p->app, import->root, edits.v, edits.count);
+		int r = clear_copies_encrypt(p->app, &import->ring, import->root, edits.v, edits.count);
+		p->copies_status = p->copies_status ?: r;
 	}
 	rt_free(edits.v);
 	return rc;
@@ -338,7 +338,7 @@ static int write_plan(struct plan *p)
 	else if (p->changes > 1)
 		app_warn(p->app, "the files did not fit into one request, so they took %zu changes",
 			p->changes);
-	return status;
+	return status ?: p->copies_status;
 }
 
 int spring_import_store(

@@ -11,7 +11,7 @@ struct spring_import {
 	struct pando *client;
 	const char *root, *label; /* the label may be NULL */
 	const char *who, *why;
-	bool has_new_secrets; /* earlier clear copies of them have to be looked for */
+	bool has_new_secrets; /* Spring's have been encrypted again */
 	struct keyring ring;  /* which has encrypted them */
 };
 

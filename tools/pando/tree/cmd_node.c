@@ -5,7 +5,6 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/shell.h"
-#include "tools/pando/lib/history/clear_copies.h"
 #include "tools/pando/lib/history/record.h"
 #include "tools/pando/lib/history/view.h"
 #include "tools/pando/lib/job/run.h"
@@ -255,7 +254,10 @@ static int encrypt_data(struct app *a, const struct call *c, char **ret_text)
 			"--encrypt takes no DATA, which process lists and shell histories would show; "
 			"it reads the secret from a prompt, standard input or -f FILE");
 	char *path = full_path(link_chroot(&a->main), c->args[0]);
-	int r = secret_ask(a, c, call_value(c, 'f'), (struct cipher_place){ path, NULL }, ret_text);
+	struct keyring ring;
+	int r = ring_open(a, ring_file(a, c), RING_TO_ENCRYPT, &ring);
+	r = r ?: secret_ask(a, &ring, call_value(c, 'f'), (struct cipher_place){ path, NULL }, ret_text);
+	ring_close(a, &ring);
 	rt_free(path);
 	return r;
 }
@@ -332,8 +334,6 @@ static int set(struct app *a, const struct call *c)
 	if (r == OK && !call_has(c, OPT_FORCE_SET) && version == PANDO_ANY_VERSION)
 		r = write_check_holders(a, path, WRITE_SET);
 	r = r ?: set_data(a, c, data, len, version);
-	if (r == OK && encrypted != NULL)
-		clear_copies_of_node(a, path);
 	free(encrypted);
 	rt_buf_done(&file);
 	return r;

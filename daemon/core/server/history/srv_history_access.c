@@ -77,6 +77,15 @@ struct rt_vec viewer_acl(
 	return is_admin ? acl : read_mask_acl(v->s, acl, &v->masked[slot]);
 }
 
+static bool hides_data(struct viewer *v, struct rt_slice path, struct rt_slice data)
+{
+	struct copies copies = { v->s, v->c, v->view, v->copies_work_bytes };
+	bool hides = copies_hide_past(&copies, path, data);
+	v->s->turn_bytes += copies.work_bytes - v->copies_work_bytes;
+	v->copies_work_bytes = copies.work_bytes;
+	return hides;
+}
+
 /* ---- the status ---- */
 
 /* The part of a gap's path that the caller may see. No record says who could list a path whose changes were dropped.
@@ -202,6 +211,10 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 		if (!may_for_node(v, WIRE_PERM_READ, c))
 			return false;
 		is_admin = may_for_node(v, WIRE_PERM_ADMIN, c);
+		if (hides_data(v, c->path, c->before.data) || hides_data(v, c->path, c->after.data)) {
+			c->before.data = c->after.data = (struct rt_slice){ 0 };
+			c->marks |= WIRE_HISTORY_MARK_UNKNOWN;
+		}
 	} else {
 		if (c->session_id != v->c->session_id &&
 			(!had_role(v, POLICY_MONITOR, root) ||
@@ -262,7 +275,7 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	int32_t count = 0;
 	while (rt_left(&r) > 0 && wire_history_change_decode(&r, &change) == 0) {
 		/* Apply waits for the tree's lock. After a recheck, the page ends no later than it did before. */
-		if (work_bytes > LIMIT_HISTORY_ANCESTOR_BYTES ||
+		if (work_bytes + v->copies_work_bytes > LIMIT_HISTORY_ANCESTOR_BYTES ||
 			(q->is_recheck && v->items_seen == q->verdict_count)) {
 			a.stop = WIRE_HISTORY_STOP_MORE;
 			a.next = (struct wire_history_position){ change.zxid,
@@ -343,6 +356,10 @@ static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_h
 		bool is_admin = viewer_may(v, WIRE_PERM_ADMIN, n->path, n->version.acl);
 		n->version.acl = viewer_acl(v, 0, n->version.acl, l->request->flags, is_admin);
 		n->marks |= is_admin ? 0 : WIRE_HISTORY_MARK_REDACTED;
+		if (hides_data(v, n->path, n->version.data)) {
+			n->version.data = (struct rt_slice){ 0 };
+			n->marks |= WIRE_HISTORY_MARK_UNKNOWN;
+		}
 		n->marks |= history_mark_keyspace(v->view, l->request->flags, n->path, &n->version);
 	} else {
 		/* A cursor below this node is forged, or a permission has been revoked since the last page. */

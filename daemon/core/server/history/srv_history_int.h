@@ -3,6 +3,7 @@
 #define PANDO_SRV_HISTORY_INT_H
 
 #include "daemon/base/history_query.h"
+#include "daemon/core/server/srv_copies.h"
 #include "daemon/core/server/srv_visibility.h"
 
 /* A caller, with its roles now and at the time of a page. */
@@ -18,6 +19,7 @@ struct viewer {
 	struct history_query *query;
 	size_t items_seen, last_acls_seen; /* of the query's page */
 	bool needs_recheck;
+	uint64_t copies_work_bytes;
 };
 
 /* srv_history_access.c */

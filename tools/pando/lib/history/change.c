@@ -151,7 +151,7 @@ void change_show(struct out *o, const struct pando_change *change, unsigned deta
 		return;
 	versions_show(o, change->before, change->after);
 	if ((change->after != NULL ? change->after : change->before)->unknown != 0)
-		out_str(o, "    (data purged)\n");
+		out_str(o, "    (data purged, or only for the super user)\n");
 }
 
 void session_json(struct out *o, const char *key, int64_t id)

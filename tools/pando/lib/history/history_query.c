@@ -672,7 +672,8 @@ int history_fail_unknown(struct app *a, const char *path, const char *consequenc
 {
 	return app_fail(a, NO_HISTORY,
 		"%s: the history does not know all of its state at that point%s; `log` shows changes that were folded, "
-		"and `history status` the subtrees that have gaps, or are excluded or purged",
+		"and `history status` the subtrees that have gaps, or are excluded or purged; "
+		"earlier clear values of a secret are only for the super user",
 		path, consequence);
 }
 

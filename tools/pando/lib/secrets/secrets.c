@@ -88,18 +88,14 @@ static int encrypt_input(struct app *a, const struct keyring_key *key, struct ci
 		       : app_fail(a, FAILED, "%s", error.text);
 }
 
-int secret_ask(struct app *a, const struct call *c, const char *file, struct cipher_place place,
+int secret_ask(struct app *a, const struct keyring *ring, const char *file, struct cipher_place place,
 	char **ret_text)
 {
-	struct keyring ring;
 	struct clear_text clear = { NULL, 0 };
-	int r = ring_open(a, ring_file(a, c), RING_TO_ENCRYPT, &ring);
+	int r = secret_input(a, file, place.property ?: place.path, &clear);
 	if (r == OK)
-		r = secret_input(a, file, place.property ?: place.path, &clear);
-	if (r == OK)
-		r = encrypt_input(a, ring.encrypting, place, clear, ret_text);
+		r = encrypt_input(a, ring->encrypting, place, clear, ret_text);
 	clear_text_done(&clear);
-	ring_close(a, &ring);
 	return r;
 }
 
