@@ -90,7 +90,8 @@ def a_login_script_prints_something(t, d):
 def a_host_has_an_old_bash(t, d):
     program(d.machines / "sbin/bash", OLD_BASH)
     d.install(1, "")
-    expect(t, d.shell("prod/bootstrap"), 0, "The ensemble serves")
+    expect(t, d.shell("prod/bootstrap"), 0, "The ensemble serves", "enforces roles")
+    t.eq(d.run("pando access mode; pando user mode").split(), ["enforce", "required"], "it starts closed")
 
 
 def a_command_leaves_the_last_bytes_unread(t, d):

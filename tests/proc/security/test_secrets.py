@@ -460,7 +460,7 @@ def clear_copies_are_hidden(t, rig):
         rig.fails(12, "only for the super user", "get", "--at", created, node)
         t.eq(rig.must("--auth", "digest:super:right", "get", "--at", created, node), "hunter2", "nothing is purged")
     rig.config("rollback", "1")
-    t.eq(rig.config("get", "--name", "mail", "pw"), "hunter2\n", "a rollback")
+    t.eq(rig.config("get", "pw", "-a", "mail"), "hunter2\n", "a rollback")
     t.ok(rig.stored("mail")["pw"].startswith("{cipher}"), "which stays encrypted")
 
 

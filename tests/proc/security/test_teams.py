@@ -26,7 +26,9 @@ def confinement(t, more):
         teams = {name: s.team(name) for name in ("a", "ab")}
         s.run("access close", "closed")
         t.eq(s.writes(teams["a"], "a"), [True] * 4, "the first team")
-        teams.update({name: s.team(name) for name in ("c", "d")})
+        teams.update({"c": s.team("c"), "d": "d:chosen"})
+        pathlib.Path(s.server.folder, "d.password").write_text("chosen\n")
+        s.run(f"team add --file {s.server.folder}/d.password d")
         for who in *teams.values(), None, "eve:any":
             for name, owner in teams.items():
                 t.eq(s.writes(who, name), [who == owner] * 4, "%s below %s" % (who, name))

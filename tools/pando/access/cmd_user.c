@@ -94,6 +94,15 @@ static bool has_outer_blank(struct rt_slice secret)
 	return secret.len > 0 && (isblank(secret.p[0]) || isblank(secret.p[secret.len - 1]));
 }
 
+static int read_password(struct app *a, struct edit *edit)
+{
+	int r = read_secret(a, edit->call, &edit->input, &edit->password);
+	if (r == OK && has_outer_blank(edit->password))
+		app_warn(a,
+			"the password begins or ends with a blank, which clients have to send too");
+	return r;
+}
+
 static int take_password(struct app *a, struct edit *edit)
 {
 	if (call_has(edit->call, 'g') && call_has(edit->call, 'f'))
@@ -102,11 +111,7 @@ static int take_password(struct app *a, struct edit *edit)
 		return credential_generate_password(&edit->lines, &edit->generated)
 			       ? OK
 			       : openssl_failed(a);
-	int r = read_secret(a, edit->call, &edit->input, &edit->password);
-	if (r == OK && has_outer_blank(edit->password))
-		app_warn(a,
-			"the password begins or ends with a blank, which clients have to send too");
-	return r;
+	return read_password(a, edit);
 }
 
 /* Adds the line of a supplied password, if there is one. The account is NULL if it is new. */
@@ -462,7 +467,9 @@ static int team_add(struct app *a, const struct call *c)
 	int r = team_plan(a, c->args[0], call_arg(c, 1, NULL), &team);
 	if (r == OK) {
 		r = edit_begin(a, c, &edit);
-		if (r == OK && !credential_generate_password(&edit.lines, &edit.generated))
+		if (r == OK && call_has(c, 'f'))
+			r = read_password(a, &edit) ?: hash_password(a, &edit, NULL);
+		else if (r == OK && !credential_generate_password(&edit.lines, &edit.generated))
 			r = openssl_failed(a);
 		r = edit_finish(a, &edit, r, add_account);
 	}
@@ -588,6 +595,11 @@ static int token_revoke(struct app *a, const struct call *c)
 	return edit_finish(a, &edit, edit_begin(a, c, &edit), change_token);
 }
 
+static const struct opt team_opts[] = {
+	{ 'f', "file", "FILE", "read the password from a file" },
+	{ 0 },
+};
+
 static const struct opt add_opts[] = {
 	{ 'f', "file", "FILE", "read the password from a file" },
 	{ 'g', "generate", NULL, "make a random password, and print it" },
@@ -614,7 +626,7 @@ static const struct opt import_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "team add", "NAME [PREFIX]", "add an account that owns a prefix; print its password",
-		NULL, team_add, 0 },
+		team_opts, team_add, 0 },
 	{ "team list", "", "print the teams and the paths that they own", NULL, team_list,
 		CMD_READS },
 	{ "team delete", "NAME", "delete a team's account and role, but not its data", NULL,

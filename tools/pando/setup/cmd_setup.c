@@ -107,7 +107,7 @@ static void print_text(struct out *o, const struct setup_dir *dir)
 	if (dir->is_new)
 		out_fmt(o,
 			"Then start the new ensemble:\n  %s/bootstrap\n  . %s/admin.env\n"
-			"  pando access close\n  pando doctor\n"
+			"  pando doctor\n"
 			"Keep a copy of %s: it has the keys of the CA, the super user and the backups.\n",
 			dir->path, dir->path, dir->path);
 }

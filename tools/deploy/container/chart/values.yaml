@@ -56,11 +56,12 @@ tls:
 
 # These need TLS.
 accounts:
-  # Refuse clients that have neither an account nor a certificate.
+  # Refuse clients that have neither an account nor a certificate. With superUserSecret, a new tree also enforces roles.
   required: false
   # The subject of the super user's certificate, such as CN=admin.
   superUser: ""
-  # A Secret of names and passwords. A pod adds these accounts, and sets their passwords whenever the Secret changes.
+  # A Secret of names and passwords. A pod adds these accounts, as teams if roles are enforced, and sets their
+  # passwords whenever the Secret changes.
   passwordSecret: ""
   # For that pod, a Secret with the super user's tls.crt, tls.key and ca.crt.
   superUserSecret: ""

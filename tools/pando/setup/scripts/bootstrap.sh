@@ -1,8 +1,8 @@
 #!/bin/sh
 # usage: bootstrap [--dry-run]
 #
-# Lets the installed members start a new, empty tree, if all of them report that they have no data; see pando-setup(1).
-# pando setup rewrites it.
+# Lets the installed members start a new, empty tree, if all of them report that they have no data, and closes it to
+# strangers; see pando-setup(1). pando setup rewrites it.
 # shellcheck disable=SC2086 # lists of hosts are split into words
 set -eu
 . tools/pando/setup/scripts/library.sh
@@ -11,6 +11,13 @@ set -eu
 dir=$(dirname -- "$0")
 
 gather_facts() { echo goal bootstrap && look_at_all; }
+
+has_super_user() { [ -e "$dir/admin.key" ] && grep -q '^X509AuthenticationProvider.superUser=' "$dir/ensemble.conf"; }
+
+# A tree without data or accounts is what an interrupted run leaves.
+is_untouched() {
+	[ "$({ via "${hosts%% *}" pando ls / && via "${hosts%% *}" pando user list || echo failed; } 2>/dev/null)" = zookeeper ]
+}
 
 step_initialize() {
 	[ -n "$password" ] || ask_for_password "$1"
@@ -29,3 +36,8 @@ read_setup "$dir"
 share_connections "${hosts%% *}"
 reach $hosts $former
 follow_plan
+if ! $dry_run && has_super_user && { $begun || is_untouched; }; then
+	said=$(via "${hosts%% *}" pando access close --force 2>&1) ||
+		die "Not finished: the ensemble is still open to strangers. Run this again. $(one_line "$said")"
+	say "It requires accounts, and enforces roles."
+fi

@@ -1,4 +1,5 @@
-{{- if .Values.accounts.passwordSecret }}
+{{- $closes := and .Values.accounts.required .Values.accounts.superUser .Values.accounts.superUserSecret }}
+{{- if or .Values.accounts.passwordSecret $closes }}
 {{- /* It keeps running, because nothing tells the chart when the Secret changes. */}}
 apiVersion: apps/v1
 kind: Deployment
@@ -26,15 +27,28 @@ spec:
             - |
               shopt -s nullglob
               declare -A applied
-              cd /passwords
+              pando() { command pando --linearizable --timeout 1h "$@"; }
+              {{- if $closes }}
+              # A tree with data or accounts may have clients that roles would shut out.
+              contents=$(pando ls / && pando user list)
+              [ "$contents" != zookeeper ] || pando access close --force
+              {{- end }}
+              # Status 4: it exists. Status 2: the name is not one for a role.
+              add() {
+                local mode status=2
+                mode=$(pando access mode) || return
+                if [[ $mode = *enforce* ]]; then pando team add --file "$2" -- "$1" && return || status=$?; fi
+                [[ $status = [24] ]] && pando user add --file "$2" -- "$1"
+              }
               while true; do
                 failed=
-                for name in *; do
-                  password=$(<"./$name")
+                for file in /passwords/*; do
+                  name=${file##*/}
+                  password=$(<"$file")
                   [[ ${applied[$name]-} != "=$password" ]] || continue
-                  # Status 4: it exists. Setting the password that an account has revokes nothing.
-                  if report=$(pando --timeout 1h user add --file "./$name" -- "$name" 2>&1) ||
-                    { [ $? = 4 ] && report=$(pando --timeout 1h user passwd --file "./$name" -- "$name" 2>&1); }; then
+                  # Setting the password that an account has revokes nothing.
+                  if report=$(add "$name" "$file" 2>&1) ||
+                    { [ $? = 4 ] && report=$(pando user passwd --file "$file" -- "$name" 2>&1); }; then
                     applied[$name]="=$password"
                     echo "$name has the password in the Secret"
                   else
@@ -56,10 +70,14 @@ spec:
           {{- include "pando.helperResources" (list . $needs) | nindent 10 }}
           volumeMounts:
             - {name: admin, mountPath: /admin, readOnly: true}
+            {{- if .Values.accounts.passwordSecret }}
             - {name: passwords, mountPath: /passwords, readOnly: true}
+            {{- end }}
       volumes:
         - name: admin
           secret: {secretName: {{ quote .Values.accounts.superUserSecret }}, defaultMode: 0440}
+        {{- with .Values.accounts.passwordSecret }}
         - name: passwords
-          secret: {secretName: {{ quote .Values.accounts.passwordSecret }}, defaultMode: 0440}
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
 {{- end }}
