@@ -79,6 +79,7 @@ struct run_restore {
 	const char *key_file; /* NULL: not given */
 	bool no_wait;
 	bool allow_expansion;
+	bool new_members;
 	bool has_after_zxid;
 	int64_t after_zxid;
 };

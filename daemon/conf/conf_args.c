@@ -28,6 +28,7 @@ enum option_kind {
 	OPT_AFTER_ZXID,
 	OPT_NO_WAIT,
 	OPT_ALLOW_EXPANSION,
+	OPT_NEW_MEMBERS,
 	OPT_IMPORT_ZOOKEEPER,
 	OPT_CHECK_ZOOKEEPER,
 	OPT_EXPORT_ZOOKEEPER,
@@ -63,6 +64,7 @@ static const struct option_row {
 	{ "--after-zxid", NULL, "ZXID", OPT_AFTER_ZXID },
 	{ "--no-wait", NULL, NULL, OPT_NO_WAIT },
 	{ "--allow-expansion", NULL, NULL, OPT_ALLOW_EXPANSION },
+	{ "--new-members", NULL, NULL, OPT_NEW_MEMBERS },
 	{ "--import-zookeeper", NULL, "DIR", OPT_IMPORT_ZOOKEEPER },
 	{ "--check-zookeeper", NULL, "DIR", OPT_CHECK_ZOOKEEPER },
 	{ "--export-zookeeper", NULL, "DIR", OPT_EXPORT_ZOOKEEPER },
@@ -116,6 +118,7 @@ static const char help[] =
 	"      --no-wait        with --restore or --new-ensemble: do not wait for old locks\n"
 	"      --allow-expansion\n"
 	"                       with --restore or --inspect: accept any compression ratio\n"
+	"      --new-members    with --restore: use the server lines, though the backup has others\n"
 	"      --import-zookeeper DIR\n"
 	"                       fill the empty data directory from a stopped ZooKeeper's dataDir,\n"
 	"                       sessions included, and exit\n"
@@ -252,6 +255,8 @@ static int apply_restore_option(struct run_restore *restore, const struct given 
 		restore->key_file = g->value;
 	else if (kind == OPT_ALLOW_EXPANSION)
 		restore->allow_expansion = true;
+	else if (kind == OPT_NEW_MEMBERS)
+		restore->new_members = true;
 	else
 		restore->no_wait = true;
 	return 0;
@@ -332,6 +337,7 @@ static int apply_option(struct run_conf *conf, const struct given *g, enum run_c
 	case OPT_AFTER_ZXID:
 	case OPT_NO_WAIT:
 	case OPT_ALLOW_EXPANSION:
+	case OPT_NEW_MEMBERS:
 		return apply_restore_option(&conf->restore, g, todo, ret_err);
 	case OPT_IMPORT_ZOOKEEPER:
 	case OPT_CHECK_ZOOKEEPER:

@@ -109,6 +109,66 @@ static int leave_ensemble(struct restore *v, struct rt_err *ret_err)
 	return rc;
 }
 
+/* Takes the next server line from the text of /zookeeper/config. */
+static bool next_member(struct rt_slice *rest, uint32_t *ret_id, struct rt_slice *ret_line)
+{
+	size_t prefix = strlen("server.");
+	const uint8_t *end = rest->len > 0 ? memchr(rest->p, '\n', rest->len) : NULL;
+	const uint8_t *equals = end != NULL ? memchr(rest->p, '=', (size_t)(end - rest->p)) : NULL;
+	if (equals == NULL || equals <= rest->p + prefix ||
+		!member_parse_id(rt_slice_of(rest->p + prefix, (size_t)(equals - rest->p) - prefix), ret_id))
+		return false;
+	*ret_line = rt_slice_of(equals + 1, (size_t)(end - equals) - 1);
+	*rest = rt_slice_of(end + 1, rest->len - (size_t)(end + 1 - rest->p));
+	return true;
+}
+
+/* A server's own line may have a wildcard for its host. */
+static bool is_member(const struct run_conf_member *configured, uint32_t id, struct rt_slice line)
+{
+	struct rt_slice text = rt_slice_str(configured->text);
+	struct member own, other;
+	return configured->id == id &&
+	       (member_same_address(text, line) ||
+		       (member_parse(text, &own, NULL) == 0 && member_parse(line, &other, NULL) == 0 &&
+			       (member_is_anywhere(&own) || member_is_anywhere(&other)) &&
+			       own.peer_port == other.peer_port));
+}
+
+/* A reconfig leaves the configuration file as it was, so its removed members would return and shut out the added ones.
+ * Lines that have no member in common with the backup are a move to other hosts. */
+static int check_members(const struct restore *v, const struct data *r, struct rt_err *ret_err)
+{
+	const struct znode *node = state_find(node_state(r->node), rt_slice_str("/zookeeper/config"));
+	struct rt_slice rest = node != NULL ? state_node_data(node) : (struct rt_slice){ 0 }, line;
+	bool is_shared[RUN_CONF_MEMBERS_MAX] = { false }, has_shared = false;
+	struct rt_buf lines;
+	rt_buf_init(&lines, SIZE_MAX);
+	for (uint32_t id; next_member(&rest, &id, &line);) {
+		size_t i = 0;
+		while (i < r->conf->member_count && !is_member(&r->conf->members[i], id, line))
+			i++;
+		if (i < r->conf->member_count)
+			has_shared = is_shared[i] = true;
+		else
+			rt_buf_fmt(&lines, "only in the backup: server.%u=%.*s\n", id, (int)line.len,
+				(const char *)line.p);
+	}
+	for (size_t i = 0; i < r->conf->member_count; i++)
+		if (!is_shared[i])
+			rt_buf_fmt(&lines, "only in the configuration: server.%u=%s\n",
+				r->conf->members[i].id, r->conf->members[i].text);
+	bool differs = has_shared && lines.len > 0 && !v->options->new_members;
+	if (differs)
+		(void)fwrite(lines.p, 1, lines.len, stderr);
+	rt_buf_done(&lines);
+	return !differs ? 0
+			: rt_err_set(ret_err, PANDO_EINVAL,
+				  "%s: has other members than the configuration; put its lines into "
+				  "every member's file, or give --new-members to use those that are there",
+				  v->name);
+}
+
 /* The node has the state that is staged, whose feature version is `level`. */
 static int begin_ensemble(struct restore *v, uint32_t level, struct rt_err *ret_err)
 {
@@ -122,7 +182,7 @@ static int begin_ensemble(struct restore *v, uint32_t level, struct rt_err *ret_
 	if (v->zxid > INT64_MAX - UINT32_MAX)
 		return rt_err_set(
 			ret_err, PANDO_ELIMIT, "%s: there are no zxids left after it", v->name);
-	return leave_ensemble(v, ret_err);
+	return check_members(v, r, ret_err) ?: leave_ensemble(v, ret_err);
 }
 
 static int rewrite_state(struct restore *v, struct rt_err *ret_err)
@@ -275,7 +335,7 @@ int scratch_restore(const struct run_conf *conf, const char *scratch, struct rt_
 	struct run_conf to = *conf;
 	to.restore.file = conf->data_dir;
 	/* Nobody holds a lock on this copy, or compares its zxids. */
-	to.restore.no_wait = to.restore.has_after_zxid = true;
+	to.restore.no_wait = to.restore.has_after_zxid = to.restore.new_members = true;
 	to.data_dir = folder_join(scratch, ".");
 	to.data_log_dir = NULL;
 	int rc = restore(&(struct restore){ 0 }, &to, ret_err);

@@ -361,6 +361,7 @@ def members(t):
         leader = e.wait_whole()
         behind, wiped = e.others(leader)
         with connect(behind) as reader, connect(leader) as writer:
+            lines = writer.must("get", "/zookeeper/config")[0].decode().splitlines()
             behind.pause()
             values = fill(writer, "", "create")
             reader.send_raw(OP_BACKUP, zkwire.i64(0))
@@ -373,6 +374,11 @@ def members(t):
             server.kill9()
         leader.wipe()
         wiped.wipe()
+        with open("stale.conf", "w") as file:
+            print("serverId=1", *lines[:2], "server.4=127.0.0.1:2888:3888", sep="\n", file=file)
+        stale = ("b", "-c", "stale.conf")
+        expect(t, restore("stale", *stale), 1, "only in the backup: server.3=", "only in the configuration: server.4=")
+        expect(t, restore("stale", *stale, "--new-members"), 0, "restored")
         expect(t, restore(leader.data, "b", "--no-wait"), 0)
         e.wait_whole([leader.start(), wiped.start()])
         behind.start()
