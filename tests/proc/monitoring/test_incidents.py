@@ -91,6 +91,7 @@ def a_link_is_down(t, e, _):
     await_finding(t, e, link)
     expect(t, pando(e, "status"), 0, link)
     expect(t, pando(e, "status", "--strict"), 11, link)
+    expect(t, pando("-s", a.hosts, "status", "--strict"), 11, link)
     t.ok(re.search(link + ".*--unsafe", plan_restart(t, e, leader), re.S), "the leader must stay")
     t.ok("--safe" in plan_restart(t, e, a), "a follower may restart")
     for new_host in None, wires.host(9):

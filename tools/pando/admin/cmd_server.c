@@ -183,7 +183,7 @@ static int status(struct app *a, const struct call *c)
 {
 	struct health h;
 	struct out *o = &a->out;
-	int r = call_has(c, 'S') ? links_ask_settled(a, &h) : health_ask(a, &h);
+	int r = call_has(c, 'S') ? voters_ask_all(a, &h) : health_ask(a, &h);
 	if (r == OK && o->json) {
 		js_open(o, '[');
 		for (int i = 0; i < h.n; i++)
@@ -196,6 +196,7 @@ static int status(struct app *a, const struct call *c)
 	if (r == OK) {
 		bool has_warned = warn_of_mismatch(a, &h);
 		has_warned |= warn_of_links(a, &h, call_has(c, 'S'));
+		has_warned |= call_has(c, 'S') && health_status(&h) == OK && voters_warn_of_unseen(a, &h);
 		r = health_status(&h) ?: has_warned && call_has(c, 'S') ? DEGRADED : OK;
 	}
 	health_done(&h);

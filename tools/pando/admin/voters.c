@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/pando/lib/four.h"
+#include "tools/pando/admin/links.h"
 
 enum { VOTERS_BYTES = 512 };
 
@@ -69,4 +69,88 @@ void voters_correct_roles(struct app *a, struct rt_slice members, struct rt_buf 
 			rt_buf_char(out, '\n');
 	}
 	rt_buf_done(&text);
+}
+
+/* ---- Examining all of them ---- */
+
+enum { SERVER_IDS = 256 };
+
+static bool is_unseen(const struct health *h, long id)
+{
+	bool votes = false;
+	for (int i = 0; i < h->n; i++) {
+		char voters[VOTERS_BYTES] = "";
+		if (h->servers[i].id == id)
+			return false;
+		if (h->ensemble && i < h->mntr_n)
+			four_field(&h->mntr[i], "zk_pando_voters", voters, sizeof voters);
+		votes |= strlen(voters) > 1 && is_among(voters, id);
+	}
+	return votes;
+}
+
+/* A line is HOST:PORTS...[;[ADDRESS:]PORT]. Without its own client port, a member probably has that of the others. */
+static void put_client_address(const struct four *conf, long id, struct rt_buf *out)
+{
+	char key[32];
+	(void)snprintf(key, sizeof key, "\nserver.%ld=", id);
+	const char *at = conf->answer.len > 0 ? strstr((const char *)conf->answer.p, key) : NULL;
+	if (at == NULL)
+		return;
+	char line[700];
+	at += strlen(key);
+	(void)snprintf(line, sizeof line, "%.*s", (int)strcspn(at, "\n"), at);
+	const char *client = strchr(line, ';');
+	const char *port = client != NULL ? strrchr(client, ':') ?: client : strrchr(conf->server, ':');
+	if (client != NULL && port != client && strncmp(client, ";0.0.0.0:", 9) != 0 && client[1] != '[') {
+		rt_buf_fmt(out, ",%s", client + 1);
+	} else if (port != NULL) {
+		size_t host_len = *line == '[' ? strcspn(line, "]") + 1 : strcspn(line, ":");
+		rt_buf_fmt(out, ",%.*s:%s", (int)host_len, line, port + 1);
+	}
+}
+
+int voters_ask_all(struct app *a, struct health *ret)
+{
+	struct four *conf = NULL;
+	int count = 0, r = links_ask_settled(a, ret);
+	const char *given = a->servers;
+	size_t given_len = strcspn(given, "/");
+	struct rt_buf all;
+	rt_buf_init(&all, SIZE_MAX);
+	rt_buf_put(&all, given, given_len);
+	for (long id = 0; r == OK && health_status(ret) == OK && id < SERVER_IDS; id++) {
+		if (!is_unseen(ret, id))
+			continue;
+		if (conf == NULL)
+			r = four_ask(a, "conf", ret->srvr, &conf, &count);
+		if (r == OK)
+			put_client_address(conf, id, &all);
+	}
+	four_done(conf, count);
+	if (r == OK && all.len > given_len) {
+		rt_buf_char(&all, '\0');
+		health_done(ret);
+		a->servers = (const char *)all.p;
+		r = links_ask_settled(a, ret);
+		a->servers = given;
+	}
+	rt_buf_done(&all);
+	return r;
+}
+
+bool voters_warn_of_unseen(struct app *a, const struct health *h)
+{
+	bool has_leader = false, has_follower = false;
+	for (int i = 0; i < h->n; i++) {
+		const char *mode = h->servers[i].mode;
+		has_leader |= strcmp(mode, "leader") == 0;
+		has_follower |= strcmp(mode, "follower") == 0 || strcmp(mode, "observer") == 0;
+	}
+	bool has_unseen = has_follower && !has_leader;
+	for (long id = 0; id < SERVER_IDS; id++)
+		has_unseen |= is_unseen(h, id);
+	if (has_unseen)
+		app_warn(a, "not every voter was examined; name them all with -s");
+	return has_unseen;
 }
