@@ -375,10 +375,23 @@ static bool put_counters(const json_t *object, struct api_txn *txn, int32_t op,
 	txn->written = NULL;
 	api_put_multi_op(&txn->body, op);
 	if (op == WIRE_OP_PANDO_AMEND)
-		API_PUT(&txn->body, amend_request, path, version, aversion, false);
+		API_PUT(&txn->body, amend_request, path, version, aversion, txn->sets_container);
 	else
 		API_PUT(&txn->body, raise_request, path, 0, 0, sequence);
+	txn->sets_container = false;
 	return true;
+}
+
+/* For a set that no amend of the client follows. */
+static void persist_container(struct api_txn *txn)
+{
+	if (!txn->sets_container)
+		return;
+	api_put_multi_op(&txn->body, WIRE_OP_PANDO_AMEND);
+	API_PUT(&txn->body, amend_request, .path = rt_slice_str(txn->written), .persists = true);
+	rt_buf_put(&txn->added, &txn->count, sizeof txn->count);
+	txn->has_amend = true;
+	txn->sets_container = false;
 }
 
 static bool take_operation(
@@ -410,11 +423,16 @@ static bool take_operation(
 	txn->has_ephemeral |= node->ephemeral;
 	txn->needs_level |= variant;
 	int32_t op = variant ? kind->variant_op : kind->op;
+	if (op != WIRE_OP_PANDO_AMEND)
+		persist_container(txn);
 	note_path(txn, path, op);
 	txn->count++;
 	if (op == WIRE_OP_PANDO_AMEND || op == WIRE_OP_PANDO_RAISE)
 		return put_counters(object, txn, op, rt_slice_str(path), ret_err);
 	txn->written = kind->op == WIRE_OP_CREATE2 || op == WIRE_OP_SET_DATA ? path : NULL;
+	struct api_tree tree = txn->given.tree;
+	txn->sets_container = op == WIRE_OP_SET_DATA && tree.glance != NULL &&
+			      tree.glance(tree.arg, path).is_container;
 	put_operation(&txn->body, op, rt_slice_str(path), node, version);
 	return true;
 }
@@ -436,6 +454,7 @@ static bool take_operations(const json_t *object, const char *key, size_t min, s
 		if (!good)
 			return REFUSE(ret_err, "%s[%zu]: %s", key, i, err.text);
 	}
+	persist_container(txn);
 	txn->written = NULL;
 	return true;
 }
@@ -541,12 +560,18 @@ bool api_parse_txn(struct rt_slice body, struct api_txn_paths paths, struct api_
 	*ret = (struct api_txn){ .given = paths };
 	rt_buf_init(&ret->body, SIZE_MAX);
 	rt_buf_init(&ret->paths, SIZE_MAX);
+	rt_buf_init(&ret->added, SIZE_MAX);
 	json_t *object = load_object(body, ret_err);
 	ret->then_count = json_array_size(json_object_get(object, "ops"));
 	bool good = object != NULL && has_only(object, " if ops else ", ret_err) &&
-		    take_conditions(object, ret, ret_err) &&
-		    take_operations(object, "ops", ret->conditions > 0 ? 0 : 1, ret, ret_err) &&
-		    take_operations(object, "else", 0, ret, ret_err);
+		    take_conditions(object, ret, ret_err);
+	size_t if_end = ret->body.len;
+	good = good && take_operations(object, "ops", ret->conditions > 0 ? 0 : 1, ret, ret_err);
+	if (good && ret->conditions > 0) { /* the if ends with the length of that branch */
+		struct rt_writer w = rt_writer_of(ret->body.p + if_end - 4, 4);
+		rt_put_u32(&w, (uint32_t)(ret->then_count + ret->added.len / sizeof(size_t)));
+	}
+	good = good && take_operations(object, "else", 0, ret, ret_err);
 	api_put_multi_end(&ret->body);
 	json_decref(object);
 	return good;
@@ -556,5 +581,6 @@ void api_txn_done(struct api_txn *txn)
 {
 	rt_buf_done(&txn->body);
 	rt_buf_done(&txn->paths);
+	rt_buf_done(&txn->added);
 	rt_free(txn->ops);
 }

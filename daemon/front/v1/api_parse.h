@@ -4,6 +4,7 @@
 #ifndef PANDO_API_PARSE_H
 #define PANDO_API_PARSE_H
 
+#include "daemon/front/v1/api_tree.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_err.h"
 #include "schema/wire_gen.h"
@@ -86,6 +87,8 @@ struct api_txn_paths {
 	bool are_short; /* they may end in a slash, and the request is not to be sent */
 	/* The paths to use instead, laid out like api_txn.paths for the same body. May be NULL. */
 	const char *replaced;
+	/* For making the containers that are set persistent. Its function may be NULL. */
+	struct api_tree tree;
 };
 
 struct api_txn {
@@ -100,6 +103,9 @@ struct api_txn {
 	bool has_amend, has_raise;
 	/* While a list is parsed: the path that its last operation creates or sets, or NULL. */
 	const char *written;
+	bool sets_container; /* that operation does */
+	/* A size_t for each amend that was added for that: the number of operations before it. */
+	struct rt_buf added;
 	bool has_ephemeral;
 	struct api_txn_paths given;
 };

@@ -7,6 +7,9 @@
 
 struct api;
 
+#define API_CONTAINER_REMEDY \
+	"log in as someone with the write and admin permissions, which a container needs to become persistent"
+
 struct api_glance {
 	bool exists, is_container;
 	int64_t mzxid;

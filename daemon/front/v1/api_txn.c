@@ -40,9 +40,24 @@ struct branch {
 	bool rolled_back;
 };
 
-static void fail_operation(struct call *call, int32_t err, const struct branch *b, size_t index)
+/* Whether the parser has added an amend to this operation of the branch. */
+static bool persists(const struct api_txn *txn, const struct branch *b, size_t index)
+{
+	const size_t *added = (const void *)txn->added.p;
+	for (size_t i = 0; i < txn->added.len / sizeof *added; i++)
+		if (added[i] == b->first - txn->conditions + index + 1)
+			return true;
+	return false;
+}
+
+static void fail_operation(struct call *call, int32_t err, const struct branch *b, size_t part)
 {
 	struct http_error error = call_error_of(call, err);
+	size_t index = 0;
+	for (size_t parts; part >= (parts = 1 + persists(txn_of(call), b, index)); part -= parts)
+		index++;
+	if (part > 0 && err == ZK_NO_AUTH)
+		error.remedy = API_CONTAINER_REMEDY;
 	error.path = path_at(txn_of(call), b->first + index);
 	if (err == ZK_NO_NODE)
 		error.message = "the node, or the parent of a new one, does not exist";
@@ -116,7 +131,7 @@ static void on_done(struct call *call, struct reply *reply)
 	const struct api_txn *txn = txn_of(call);
 	struct branch branch = { .count = txn->count };
 	if (reply->err == ZK_MARSHALLING_ERROR && txn->has_amend) {
-		call_fail_for_level(call, "\"amend\" needs feature version 8");
+		call_fail_for_level(call, "\"amend\", and setting a container, need feature version 8");
 		return;
 	}
 	if (reply->err == ZK_MARSHALLING_ERROR && txn->needs_level) {
@@ -149,8 +164,12 @@ static void on_done(struct call *call, struct reply *reply)
 		os_json_set(object, "branch", json_string(branch.name));
 	call_list_begin(call, object, "results");
 	const char *path = path_at(txn, branch.first);
-	for (size_t i = 0; i < branch.count; i++, path = next_path(path))
+	for (size_t i = 0; i < branch.count; i++, path = next_path(path)) {
+		struct wire_multi_header amend;
 		list_result(call, reply, rt_slice_str(path));
+		if (persists(txn, &branch, i))
+			API_DECODE(reply, multi_header, &amend);
+	}
 	call_set_index(call, reply->zxid);
 	call_list_answer(call, json_object());
 }
@@ -158,6 +177,7 @@ static void on_done(struct call *call, struct reply *reply)
 static bool parse_txn(struct call *call, struct api_txn_paths paths)
 {
 	struct rt_err err;
+	paths.tree = call->api->tree;
 	return api_parse_txn(http_body(call->req), paths, txn_of(call), &err) ||
 	       call_refuse(call, "%s", err.text);
 }

@@ -284,8 +284,7 @@ static bool take_persisted(struct call *call, struct reply *reply)
 		return false;
 	} else if (reply->err == ZK_NO_AUTH) {
 		struct http_error error = call_error_of(call, ZK_NO_AUTH);
-		error.remedy = "log in as someone with the write and admin permissions, which a container "
-			       "needs to become persistent";
+		error.remedy = API_CONTAINER_REMEDY;
 		call_fail(call, error);
 		return false;
 	}

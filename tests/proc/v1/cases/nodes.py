@@ -383,3 +383,17 @@ def test_a_written_container_becomes_persistent(t, server):
         t.eq(api.put("/nodes" + path + query, body, {"If-Match": tag}).status, 412, "a stale condition")
     api.put("/nodes/foreign?container&json", {"data": "old", "acl": ["world:anyone:cdrw"]})
     t.eq((api.put("/nodes/foreign", b"new").status, api.get("/nodes/foreign")["data"]), (401, "old"), "without admin")
+
+
+def test_a_transaction_makes_a_container_persistent(t, server):
+    api = server.api
+    sets = [{"op": "set", "path": "/in-txn-" + name, "data": "kept"} for name in "abc"]
+    for op in sets:
+        api.put("/nodes%s?container" % op["path"], b"")
+    failed = api.txn(*sets, {"op": "delete", "path": "/in-txn-none"})
+    t.eq((failed["error"]["operation"], failed["error"]["path"]), (3, "/in-txn-none"), "the index of a failure")
+    ops = [sets[0], sets[1], {"op": "amend", "path": sets[1]["path"], "version": 9}, sets[2]]
+    done = api.post("/txn", {"if": [{"path": "/", "exists": True}], "ops": ops, "else": [sets[0]]})
+    t.eq([result["path"] for result in done["results"]], [op["path"] for op in ops], "one result for each")
+    nodes = [api.get("/nodes" + op["path"]) for op in sets]
+    t.eq([(node["data"], node["stat"].get("container")) for node in nodes], [("kept", None)] * 3, "the nodes")
