@@ -5,12 +5,26 @@
 #include <time.h>
 
 #define CHAIN_MAX 100 /* OpenSSL's default limit */
+#define RENEWAL_LEAD_S (UINT64_C(30) * 24 * 3600)
 
 uint64_t tls_seconds_of(const ASN1_TIME *when)
 {
 	struct tm parts;
 	time_t seconds = when != NULL && ASN1_TIME_to_tm(when, &parts) == 1 ? timegm(&parts) : 0;
 	return seconds > 0 ? (uint64_t)seconds : 0;
+}
+
+uint64_t tls_due_s(const ASN1_TIME *from, const ASN1_TIME *until)
+{
+	uint64_t from_s = tls_seconds_of(from), until_s = tls_seconds_of(until);
+	uint64_t tenth_s = until_s > from_s ? (until_s - from_s) / 10 : 0;
+	return until_s - (tenth_s < RENEWAL_LEAD_S ? tenth_s : RENEWAL_LEAD_S);
+}
+
+uint64_t tls_certificate_due_s(X509 *certificate)
+{
+	return tls_due_s(X509_check_ca(certificate) == 0 ? X509_get0_notBefore(certificate) : NULL,
+		X509_get0_notAfter(certificate));
 }
 
 void tls_keep_earlier(uint64_t *earliest_s, uint64_t seconds)

@@ -39,6 +39,11 @@ bool tls_is_superseded(const X509 *certificate, STACK_OF(X509) * all);
 /* Seconds since 1970; 0 for an absent, unreadable or earlier time. */
 uint64_t tls_seconds_of(const ASN1_TIME *when);
 
+/* When something with this validity is due for renewal: for its last tenth, and at most 30 days. 0 without an end. */
+uint64_t tls_due_s(const ASN1_TIME *from, const ASN1_TIME *until);
+/* The same, except that a CA always gets 30 days, since all its certificates have to be replaced with it. */
+uint64_t tls_certificate_due_s(X509 *certificate);
+
 /* Lowers *earliest_s to `seconds`. For both, 0 means none. */
 void tls_keep_earlier(uint64_t *earliest_s, uint64_t seconds);
 

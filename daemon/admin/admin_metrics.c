@@ -59,6 +59,10 @@ static uint64_t sum_failures(const struct tls_stats *stats)
 	VALUE_IF(name, in->report->counters.field != 0, in->report->counters.field)
 EXPIRY(client_certificate_expiry, client_tls.certificate_expiry_s)
 EXPIRY(peer_certificate_expiry, peer_tls.certificate_expiry_s)
+EXPIRY(client_certificate_due, client_tls.certificate_warning_s)
+EXPIRY(peer_certificate_due, peer_tls.certificate_warning_s)
+EXPIRY(client_crl_due, client_tls.crl_warning_s)
+EXPIRY(peer_crl_due, peer_tls.crl_warning_s)
 EXPIRY(client_ca_expiry, client_tls.ca_expiry_s)
 EXPIRY(peer_ca_expiry, peer_tls.ca_expiry_s)
 EXPIRY(client_crl_expiry, client_tls.crl_expiry_s)
@@ -106,6 +110,7 @@ VALUE(followers, count_members(in->status, true, CONNECTED))
 VALUE(synced_followers, count_members(in->status, true, SYNCED))
 VALUE(synced_observers, count_members(in->status, false, SYNCED))
 VALUE_IF(backup_age_ms, in->report->counters.has_backup, in->report->counters.backup_age_ms)
+VALUE_IF(backup_interval_ms, in->report->conf->backup_dir != NULL, (uint64_t)in->report->conf->backup_interval_ms)
 VALUE_IF(history_gap_age_ms, in->report->counters.history.last_gap_ms != 0,
 	in->report->counters.history_gap_age_ms)
 VALUE(fsync_sum_ms, in->report->counters.fsync_us / 1000)
@@ -303,7 +308,8 @@ static const struct metric metrics[] = {
 		"1 if another ensemble has claimed this server in the last ten seconds, or it has stopped serving "
 		"for that reason.", 0, FN(foreign_claim) },
 	{ "zk_pando_term", "pando_term", "The Raft term.", 0, STATUS(term) },
-	{ "zk_pando_elections", "pando_elections_total", "Terms that have begun.", 0, STATUS(elections) },
+	{ "zk_pando_elections", "pando_elections_total",
+		"Terms that have begun since this server first knew a leader.", 0, STATUS(elections) },
 	{ "zk_pando_last_index", "pando_last_index", "The last entry in the log.", 0, STATUS(last_index) },
 	{ "zk_pando_committed_index", "pando_committed_index", "The last entry known to be committed.",
 		0, STATUS(committed) },
@@ -539,6 +545,8 @@ static const struct metric metrics[] = {
 	{ "zk_pando_backup_age_ms", "pando_backup_age_seconds",
 		"Time since this server's last completed backup began; absent while none is known. After a restart "
 		"it counts from the newest file in backupDir.", MS, FN(backup_age_ms) },
+	{ "zk_pando_backup_interval_ms", "pando_backup_interval_seconds",
+		"backupIntervalMs; absent without backupDir.", MS, FN(backup_interval_ms) },
 
 	/* The history. */
 	{ "zk_pando_history_enabled", "pando_history_enabled", "1 if this server keeps a history.",
@@ -634,6 +642,11 @@ static const struct metric metrics[] = {
 		"When this server's certificate chain expires.", CLIENT_TLS, FN(client_certificate_expiry) },
 	{ "zk_pando_tls_peer_certificate_expiry", "pando_tls_certificate_expiry_timestamp_seconds{port=peer}",
 		NULL, PEER_TLS, FN(peer_certificate_expiry) },
+	{ "zk_pando_tls_client_certificate_due", "pando_tls_certificate_due_timestamp_seconds{port=client}",
+		"When it is due for renewal: for the last tenth of its life, and at most 30 days.",
+		CLIENT_TLS, FN(client_certificate_due) },
+	{ "zk_pando_tls_peer_certificate_due", "pando_tls_certificate_due_timestamp_seconds{port=peer}",
+		NULL, PEER_TLS, FN(peer_certificate_due) },
 	{ "zk_pando_tls_client_ca_expiry", "pando_tls_ca_expiry_timestamp_seconds{port=client}",
 		"When the first certificate of the trust store expires. One whose renewal is there too does not "
 		"count.", CLIENT_TLS, FN(client_ca_expiry) },
@@ -643,6 +656,10 @@ static const struct metric metrics[] = {
 		"When the first CRL expires.", CLIENT_TLS, FN(client_crl_expiry) },
 	{ "zk_pando_tls_peer_crl_expiry", "pando_tls_crl_expiry_timestamp_seconds{port=peer}",
 		NULL, PEER_TLS, FN(peer_crl_expiry) },
+	{ "zk_pando_tls_client_crl_due", "pando_tls_crl_due_timestamp_seconds{port=client}",
+		"When the first CRL is due for renewal, like a certificate.", CLIENT_TLS, FN(client_crl_due) },
+	{ "zk_pando_tls_peer_crl_due", "pando_tls_crl_due_timestamp_seconds{port=peer}",
+		NULL, PEER_TLS, FN(peer_crl_due) },
 	{ "zk_pando_tls_client_revocations", "pando_tls_revocations{port=client}",
 		"Certificates and keys that pando's own lists in the trust store revoke.",
 		CLIENT_TLS, RUN(client_tls.revocations) },

@@ -183,6 +183,10 @@ tests:
       # PandoCertificateExpiring
       - series: 'pando_tls_certificate_expiry_timestamp_seconds{job="pando18",instance="a",port="peer"}'
         values: 3000000x40
+      - {series: 'pando_tls_certificate_expiry_timestamp_seconds{job="daily",instance="a"}', values: 86400x40}
+      - {series: 'pando_tls_certificate_due_timestamp_seconds{job="daily",instance="a"}', values: 77760x40}
+      - {series: 'pando_tls_crl_expiry_timestamp_seconds{job="daily",instance="a"}', values: 80000x40}
+      - {series: 'pando_tls_crl_due_timestamp_seconds{job="daily",instance="a"}', values: 72000x40}
       # PandoCaExpiring
       - {series: 'pando_tls_ca_expiry_timestamp_seconds{job="tls1",instance="a",port="peer"}', values: 3000000x40}
       # PandoCrlExpiring
@@ -193,6 +197,8 @@ tests:
       # PandoBackupOld
       - {series: 'pando_backup_age_seconds{job="pando21",instance="a"}', values: 100000+60x40}
       - {series: 'pando_backup_age_seconds{job="pando21",instance="b"}', values: 0+60x40}
+      - {series: 'pando_backup_age_seconds{job="weekly",instance="a"}', values: 500000+60x40}
+      - {series: 'pando_backup_interval_seconds{job="weekly",instance="a"}', values: 604800x40}
       # PandoBackupFailed
       - {series: 'pando_backup_failures_total{job="pando22",instance="a"}', values: 0x40}
       # PandoBackupCommandFailing

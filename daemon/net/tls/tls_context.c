@@ -338,6 +338,8 @@ void tls_context_stats(struct tls_context *context, struct tls_stats *ret)
 	*ret = context->stats;
 	ret->configured = true;
 	ret->certificate_expiry_s = context->current.own.at_s;
+	ret->certificate_warning_s = context->current.own.warning_s;
+	ret->crl_warning_s = context->current.crl_warning_s;
 	ret->ca_expiry_s = context->current.trusted.at_s;
 	ret->revocations = context->current.revocations;
 	ret->crl_expiry_s = context->current.crl_expiry_s;

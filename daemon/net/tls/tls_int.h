@@ -49,6 +49,7 @@ struct tls_credentials {
 	SSL_CTX *ctx;
 	struct tls_expiry own, trusted;
 	uint64_t crl_expiry_s, delta_expiry_s; /* of the first complete CRL, and delta CRL */
+	uint64_t crl_warning_s;                /* as in tls_expiry */
 	uint64_t choose_again_s;               /* see tls_key_pair */
 	uint64_t revocations;                  /* see tls_stats */
 };

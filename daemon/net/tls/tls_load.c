@@ -13,7 +13,6 @@
 #define CIPHERS_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 #define CHAIN_BYTES_MAX (32 << 10) /* of the other side's certificates */
 #define ANNOUNCED_CAS_MAX 32       /* more names would swell every handshake */
-#define EXPIRY_WARNING_S (UINT64_C(30) * 24 * 3600)
 
 struct loader {
 	const struct tls_settings *settings;
@@ -79,16 +78,10 @@ static int read_bundle(struct loader *l, const char *key, const struct tls_store
 	return result;
 }
 
-/* A short-lived certificate is only worth a warning in the last tenth of its validity. A CA takes longer
- * to replace, since all its certificates go with it. */
 static void note_expiry(struct tls_expiry *expiry, X509 *certificate)
 {
-	uint64_t from_s = tls_seconds_of(X509_get0_notBefore(certificate));
 	uint64_t until_s = tls_seconds_of(X509_get0_notAfter(certificate));
-	uint64_t tenth_s = until_s > from_s ? (until_s - from_s) / 10 : 0;
-	bool short_lived = X509_check_ca(certificate) == 0 && tenth_s < EXPIRY_WARNING_S;
-	uint64_t lead_s = short_lived ? tenth_s : EXPIRY_WARNING_S;
-	tls_keep_earlier(&expiry->warning_s, until_s > lead_s ? until_s - lead_s : until_s);
+	tls_keep_earlier(&expiry->warning_s, tls_certificate_due_s(certificate));
 	if (until_s == 0 || (expiry->at_s != 0 && expiry->at_s <= until_s))
 		return;
 	expiry->at_s = until_s;
@@ -166,6 +159,9 @@ static int read_crls(struct loader *l, STACK_OF(X509) * trusted, struct tls_bund
 		tls_keep_earlier(
 			tls_crl_is_delta(crl) ? &l->made.delta_expiry_s : &l->made.crl_expiry_s,
 			tls_seconds_of(X509_CRL_get0_nextUpdate(crl)));
+		if (!tls_crl_is_delta(crl))
+			tls_keep_earlier(&l->made.crl_warning_s,
+				tls_due_s(X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_nextUpdate(crl)));
 		if (!l->first && X509_cmp_current_time(X509_CRL_get0_lastUpdate(crl)) > 0)
 			flaw = "has a CRL that is not valid yet; check the clocks";
 	}

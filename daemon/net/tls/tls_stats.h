@@ -32,6 +32,7 @@ struct tls_stats {
 	/* Seconds since 1970 at which the first certificate of the server's chain, the first of the trust
 	 * store, and the first complete CRL expire; 0 if there is none. */
 	uint64_t certificate_expiry_s, ca_expiry_s, crl_expiry_s;
+	uint64_t certificate_warning_s, crl_warning_s; /* from when those are due for renewal */
 	uint64_t revocations; /* tls_count_revocations of the trust store */
 };
 

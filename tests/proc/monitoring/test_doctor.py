@@ -56,10 +56,13 @@ CASES = [
     ({"zk_pando_access_mode": 1}, "security", "warning", "dry run"),
     ({"zk_pando_tls_peer_certificate_expiry": int(time.time()) + 10 * DAY}, "security", "warning", "in 10 days"),
     ({"zk_pando_tls_client_certificate_expiry": int(time.time()) - 2 * DAY}, "security", "failed", "2 days ago"),
+    ({"zk_pando_tls_peer_certificate_expiry": int(time.time()) + DAY,
+      "zk_pando_tls_peer_certificate_due": int(time.time()) - DAY}, "security", "warning", "in 1 days"),
 ]
 # The same, changed on all servers.
 CASES_OF_ALL = [
     ({"zk_pando_backup_age_ms": 48 * 3600000}, "backups", "warning", "48 hours"),
+    ({"zk_pando_backup_age_ms": 48 * 3600000, "zk_pando_backup_interval_ms": 168 * 3600000}, "backups", "ok", "old"),
     ({"zk_pando_entry_level": 2}, "versions", "warning", "feature version 2"),
     ({"unsafeNoFsync": "yes"}, "configuration", "failed", "not synced"),
     ({"skipACL": "yes"}, "security", "failed", "not checked"),

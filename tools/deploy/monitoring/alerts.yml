@@ -157,10 +157,12 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: "Raise LimitNOFILE, or find the client that leaks connections."
       - alert: PandoCertificateExpiring
-        expr: pando_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        expr: >
+          pando_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+          unless pando_tls_certificate_due_timestamp_seconds > time()
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 30 days."
+          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: "Renew it. No restart is needed."
           runbook: "docs/operate/security.md#renew-the-certificates"
       - alert: PandoCaExpiring
@@ -171,7 +173,9 @@ groups:
           description: "Its certificates expire with it, and the log names it. Replace it, or remove it if it is unused."
           runbook: "docs/operate/security.md#replace-the-ca"
       - alert: PandoCrlExpiring
-        expr: pando_tls_crl_expiry_timestamp_seconds - time() < 86400
+        expr: >
+          pando_tls_crl_expiry_timestamp_seconds - time() < 86400
+          unless pando_tls_crl_due_timestamp_seconds > time()
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.port }} CRL of {{ $labels.instance }} expires within a day."
@@ -183,7 +187,9 @@ groups:
           summary: "{{ $labels.instance }} could not load its new TLS files, and would not restart."
           description: "The log names the file. Correct it before the next restart."
       - alert: PandoBackupOld
-        expr: min by (job) (pando_backup_age_seconds) > 26 * 3600
+        expr: >
+          min by (job) (pando_backup_age_seconds) > 26 * 3600
+          unless min by (job) (pando_backup_age_seconds) < max by (job) (pando_backup_interval_seconds) + 2 * 3600
         labels: {severity: warning}
         annotations:
           summary: "The last backup is {{ $value | humanizeDuration }} old."

@@ -10,7 +10,7 @@
 #include "tools/pando/cli/level.h"
 
 enum { VALUE_BYTES = 256, LIST_BYTES = 4096 };
-enum { CERTIFICATE_WARN_DAYS = 30, CERTIFICATE_FAIL_DAYS = 3 };
+enum { CERTIFICATE_WARN_DAYS = 30 };
 
 #define SEE_SECURITY "; see docs/operate/security.md"
 
@@ -316,20 +316,23 @@ static void check_access(struct doctor *d, int i)
 			mode < 1 ? "off" : "in a dry run");
 }
 
-/* metric is the end of its name; `whose` completes "the client port's". */
+/* metric is the middle of its name; `whose` completes "the client port's". */
 static void check_expiry(struct doctor *d, int i, const char *port, const char *metric,
 	const char *whose, const char *remedy)
 {
 	char name[64];
-	double expiry;
-	(void)snprintf(name, sizeof name, "zk_pando_tls_%s_%s", port, metric);
+	double expiry, due, now = (double)time(NULL);
+	(void)snprintf(name, sizeof name, "zk_pando_tls_%s_%s_expiry", port, metric);
 	if (!doctor_metric(d, i, name, &expiry))
 		return;
-	double days = (expiry - (double)time(NULL)) / 86400;
-	/* Some sites issue a CRL every day. */
-	int fail_days = strcmp(whose, "CRL") == 0 ? 0 : CERTIFICATE_FAIL_DAYS;
-	if (days < CERTIFICATE_WARN_DAYS)
-		doctor_note(d, days < fail_days ? VERDICT_FAILED : VERDICT_WARNING, i, remedy,
+	(void)snprintf(name, sizeof name, "zk_pando_tls_%s_%s_due", port, metric);
+	if (!doctor_metric(d, i, name, &due))
+		due = expiry - CERTIFICATE_WARN_DAYS * 86400.0;
+	double days = (expiry - now) / 86400;
+	/* A CRL is often replaced at the last moment. */
+	double fail_at = strcmp(whose, "CRL") == 0 ? expiry : expiry - (expiry - due) / 10;
+	if (now > due)
+		doctor_note(d, now > fail_at ? VERDICT_FAILED : VERDICT_WARNING, i, remedy,
 			days < 0 ? "the %s port's %s expired %.0f days ago"
 				 : "the %s port's %s expires in %.0f days",
 			port, whose, days < 0 ? -days : days);
@@ -342,12 +345,12 @@ static void check_certificate(struct doctor *d, int i, const char *port)
 	if (four_number(&d->health.mntr[i], name) > 0)
 		doctor_note(d, VERDICT_WARNING, i, "correct the file that the server's log names",
 			"its TLS files have become unusable, so it would not start again");
-	check_expiry(d, i, port, "certificate_expiry", "certificate",
+	check_expiry(d, i, port, "certificate", "certificate",
 		"run `pando setup DIR --renew` and DIR/install, or replace its files" SEE_SECURITY);
-	check_expiry(d, i, port, "ca_expiry", "trusted CA",
+	check_expiry(d, i, port, "ca", "trusted CA",
 		"the server's log names it; renew it, or remove it if it is unused" SEE_SECURITY);
-	check_expiry(d, i, port, "crl_expiry", "CRL",
-		"issue a new one that lasts over 30 days, and replace its file" SEE_SECURITY);
+	check_expiry(d, i, port, "crl", "CRL",
+		"issue a new one, and replace its file" SEE_SECURITY);
 }
 
 void check_security(struct doctor *d)

@@ -12,7 +12,8 @@ enum { ROUND_TRIP_WARN_MS = 50, ROUND_TRIP_FAIL_MS = 500 };
 enum { SKEW_WARN_MS = 1000, SKEW_FAIL_MS = 60000 };
 enum { BUDGET_WARN_PERCENT = 80, BUDGET_FAIL_PERCENT = 95 };
 enum { CLIENTS_NAMED = 10 };
-enum { BACKUP_WARN_HOURS = 26, GAP_WARN_HOURS = 1, CORRUPTION_WARN_MINUTES = 5 };
+enum { BACKUP_LATE_HOURS = 2, BACKUP_WARN_HOURS = 24 + BACKUP_LATE_HOURS };
+enum { GAP_WARN_HOURS = 1, CORRUPTION_WARN_MINUTES = 5 };
 
 static bool has_mntr(const struct doctor *d, int server)
 {
@@ -406,7 +407,11 @@ void check_backups(struct doctor *d)
 		if (doctor_metric(d, i, "zk_pando_backup_age_ms", &ms) &&
 			(youngest < 0 || ms < youngest))
 			youngest = ms;
-	double hours = youngest / 3600000;
+	double hours = youngest / 3600000, warn_hours = BACKUP_WARN_HOURS;
+	for (int i = 0; i < d->health.n; i++)
+		if (doctor_metric(d, i, "zk_pando_backup_interval_ms", &ms) &&
+			ms / 3600000 + BACKUP_LATE_HOURS > warn_hours)
+			warn_hours = ms / 3600000 + BACKUP_LATE_HOURS;
 	bool asked = false;
 	for (int i = 0; i < d->health.n; i++)
 		asked |= has_mntr(d, i);
@@ -415,7 +420,7 @@ void check_backups(struct doctor *d)
 			"no server reports its backups");
 	else if (youngest < 0)
 		doctor_note(d, VERDICT_WARNING, -1, remedy, "no server knows of a backup");
-	else if (hours >= BACKUP_WARN_HOURS)
+	else if (hours >= warn_hours)
 		doctor_note(
 			d, VERDICT_WARNING, -1, remedy, "the last one is %.0f hours old", hours);
 	else if (has_keys)

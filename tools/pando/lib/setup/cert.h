@@ -10,7 +10,7 @@
 
 enum { CERT_LIFETIME = OPT_LONG, CERT_MEMBER, CERT_OUT, CERT_HOST, CERT_VALID_FOR, CERT_NO_CN };
 enum { CERT_HOSTS_MAX = 100, CERT_HOST_BYTES = 254, CERT_TIME_BYTES = 32, CERT_DAY_S = 86400 };
-enum { CERT_LIFETIME_S = 365 * CERT_DAY_S, CERT_WARNING_S = 30 * CERT_DAY_S };
+enum { CERT_LIFETIME_S = 365 * CERT_DAY_S };
 enum { CERT_BACKDATE_S = 3600 }; /* for hosts whose clocks lag */
 
 struct cert_hosts {
@@ -52,7 +52,7 @@ int cert_renew(struct app *a, const char *ca_dir, const char *path, int64_t life
 /* When the first certificate of a file expires. A file that cannot be read has at_s 0, and counts as expired. */
 struct cert_expiry {
 	uint64_t at_s;
-	/* is_near: it expires within CERT_WARNING_S, or has expired. is_over: it has expired. */
+	/* is_near: it is due for renewal, or has expired. is_over: it has expired. */
 	bool is_near, is_over;
 	/* For people; it names the file. */
 	char text[512];
