@@ -518,7 +518,8 @@ static void look(struct node *n)
 	struct raft_status before = n->now;
 	bool led = n->leads;
 	raft_status(n->raft, &n->now);
-	n->elections += n->now.term != before.term;
+	n->elections += n->has_known_leader && n->now.term != before.term;
+	n->has_known_leader |= n->now.has_leader;
 	n->leads = n->now.role == RAFT_LEADER;
 	if (n->now.members_index != n->members_index)
 		members_learn(n);
@@ -536,6 +537,7 @@ static void look(struct node *n)
 		forward_lead(n);
 		timeouts_lead(n);
 	}
+	claims_confirm(n);
 	transfer_look(n, &before);
 	readiness_look(n);
 	forward_go_on(n);
@@ -600,7 +602,6 @@ static void step_receiving(struct node *n, const struct node_event *ev)
 
 static void step_met(struct node *n, const struct node_event *ev)
 {
-	claims_confirm(n);
 	members_met(n, ev->peer, ev->folder_id, (uint32_t)ev->number);
 	files_note(n, ev->peer, ev->message);
 	if (ev->caller_life != 0)

@@ -252,7 +252,7 @@ struct node_claims {
 	bool unconfirmed;
 };
 
-/* A member of this ensemble has been admitted. */
+/* Call it when the members may have changed. */
 void claims_confirm(struct node *n);
 /* That server belongs to another ensemble, which has this one as a member. */
 void claims_note(struct node *n, uint32_t server_id, bool with_quorum);
@@ -579,6 +579,7 @@ struct node {
 	struct raft_status now; /* raft's, as of the last event */
 	bool leads;
 	uint64_t elections;
+	bool has_known_leader; /* until then, a new term is part of the start */
 	struct node_forward forward;
 	struct rt_set unapplied_handshakes; /* complete only at a leader; see node_timeouts.c */
 	struct node_renewals renewals;
