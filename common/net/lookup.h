@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 static inline bool lookup_is_localhost(const char *host)
 {
@@ -17,22 +18,19 @@ static inline bool lookup_is_localhost(const char *host)
 	       (dot != NULL && strcasecmp(dot + 1, name) == 0);
 }
 
-/* Whether this host has link-local IPv6 addresses, and no others but ::1. Nearly every host of an IPv4 network does,
- * and AI_ADDRCONFIG takes that for IPv6. getifaddrs would need a netlink socket, which pandod's unit forbids. */
-static inline bool lookup_has_only_link_local_ipv6(void)
+/* Whether this host has no IPv6 addresses but link-local ones and ::1. Nearly every host of an IPv4 network has those,
+ * and AI_ADDRCONFIG takes them for IPv6. It also assumes IPv6 without a netlink socket, which pandod's unit forbids. */
+static inline bool lookup_lacks_ipv6(void)
 {
 	FILE *file = fopen("/proc/net/if_inet6", "re");
 	if (file == NULL)
-		return false;
-	bool has_link_local = false, has_other = false;
-	for (char line[128]; !has_other && fgets(line, sizeof line, file) != NULL;) {
-		if (strncmp(line, "fe80", 4) == 0)
-			has_link_local = true;
-		else
-			has_other = strncmp(line, "00000000000000000000000000000001", 32) != 0;
-	}
+		return access("/proc/net/dev", F_OK) == 0;
+	bool has_other = false;
+	for (char line[128]; !has_other && fgets(line, sizeof line, file) != NULL;)
+		has_other = strncmp(line, "fe80", 4) != 0 &&
+			    strncmp(line, "00000000000000000000000000000001", 32) != 0;
 	(void)fclose(file);
-	return has_link_local && !has_other;
+	return !has_other;
 }
 
 /* Whether /etc/hosts gives it the address ::1, which glibc would turn into 127.0.0.1 if asked for IPv4 alone. */
@@ -69,7 +67,7 @@ static inline int lookup_host(const char *host, const char *port, struct addrinf
 {
 	struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG };
 	if (!lookup_is_localhost(host) && !lookup_is_ipv6_loopback(host)) {
-		hints.ai_family = lookup_has_only_link_local_ipv6() ? AF_INET : AF_UNSPEC;
+		hints.ai_family = lookup_lacks_ipv6() ? AF_INET : AF_UNSPEC;
 		int err = getaddrinfo(host, port, &hints, ret);
 		if (err != EAI_NONAME && err != EAI_NODATA && err != EAI_ADDRFAMILY)
 			return err;

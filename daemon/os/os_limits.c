@@ -137,13 +137,22 @@ static uint64_t read_limit(const char *dir, const char *name)
 	return bytes != 0 ? bytes : UINT64_MAX;
 }
 
+/* With v1, this also shows the limit of an ancestor that a container cannot see. */
+static uint64_t read_inherited_limit(const char *dir)
+{
+	static const char key[] = "\nhierarchical_memory_limit ";
+	char text[TEXT_BYTES];
+	read_text(dir, "memory.stat", text);
+	const char *line = strstr(text, key);
+	return line != NULL ? strtoull(line + strlen(key), NULL, 10) : UINT64_MAX;
+}
+
 /* Above memory.high the kernel throttles a process so hard that it might as well be dead. */
 static void lower_memory_limit(const char *dir, bool v2, void *arg)
 {
 	uint64_t *bytes = arg;
 	*bytes = least_of(*bytes, read_limit(dir, v2 ? "memory.max" : "memory.limit_in_bytes"));
-	if (v2)
-		*bytes = least_of(*bytes, read_limit(dir, "memory.high"));
+	*bytes = least_of(*bytes, v2 ? read_limit(dir, "memory.high") : read_inherited_limit(dir));
 }
 
 uint64_t os_cgroup_memory(const char *root)

@@ -11,6 +11,8 @@
 #define NEAR_RTT_US 1000
 /* TCP's handshake has promised 64 KiB. That size exactly would be mistaken for the kernel's default, which grows. */
 #define REDUCED_WINDOW_BYTES (65u << 10)
+/* Likewise for a host whose default, the middle value of tcp_rmem, is 256 KiB. */
+#define NEAR_BUFFER_BYTES (OS_SOCKET_WINDOW_BYTES + 128)
 /* A path that has carried no acknowledgement for so long is broken rather than congested. */
 #define UNREACHABLE_MS 60000
 /* Where Linux 5.4 has put tcpi_snd_wnd and tcpi_notsent_bytes, which glibc's struct tcp_info lacks, in words. */
@@ -38,7 +40,7 @@ static void narrow(int fd, uint64_t all_bytes)
 	/* A new descriptor is the lowest free one, so it counts the sockets of all ports and threads. */
 	bool has_many_sockets = (uint64_t)fd * 2 * OS_SOCKET_WINDOW_BYTES > all_bytes;
 	set_option(fd, SOL_SOCKET, SO_RCVBUF,
-		has_many_sockets ? REDUCED_WINDOW_BYTES : OS_SOCKET_WINDOW_BYTES);
+		has_many_sockets ? REDUCED_WINDOW_BYTES : NEAR_BUFFER_BYTES);
 	/* With a fixed buffer, the kernel no longer raises the initial limit by itself. */
 	set_option(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, OS_SOCKET_WINDOW_BYTES);
 }
@@ -58,7 +60,7 @@ struct os_socket_buffer os_socket_buffer(int fd)
 	uint32_t bytes = 0, least = 2 * REDUCED_WINDOW_BYTES; /* the kernel doubles what was set */
 	socklen_t len = sizeof bytes;
 	(void)getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, &len);
-	bool is_narrow = bytes == least || bytes == 2 * OS_SOCKET_WINDOW_BYTES;
+	bool is_narrow = bytes == least || bytes == 2 * NEAR_BUFFER_BYTES;
 	return (struct os_socket_buffer){ bytes, is_narrow,
 		is_narrow || bytes < least ? 0 : bytes - least };
 }

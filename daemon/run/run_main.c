@@ -1,4 +1,5 @@
 /* pandod: start, wait for a signal, end in order. */
+#include "daemon/base/minmax.h"
 #include "daemon/run/run_int.h"
 
 #include <errno.h>
@@ -308,10 +309,17 @@ static void stop(struct run *r)
 static int socket_counter = -1; /* stays open, as every thread may read it until the end */
 static uint64_t measure_sockets(void) { return os_cgroup_socket_bytes(socket_counter); }
 
-static void protect_process(struct pool *pool)
+/* A budget that is set lower stands for a container of that size, but not for one too small for any server. The cgroup's
+ * sockets may then be those of other programs. */
+static void protect_process(struct pool *pool, const struct run_conf *conf)
 {
-	socket_counter = os_cgroup_open_socket_counter("");
-	pool_protect(pool, (struct pool_process){ os_memory_bytes(), os_anonymous_bytes, heap_rest, measure_sockets });
+	enum { CONTAINER_MIN_BYTES = 256 << 20 };
+	uint64_t budget = (uint64_t)conf->memory_budget_bytes, host = os_memory_bytes(), limit = host;
+	if (run_conf_given_at(conf, "memoryBudgetBytes") != NULL)
+		limit = min_u64(host, max_u64(budget + budget / 7, CONTAINER_MIN_BYTES));
+	if (limit == host || os_cgroup_memory("") == host)
+		socket_counter = os_cgroup_open_socket_counter("");
+	pool_protect(pool, (struct pool_process){ limit, os_anonymous_bytes, heap_rest, measure_sockets });
 }
 
 /* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
@@ -347,7 +355,7 @@ static int run_server(struct run_conf *conf, char **argv)
 		return 1;
 	}
 	run_init(&run, conf);
-	protect_process(&run.replica.pool);
+	protect_process(&run.replica.pool, conf);
 	run.argv = argv;
 	run.logins = logins;
 	read_setup_revision(&run);

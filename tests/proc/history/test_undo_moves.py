@@ -230,7 +230,7 @@ def beside_an_exclusion(t):
         said = expect(t, pando(server, "undo", "-y", hex(move), "/a"), 5, "only copy", "--skip-conflicts")
         t.ok("/far" not in said, said)
         restore = f"/history/restore/a?dry-run&at={move - 1}"
-        t.ok("only copy" in str(server.api.post(restore).json), "a restore")
+        t.ok("only copy" in server.api.post(restore)["error"]["message"], "a restore")
         t.ok("only copy" in server.api.post(restore + "&skip-conflicts")["warning"], "a restore that insists")
         expect(t, pando(server, "-o", "json", "undo", "-y", "--skip-conflicts", "--since", hex(move - 1), "/a"), 0,
                "only copy", '"complete":false')

@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "ec489bf4940b1de6"
+    pando/template: "434041eacf5e2499"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -235,7 +235,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          # pandod derives its memory budget from this limit.
+          # pandod derives its memory budget from this limit when it starts.
+          resizePolicy:
+            - {resourceName: memory, restartPolicy: RestartContainer}
           resources:
             limits:
               memory: 1Gi

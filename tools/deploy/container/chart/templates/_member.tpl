@@ -51,7 +51,9 @@ spec:
         periodSeconds: 2
         timeoutSeconds: 2
         failureThreshold: 3
-      # pandod derives its memory budget from this limit.
+      # pandod derives its memory budget from this limit when it starts.
+      resizePolicy:
+        - {resourceName: memory, restartPolicy: RestartContainer}
       resources:
         {{- toYaml .Values.resources | nindent 8 }}
       volumeMounts:
