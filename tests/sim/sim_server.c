@@ -606,6 +606,10 @@ void server_pause(struct sim_server *s, int64_t for_us)
 {
 	sim_say(s->sim, "server %u stands still for %lld ms", s->id, (long long)(for_us / MS));
 	timeline_mark(s->sim, s->id, SIM_PAUSED, 0);
+	/* A thread may have read the clock just before. That matters only if it then reads input: after any other
+	 * reading of the clock, a pause merely delays output, as the network does. */
+	for (uint32_t i = 0; i < SIM_SHARDS && s->up && s->paused_until_us <= s->sim->now_us; i++)
+		s->p->io[i].paused_ms = for_us >> i & 1 ? server_clock_ms(s, s->sim->now_us) : 0;
 	/* never shorter than was said: what has been put off until then keeps its order */
 	if (s->paused_until_us < s->sim->now_us + for_us)
 		s->paused_until_us = s->sim->now_us + for_us;

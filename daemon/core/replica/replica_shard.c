@@ -103,6 +103,11 @@ static bool finish(struct replica_shard *sh, bool is_inline)
 bool shard_run(struct replica_shard *sh)
 {
 	const struct replica *r = sh->replica;
+	if (srv_has_undated_input(sh->srv)) {
+		int64_t now_us = r->hooks.now_us(r->arg);
+		srv_date_input(sh->srv, now_us, atomic_load(&r->contact_ms));
+	}
+	atomic_store_explicit(&sh->ran_us, sh->given.now_us, memory_order_relaxed);
 	drain_feed(sh); /* first: an attach that was applied before a probe must be known */
 	answer_probes(sh);
 	srv_work(sh->srv, NULL);

@@ -144,6 +144,11 @@ extern const struct srv_conditions SRV_UNRESTRICTED;
 
 /* Begins a turn, before its input. The conditions hold until the next. */
 void srv_turn(struct srv *s, const struct srv_conditions *given);
+/* Call srv_date_input after a turn's input and before its work, with a new reading of the clock and of contact_ms. A
+ * reply promises the session for a timeout from when the request was sent, and the thread may have been paused between
+ * srv_turn and reading that request. */
+bool srv_has_undated_input(const struct srv *s);
+void srv_date_input(struct srv *s, int64_t now_us, int64_t contact_ms);
 /* For the latency histograms, when a turn's replies are sent. */
 void srv_clock_us(struct srv *s, int64_t now_us);
 

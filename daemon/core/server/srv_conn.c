@@ -27,6 +27,7 @@ struct srv *srv_new(const struct srv_config *config)
 	s->digest_names.is_nameless = config->auth.is_nameless;
 	s->zxid = config->zxid;
 	s->given = SRV_UNRESTRICTED;
+	rt_list_init(&s->undated);
 	rt_list_init(&s->ready);
 	rt_list_init(&s->want_view);
 	rt_list_init(&s->want_bulk);
@@ -58,6 +59,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 {
 	rt_list_remove(&c->ready);
 	rt_list_remove(&c->dirty);
+	rt_list_remove(&c->undated);
 	if (c->auth.state != NULL)
 		s->config.auth.release(c->auth.state);
 	limits_conn_done(s, c);
@@ -170,6 +172,7 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 {
 	struct srv_conn *c = rt_alloc(sizeof *c);
 	memset(c, 0, sizeof *c);
+	rt_list_init(&c->undated);
 	rt_list_init(&c->ready);
 	rt_list_init(&c->dirty);
 	rt_list_init(&c->watches.list);
@@ -498,6 +501,8 @@ void srv_input(struct srv *s, struct srv_conn *c, size_t bytes)
 	pool_progress(&c->memory.claim, bytes);
 	c->input_us = s->latency.now_us;
 	c->heard_ms = s->now_ms;
+	if (rt_list_empty(&c->undated))
+		rt_list_append(&s->undated, &c->undated);
 	conn_weigh(s, c);
 	if (c->phase != CONN_FINISHED)
 		conn_mark_ready(s, c);

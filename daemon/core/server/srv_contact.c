@@ -136,6 +136,20 @@ void contact_turn(struct srv *s, const struct srv_conditions *before)
 	s->contact_due_ms = due_ms;
 }
 
+bool srv_has_undated_input(const struct srv *s) { return !rt_list_empty(&s->undated); }
+
+void srv_date_input(struct srv *s, int64_t now_us, int64_t contact_ms)
+{
+	const struct srv_conditions before = s->given;
+	s->given.contact_ms = contact_ms;
+	s->now_ms = now_us / 1000;
+	rt_list_each (&s->undated, link, next) {
+		rt_list_entry(link, struct srv_conn, undated)->heard_ms = s->now_ms;
+		rt_list_remove(link);
+	}
+	contact_turn(s, &before);
+}
+
 void srv_release_sessions(struct srv *s)
 {
 	for (uint32_t i = 0; i < s->conn_cap; i++) {

@@ -151,6 +151,7 @@ struct srv_conn {
 	uint32_t generation;
 	int32_t timeout_ms;
 	int64_t heard_ms;
+	struct rt_list undated;
 	bool is_hung_up; /* its client has closed the socket, which may still have input */
 	uint32_t input_us; /* when it was last read from; see srv_latency.h */
 
@@ -335,6 +336,7 @@ struct srv {
 	struct srv_conditions given;
 	int64_t contact_due_ms; /* no connection has to be let go before */
 	int64_t zxid;           /* of the last batch fed */
+	struct rt_list undated; /* with input since the last srv_date_input */
 	struct rt_list ready;
 	struct rt_list want_view;
 	struct rt_list want_bulk; /* the same for connections with reads_in_bulk */

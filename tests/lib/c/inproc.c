@@ -587,7 +587,12 @@ void inproc_begin(struct inproc *p, uint32_t shard)
 bool inproc_io(struct inproc *p, uint32_t shard)
 {
 	struct inproc_loop *loop = &p->io[shard];
+	int64_t now_ms = p->now_ms;
+	if (loop->paused_ms != 0 && loop->paused_ms >= loop->shard.given.now_us / 1000)
+		p->now_ms = loop->paused_ms;
 	shard_begin(&loop->shard);
+	p->now_ms = now_ms;
+	loop->paused_ms = 0;
 	srv_polled(loop->shard.srv);
 	p->did = loop->inbox != NULL || loop->shard.fed < p->replica.tail;
 	loop->woken = false;

@@ -110,6 +110,7 @@ struct inproc_loop {
 	struct replica_shard shard; /* first; unused for the core */
 	struct run_letter *inbox;   /* oldest first */
 	bool woken, runs;
+	int64_t paused_ms; /* if not 0, the next iteration has read the clock then, and paused before its sockets */
 };
 
 struct inproc {

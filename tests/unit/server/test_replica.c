@@ -41,6 +41,22 @@ TEST(test_apply_waits_for_a_shard_that_lags_by_the_whole_feed)
 	zk_free(c);
 }
 
+/* The reply promises the session for a timeout from when the ping was sent. */
+TEST(test_a_request_is_not_dated_before_a_pause_that_preceded_it)
+{
+	struct zk_client *c = zk_session(p, 0);
+	p->io[0].paused_ms = p->now_ms;
+	p->now_ms += 3000;
+	zk_ping(c);
+	inproc_settle(p);
+	ck_told(c, "-2 OK\n");
+	inproc_live(p, c->timeout_ms - 100);
+	ck_told(c, "");
+	inproc_live(p, 1000);
+	ck_told(c, "CLOSED\n");
+	zk_free(c);
+}
+
 TEST(test_a_session_at_one_shard_counts_at_all)
 {
 	p->budget.sessions = 1;
