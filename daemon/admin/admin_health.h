@@ -16,7 +16,7 @@ struct health {
 	bool started;
 	bool audit_unavailable;
 	int64_t core_iteration_ms; /* an iteration of the core's loop */
-	int64_t io_wait_ms;        /* a question to the I/O threads */
+	int64_t io_wait_ms; /* since every I/O thread has run, which an idle one does twice a second */
 };
 
 /* {"status", "checks"} as a new reference; *ret_ok is whether all checks passed. */

@@ -20,7 +20,7 @@
 #define TEXT_BYTES 65536
 #define JSON_TYPE "application/json"
 
-enum query_kind { QUERY_PING, QUERY_PROMETHEUS, QUERY_METRICS_JSON, QUERY_COMMAND };
+enum query_kind { QUERY_PROMETHEUS, QUERY_METRICS_JSON, QUERY_COMMAND };
 
 struct query {
 	enum query_kind kind;
@@ -412,19 +412,17 @@ static int64_t ms_since(int64_t since_us)
 	return since_us != 0 ? (run_now_us() - since_us) / 1000 : 0;
 }
 
-/* Never waits for another thread. The I/O threads are asked now and checked by a later probe. */
+/* Never waits for another thread. */
 static void serve_health(struct monitor *m, struct http_request *req,
 	json_t *(*judge)(const struct health *health, bool *ret_ok))
 {
 	struct node_status status;
 	m->source.status(m->source.arg, &status);
-	if (idle(m) && rt_list_empty(&m->waiting))
-		gather(m, &(struct query){ .kind = QUERY_PING });
 	struct health health = { .status = &status,
 		.audit_unavailable = m->source.audit_unavailable(m->source.arg),
 		.started = m->started,
 		.core_iteration_ms = ms_since(atomic_load(m->source.iteration_began_us)),
-		.io_wait_ms = ms_since(m->gathering ? m->began_us : 0) };
+		.io_wait_ms = ms_since(m->started ? m->source.oldest_shard_us(m->source.arg) : 0) };
 	bool ok;
 	json_t *verdict = judge(&health, &ok);
 	http_reply_json(req, ok ? 200 : 503, verdict);

@@ -32,6 +32,7 @@ struct monitor_source {
 	void (*report)(void *arg, bool gathered, struct admin_report *ret);
 	void (*status)(void *arg, struct node_status *ret);
 	bool (*audit_unavailable)(void *arg);
+	int64_t (*oldest_shard_us)(void *arg);       /* see replica_oldest_shard_us */
 	const struct state *(*lock_tree)(void *arg); /* for reading */
 	void (*unlock_tree)(void *arg);
 };

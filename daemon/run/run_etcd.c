@@ -21,6 +21,11 @@ static bool is_cut_off(const struct admin_report *report)
 	return status->role == NODE_LOOKING && report->uptime_ms > CONTACT_TIMEOUT_MS;
 }
 
+static bool is_stuck(int64_t since_us)
+{
+	return since_us != 0 && (run_now_us() - since_us) / 1000 >= HEALTH_STUCK_MS;
+}
+
 static void read_node(void *arg, struct etcd_node *ret)
 {
 	struct run *r = ((struct run_etcd *)arg)->run;
@@ -46,8 +51,8 @@ static void read_node(void *arg, struct etcd_node *ret)
 		/* A member that has diverged stays reachable, for its alarm. */
 		.withdrawn = status->contact_ms < 0 && status->differs_index == 0,
 		.cut_off = is_cut_off(&report),
-		.stuck = iteration_began_us != 0 &&
-			 (run_now_us() - iteration_began_us) / 1000 >= HEALTH_STUCK_MS,
+		.stuck = is_stuck(iteration_began_us) ||
+			 is_stuck(replica_oldest_shard_us(&r->replica)),
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,
 		.diverged = status->differs_index != 0,

@@ -324,6 +324,11 @@ static bool audit_unavailable(void *arg)
 	return audit_thread_pressure(h->run->audit) == AUDIT_UNAVAILABLE;
 }
 
+static int64_t oldest_shard_us(void *arg)
+{
+	return replica_oldest_shard_us(&((struct run_http *)arg)->run->replica);
+}
+
 static const struct state *lock_tree(void *arg)
 {
 	struct run *r = ((struct run_http *)arg)->run;
@@ -346,6 +351,7 @@ static struct monitor *new_monitor(struct run_http *h)
 		.report = monitor_report,
 		.status = monitor_status,
 		.audit_unavailable = audit_unavailable,
+		.oldest_shard_us = oldest_shard_us,
 		.lock_tree = lock_tree,
 		.unlock_tree = unlock_tree };
 	return monitor_new(&source, h->threads[0].server);

@@ -220,7 +220,7 @@ SERVER_DEFECTS = [
     ("a torn end of the log is accepted", "daemon/disk/store/log/store_log_batch.c",
      " || rec.crc != store_log_record_crc(*chain, p, rec.bytes)", ""),
     ("a state that comes has no sessions for the clock", "daemon/core/node/node.c",
-     "	state_each_session(state, adopt_session, n);\n", ""),
+     "	sessions_adopt(n);\n	memory_judge(n);", "	clock_clear(&n->clock);\n	memory_judge(n);"),
     ("a new leader goes on with the deadlines that it had", "daemon/core/node/node_sessions.c",
      "	clock_begin(&n->clock, n->now_ms);\n", ""),
     ("a refused connection passes for a dead member", "daemon/core/raft/raft_elect.c",

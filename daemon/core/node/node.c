@@ -420,12 +420,6 @@ static void plan_wake(struct node *n, int64_t now_ms)
 	n->wake_at_ms = n->clock.sessions.count > 0 ? now_ms + n->config.tick_ms : INT64_MAX;
 }
 
-static void adopt_session(void *arg, int64_t id, uint32_t generation, int32_t timeout_ms)
-{
-	struct node *n = arg;
-	clock_set(&n->clock, id, generation, timeout_ms, FEED_NO_SHARD, n->now_ms);
-}
-
 static void raft_begin(struct node *n, const struct node_event *ev)
 {
 	struct raft_config config = { .server_id = n->config.server_id,
@@ -480,7 +474,7 @@ static void step_start(struct node *n, const struct node_event *ev)
 		memcpy(n->ensemble_id, ev->ensemble_id, sizeof n->ensemble_id);
 	if (ev->folder_id != NULL)
 		members_met(n, n->config.server_id, ev->folder_id, n->config.level_max);
-	state_each_session(n->state, adopt_session, n);
+	sessions_adopt(n);
 	n->readiness.started_ms = ev->now_ms;
 	/* A standalone server has applied its whole log while reading it. */
 	n->readiness.current = n->first_members == NULL && n->tail_count == 0;
@@ -899,9 +893,7 @@ struct state *node_install(
 	forward_clear(n);
 	n->own_bytes = 0;
 	n->read_count = 0;
-	n->knows_ms = n->now_ms;
-	clock_clear(&n->clock);
-	state_each_session(state, adopt_session, n);
+	sessions_adopt(n);
 	memory_judge(n);
 	publish_replacement(n, mark, fb);
 	return old;

@@ -265,6 +265,8 @@ uint64_t node_catch_up_pin(const struct node *n);
 /* Until when this server has quiet clients (srv_quiet_until_ms, of all shards); the next tick tells the others. And
  * whether any member has some now. */
 void node_note_quiet_clients(struct node *n, int64_t until_ms);
+/* Whether one of this server's I/O threads does not run, although it has been woken. */
+void node_note_hung_shard(struct node *n, bool hangs);
 bool node_has_quiet_clients(const struct node *n);
 
 /* For shards, under the tree's lock. */

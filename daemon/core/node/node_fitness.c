@@ -18,8 +18,8 @@ bool fitness_can_lead(const struct node *n)
 {
 	return n->now.has_leader && n->arrived && n->votes && !n->leaves && !n->now.mending &&
 	       !n->now.installing && !digest_is_wrong(n) && !n->room.mine &&
-	       !n->readiness.flush_stalled && !n->readiness.fell_behind &&
-	       n->now.leader_committed <= n->applied + MEMBERS_LAG_MAX;
+	       !n->readiness.flush_stalled && !n->readiness.shard_hangs &&
+	       !n->readiness.fell_behind && n->now.leader_committed <= n->applied + MEMBERS_LAG_MAX;
 }
 
 /* Places shift when the members change, so a record may be another server's. */

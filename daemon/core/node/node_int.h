@@ -98,6 +98,8 @@ void forward_receive(struct node *n, const struct peer_header *h, struct rt_read
 
 /* ---- node_sessions.c ---- */
 
+/* Takes the sessions from the node's state, at the start and from a snapshot. */
+void sessions_adopt(struct node *n);
 /* This server leads from now on. */
 void sessions_lead(struct node *n);
 /* A session was opened or attached. */
@@ -378,7 +380,8 @@ struct node_readiness {
 	bool current;
 	bool fell_behind; /* it was current once, and no longer is */
 	bool flush_stalled;     /* see NODE_FLUSH_STALL */
-	int64_t flush_stall_ms; /* since when, while the others could do without it */
+	bool shard_hangs;       /* see node_note_hung_shard */
+	int64_t flush_stall_ms; /* since when either is so, while the others could do without it */
 	int64_t flush_progress_ms; /* of the last NODE_FLUSH_PROGRESS; 0 for none */
 	/* Until it is current: */
 	int64_t started_ms;
@@ -396,7 +399,8 @@ struct node_readiness {
 
 /* After every event. */
 void readiness_look(struct node *n);
-/* Whether this server's flush has stalled for too long, while the voter at that place was fit to take its work. */
+/* Whether this server's flush or one of its shards has stalled for too long, while the voter at that place was
+ * fit to take its work. */
 bool readiness_yields_to(const struct node *n, uint32_t place);
 /* A follower stops serving then. */
 void readiness_tick(struct node *n);
@@ -603,7 +607,7 @@ struct node {
 	/* The highest of an applied entry. Only this binds the next leader, so only this is offered to clients. */
 	uint32_t applied_level;
 	uint64_t last_term; /* of the last entry applied, or what the state file says */
-	int64_t knows_ms; /* when START came, or another state: who was heard before that is not known */
+	int64_t knows_ms; /* when START came: who was heard before that is not known */
 	int64_t now_ms;     /* of the event */
 	int64_t wall_ms;    /* newest stamp: never goes back */
 	int64_t wake_at_ms; /* when a TICK was asked for at the latest; INT64_MAX for never */

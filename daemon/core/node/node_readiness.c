@@ -14,7 +14,9 @@
  *     That takes another voter that has been fit all that time: a load that stalls all sends nobody away. A flush
  *     that makes progress gets several timeouts, as in Y2: members with equal disks end a large one seconds apart
  * Y6  on a saturated disk a sync now and then takes several times as long as usual, behind a checkpoint. So the
- *     timeouts of Y2 and Y5 grow with the others' sync times. Its own would let a bad disk excuse itself */
+ *     timeouts of Y2 and Y5 grow with the others' sync times. Its own would let a bad disk excuse itself
+ * Y7  a hung I/O thread counts like a hung state file. Its member cannot say whether that thread's clients live, and
+ *     soon applies nothing, since the change feed fills up. As the leader it would end no session */
 #include "daemon/base/contact.h"
 #include "daemon/core/node/node_int.h"
 
@@ -35,6 +37,11 @@ static bool is_recent(int64_t contact_ms, int64_t timeout, int64_t now_ms)
 static bool is_in_contact(const struct node *n)
 {
 	return is_recent(raft_contact_ms(n->raft), timeout_ms(n), n->now_ms);
+}
+
+static bool is_stalled(const struct node_readiness *y)
+{
+	return y->flush_stalled || y->shard_hangs;
 }
 
 /* ---- Becoming current (Y1) ---- */
@@ -61,7 +68,7 @@ static void finish_round(struct node *n)
 static bool needs_round(const struct node *n)
 {
 	const struct node_readiness *y = &n->readiness;
-	if (y->fell_behind && y->flush_stalled)
+	if (y->fell_behind && is_stalled(y))
 		return false; /* Y5 */
 	return !y->current && y->read_number == 0 && n->now.has_leader;
 }
@@ -143,14 +150,16 @@ void readiness_note_flush(struct node *n, const struct node_event *ev)
 	n->readiness.flush_stall_ms = n->now_ms;
 }
 
-/* Y5 */
+void node_note_hung_shard(struct node *n, bool hangs) { n->readiness.shard_hangs = hangs; }
+
+/* Y5, Y7 */
 bool readiness_yields_to(const struct node *n, uint32_t place)
 {
 	const struct node_readiness *y = &n->readiness;
-	if (!y->flush_stalled)
+	if (!is_stalled(y))
 		return false;
 	int64_t patience_ms = timeout_ms(n) + busy_ms(n);
-	if (is_recent(y->flush_progress_ms, patience_ms, n->now_ms))
+	if (!y->shard_hangs && is_recent(y->flush_progress_ms, patience_ms, n->now_ms))
 		patience_ms += (LAG_TIMEOUTS - 1) * timeout_ms(n);
 	return n->now_ms - y->flush_stall_ms > patience_ms && fitness_is_fit(n, place, patience_ms);
 }
@@ -158,7 +167,7 @@ bool readiness_yields_to(const struct node *n, uint32_t place)
 void readiness_tick(struct node *n)
 {
 	struct node_readiness *y = &n->readiness;
-	if (!y->flush_stalled || !is_in_contact(n))
+	if (!is_stalled(y) || !is_in_contact(n))
 		y->flush_stall_ms = n->now_ms;
 	for (uint32_t i = 0; !n->leads && i < n->member_count; i++) {
 		if (readiness_yields_to(n, i)) {
@@ -217,6 +226,8 @@ static const char *why_not(const struct node *n)
 		       "start it once more without server lines, and then with them";
 	if (!n->now.has_leader)
 		return "there is no leader: a quorum is unreachable, or an election is in progress";
+	if (n->readiness.fell_behind && n->readiness.shard_hangs)
+		return "an I/O thread of this server hangs; restart the server";
 	if (n->readiness.fell_behind)
 		return "this server has fallen behind the others; check whether its disk is full or hangs, and its "
 		       "link to the leader";

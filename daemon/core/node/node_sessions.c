@@ -22,8 +22,8 @@
  *     whole timeout that the session lives
  * S2  a server that has said so answers that client no more: its shard closes the connection first; nor does it say so
  *     while it has a client whose attach it has not applied yet
- * S3  what a server heard before it was started again, or was given another's state, it does not know: its clients may
- *     have spoken, and been answered, until then
+ * S3  what a server heard before it was started again, it does not know: its clients may have spoken, and been
+ *     answered, until then. A snapshot takes none of that knowledge away, and is no contact with anybody
  * S4  a server that has no contact with a leader lets a client go after a third of its timeout (server/srv_contact.c);
  *     what it answers until then is a promise
  * S5  only the server that took a session's latest handshake can have its client. Where that server is known, S1 is
@@ -140,6 +140,32 @@ static int64_t contact_ago_ms(const struct node *n, const struct clock_session *
 static uint64_t bit_of(uint32_t server_id)
 {
 	return server_id == CLOCK_ANY_SERVER ? UINT64_MAX : UINT64_C(1) << server_id % 64;
+}
+
+static void adopt(void *arg, int64_t id, uint32_t generation, int32_t timeout_ms)
+{
+	struct node *n = arg;
+	clock_set(&n->clock, id, generation, timeout_ms, FEED_NO_SHARD, n->now_ms);
+}
+
+void sessions_adopt(struct node *n)
+{
+	struct contact {
+		int64_t id, ms;
+	} *known = rt_alloc((n->clock.sessions.count + (size_t)1) * sizeof *known);
+	uint32_t count = 0, at = 0;
+	/* S3. A shard that has yet to report its connection's end may have answered until now. */
+	for (const struct clock_session *s; (s = rt_set_each(&n->clock.sessions, &at)) != NULL;)
+		known[count++] = (struct contact){ s->id,
+			s->shard != FEED_NO_SHARD ? n->now_ms : last_contact_ms(s) };
+	clock_clear(&n->clock);
+	state_each_session(n->state, adopt, n);
+	for (uint32_t i = 0; i < count; i++) {
+		struct clock_session *s = clock_find(&n->clock, known[i].id);
+		if (s != NULL)
+			s->earlier_ms = known[i].ms;
+	}
+	rt_free(known);
 }
 
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms)

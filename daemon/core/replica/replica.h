@@ -30,6 +30,11 @@ struct replica_shard {
 	atomic_ullong fed; /* batches seen; the driver sets UINT64_MAX when the shard has stopped */
 	atomic_bool watching;
 	atomic_llong quiet_until_ms;
+	atomic_llong ran_us; /* when its own thread last began an iteration */
+	struct {
+		int64_t ran_us;
+		uint32_t misses;
+	} seen; /* by the core, at its last checks */
 };
 
 /* Messages become the callee's. may_inline: the work is small, so the caller may do it for a loop that sleeps. */
@@ -82,7 +87,7 @@ struct replica {
 	uint32_t spare_count;
 	uint64_t cleared;
 	uint64_t captured_bytes; /* of the ring */
-	int64_t contact_check_ms;
+	int64_t contact_check_ms, shard_check_ms;
 	int64_t surge_deadline_ms; /* R4: when apply goes on regardless; 0 unless it waits */
 	int64_t age_indexes_ms;    /* when that is next due; 0 while there are none */
 	atomic_ullong tail;
@@ -110,6 +115,9 @@ void replica_publish(struct replica *r, const struct node_status *st, bool has_e
 void replica_effects(struct replica *r);
 /* When the core must run even if nothing arrives; INT64_MAX for never. */
 int64_t replica_wake_at_ms(const struct replica *r);
+
+/* When the shard that has not run for longest last did; 0 before all have. From any thread. */
+int64_t replica_oldest_shard_us(const struct replica *r);
 
 /* An iteration of a shard is: shard_begin, shard_receive and srv_input for what has arrived, and shard_run. That
  * returns true if the shard must run again. Otherwise it may sleep until input, a hook or srv_wake_at_ms wakes it. */

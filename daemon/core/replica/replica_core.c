@@ -5,6 +5,8 @@
 
 #define CONTACT_OLD_MS 500
 #define CONTACT_CHECK_MS 100
+#define SHARD_CHECK_MS 1000
+#define SHARD_HUNG_MISSES 2
 /* R4. Clients that return as fast as they are disconnected must not stop apply for good. But a busy member needs more
  * than a second to close thousands of connections. */
 #define SURGE_WAIT_MS 3000
@@ -159,6 +161,35 @@ static void age_indexes(struct replica *r)
 	}
 }
 
+/* It counts checks and not time, since a pause of the whole process says nothing about a shard. */
+static void check_shards(struct replica *r)
+{
+	if (now_ms(r) < r->shard_check_ms)
+		return;
+	r->shard_check_ms = now_ms(r) + SHARD_CHECK_MS;
+	bool hangs = false;
+	for (uint32_t i = 0; i < r->shard_count; i++) {
+		struct replica_shard *sh = r->shards[i];
+		int64_t ran_us = atomic_load(&sh->ran_us);
+		bool has_stopped = atomic_load(&sh->fed) == UINT64_MAX;
+		sh->seen.misses = ran_us != sh->seen.ran_us || has_stopped ? 0
+									   : sh->seen.misses + 1;
+		sh->seen.ran_us = ran_us;
+		if (sh->seen.misses > 0)
+			r->hooks.wake_shard(sh, false); /* it may only be idle */
+		hangs |= sh->seen.misses >= SHARD_HUNG_MISSES;
+	}
+	node_note_hung_shard(r->node, hangs);
+}
+
+int64_t replica_oldest_shard_us(const struct replica *r)
+{
+	int64_t us = r->shard_count > 0 ? INT64_MAX : 0;
+	for (uint32_t i = 0; i < r->shard_count; i++)
+		us = min_i64(us, atomic_load(&r->shards[i]->ran_us));
+	return us;
+}
+
 void replica_run(struct replica *r, bool is_inline)
 {
 	bool has_snapshot = r->hooks.begin_iteration(r->arg);
@@ -173,6 +204,7 @@ void replica_run(struct replica *r, bool is_inline)
 	node_withhold_from_tree(
 		r->node, budget_withheld_bytes(r->budget, pool_watch_bytes(&r->pool),
 				 atomic_load(&r->tls_connections)));
+	check_shards(r);
 	r->hooks.step(r->arg, &(struct node_event){ .kind = NODE_TICK });
 	replica_effects(r);
 	/* Inline only a few entries, or the thread's own work would wait. */

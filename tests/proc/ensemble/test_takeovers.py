@@ -24,6 +24,7 @@ import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import roles  # noqa: E402
 import sweep  # noqa: E402
+import web  # noqa: E402
 import wires  # noqa: E402
 import zkwire  # noqa: E402
 from holders import PORTS, ConsulHolder, EtcdHolder, HttpHolder, ZooKeeperHolder  # noqa: E402
@@ -193,20 +194,20 @@ class World(contextlib.ExitStack):
         self.disk.set("")
 
     @contextlib.contextmanager
-    def hung_io_threads(self):
-        """The writes fill the change feed, so the member applies nothing more."""
+    def hung_io_threads(self, most=None):
+        """All of them come with writes that fill the change feed, so the member applies nothing more."""
         ptrace = ctypes.CDLL(None).ptrace
         ptrace.argtypes = [ctypes.c_long] * 4
         threads = [int(path.parent.name) for path in pathlib.Path(f"/proc/{self.sick.process.pid}/task").glob("*/comm")
                    if path.read_text().startswith("io")]
         assert threads
         with contextlib.ExitStack() as stack:
-            for thread in threads:
+            for thread in threads[:most]:
                 if ptrace(PTRACE_SEIZE, thread, 0, 0) != 0 or ptrace(PTRACE_INTERRUPT, thread, 0, 0) != 0:
                     pandotest.lacks_privilege("ptrace is not permitted")
                 os.waitpid(thread, WALL)
                 stack.callback(ptrace, PTRACE_DETACH, thread, 0, 0)
-            for _ in range(200):
+            for _ in range(0 if most else 200):
                 self.writer.must(("set", "/", b""))
             yield
 
@@ -304,6 +305,42 @@ def hung_former_member(t):
             w.judge()
 
 
+def one_hung_thread(t, leads):
+    with World(t, settings={"ioThreads": 3}) as w:
+        if leads:
+            roles.run_as(t, w.healthy[0].hosts, "members --leader %d" % w.sick.number)
+        holders = w.hold(w.sick, w.e, 10) + w.hold(w.healthy[0], w.healthy, 10)
+        with w.hung_io_threads(1):
+            w.kill(holders[::2])
+            w.judge()
+            port = web.Port(PORTS["httpAddress"], host=w.sick.host, patience=2)
+            for probe in "/readyz", "/livez":
+                wait_until(lambda: port.request("GET", probe).status == 503, probe + " to fail", 90, pause=1)
+            t.ok(w.sick.mode() != "leader", "it does not lead")
+
+
+def late_snapshot(t):
+    with World(t, settings=SMALL_LOG) as w:
+        holders = w.hold(w.sick, [w.sick], 20)
+        with w.large_packets_to_it_are_lost():
+            w.kill(holders)
+            w.write(5)
+            w.wait(2)
+        w.judge()
+        wait_until(lambda: "installed a snapshot" in w.sick.stderr(), "its snapshot")
+
+
+def empty_disk(t):
+    with World(t) as w:
+        holders = w.hold(w.healthy[0], w.healthy, 20, spread=0)
+        with w.drain():
+            w.sick.wipe()
+            w.wait(1)
+            w.kill(holders)
+            w.wait(0.6)
+        w.judge(1)
+
+
 def lost_answers(t):
     with World(t) as w:
         holders = w.hold(w.sick, [w.sick], 400)
@@ -348,6 +385,10 @@ KNOWN = [
     ("a former member gets no large packets", sick_former_member, World.large_packets_to_it_are_lost),
     ("a former member is far behind on a thin link", sick_former_member, World.thin_link),
     ("a former member never applies the move", hung_former_member),
+    ("one thread of the leader hangs", one_hung_thread, True),
+    ("one thread of a follower hangs", one_hung_thread, False),
+    ("the holders' member gets a snapshot after their death", late_snapshot),
+    ("a member returns with an empty disk", empty_disk),
     ("a member's large answers are lost", lost_answers),
     ("a drained member starts before the deadline", late_restart),
     ("the holders' host reboots quickly", rebooted_host, 0.6),

@@ -386,38 +386,6 @@ TEST(test_server_that_joins_is_not_taken_out_by_members_of_long_ago)
 	expect_reason("was removed", true);
 }
 
-/* How long ago this server has heard that session, as it answers the leader. */
-static int64_t heard_ago_ms(int64_t session_id)
-{
-	uint8_t asked[PEER_ASKED_BYTES], bytes[200];
-	struct rt_writer w =
-		rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
-	peer_asked_store(asked, &(struct peer_asked){ session_id, 1 });
-	peer_ask_encode(&w, &(struct peer_ask){ { asked, sizeof asked, 1 } });
-	say(PEER_MESSAGE_ASK, 1, bytes, &w);
-	struct rt_reader r;
-	size_t at = 0;
-	struct peer_touched m;
-	struct peer_touch t;
-	ck_assert(next_sent(PEER_MESSAGE_TOUCHED, &at, &r));
-	ck_assert_int_eq(peer_touched_decode(&r, &m), 0);
-	struct rt_reader each = rt_reader_of_vec(m.sessions);
-	ck_assert_int_eq(peer_touch_decode(&each, &t), 0);
-	return t.ago_ms;
-}
-
-/* It was given a state while it had clients, and forgot them: the leader would end their sessions under them. */
-TEST(test_server_with_a_new_state_may_have_heard_anybody_until_then)
-{
-	join_three();
-	say_append(1);
-	now_ms += 5000;
-	ck_assert_int_ge(heard_ago_ms(77), 5000);
-	take_state();
-	now_ms += 10;
-	ck_assert_int_le(heard_ago_ms(77), 100);
-}
-
 TEST(test_state_of_another_server_brings_the_level_that_it_needs)
 {
 	struct node_status st;

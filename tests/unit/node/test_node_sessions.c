@@ -324,6 +324,22 @@ TEST(test_a_follower_asks_its_shard_or_reports_what_it_remembers)
 	ck_assert_int_eq(told(now_ms - admitted_ms).ago_ms, 50);
 }
 
+/* A client that is still connected may have been answered until now. */
+TEST(test_a_snapshot_is_no_contact_and_keeps_what_was_heard, .to = 2)
+{
+	open_at(2);
+	follow_first();
+	live(300);
+	if (_i == 1)
+		touch((struct node_touch){ .generation = 1, .heard_ms = now_ms - 30 });
+	live(20);
+	n->now_ms = now_ms;
+	sessions_adopt(n);
+	live(10);
+	deliver_ask(1, n->now.term);
+	ck_assert_int_eq(told(now_ms - n->admitted_ms).ago_ms, _i == 1 ? 60 : 10);
+}
+
 TEST(test_a_follower_reports_a_closed_connection_to_a_leader_that_it_no_longer_hears)
 {
 	open_at(2);

@@ -81,6 +81,8 @@ void members_learn(struct node *n)
 	for (uint32_t i = 0; i < n->member_count && list_read(n, &l); i++)
 		if (!list_has(&l, n->members[i]))
 			n->left_ms = n->now_ms;
+	uint32_t before[NODE_MEMBERS_MAX], before_count = n->member_count;
+	memcpy(before, n->members, sizeof before);
 	n->member_count = 0;
 	n->members_index = n->now.members_index;
 	n->members_changed = true;
@@ -104,7 +106,9 @@ void members_learn(struct node *n)
 	}
 	/* places among them have other meanings now */
 	n->room.others = 0;
-	if (n->leads)
+	/* A member that returns with an empty disk changes the list too, but not the places. */
+	if (n->leads && (n->member_count != before_count ||
+				memcmp(before, n->members, before_count * sizeof *before) != 0))
 		clock_begin(&n->clock, n->now_ms);
 }
 
