@@ -184,6 +184,17 @@ static struct visibility judge_replay(struct srv *s, struct srv_conn *c, struct 
 	return k;
 }
 
+/* ZooKeeper replays nothing, so its clients take a deletion to mean that the node is missing now, and some act on that
+ * without reading it. They still hear of the creation that followed. */
+static bool is_outdated_deletion(struct srv *s, struct srv_conn *c, const struct event *e)
+{
+	const struct state *view = c->renew.renewal->view;
+	const struct znode *n = e->type == WIRE_EVENT_DELETED && conn_is_plain(c)
+					? read_find(view, e->path)
+					: NULL;
+	return n != NULL && conn_may(s, c, WIRE_PERM_READ, e->path, state_acl(view, n));
+}
+
 bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *e, bool reports)
 {
 	struct srv_conn *c = w->conn;
@@ -194,7 +205,7 @@ bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *
 			r->access.judged = judge_replay(s, c, *e);
 	}
 	if (visibility_verdict(&r->access.judged, w->path->len) == VISIBILITY_SHOWN)
-		return true;
+		return !is_outdated_deletion(s, c, e);
 	struct rt_slice watched = rt_slice_of(w->path->path, w->path->len);
 	const struct znode *top = read_find(r->view, watched);
 	if (top != NULL && !conn_may(s, c, WIRE_PERM_READ, watched, state_acl(r->view, top)))

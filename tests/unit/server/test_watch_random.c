@@ -352,7 +352,16 @@ struct owed {
 	int64_t zxid;
 	int32_t type;
 	int path;
+	bool is_optional; /* the deletion of a node that came back: a replay for a lasting watch leaves it out */
 };
+
+static bool comes_back(size_t deletion)
+{
+	for (size_t i = deletion + 1; i < history_count; i++)
+		if (history[i].type == WIRE_EVENT_CREATED && history[i].path == history[deletion].path)
+			return true;
+	return false;
+}
 
 static size_t work_out(const struct connection *n, struct owed *ret)
 {
@@ -374,13 +383,29 @@ static size_t work_out(const struct connection *n, struct owed *ret)
 			is |= *one_shot[k];
 			*one_shot[k] = false;
 		}
+		bool is_optional = !is && h->type == WIRE_EVENT_DELETED && comes_back(i);
 		bool may = !h->secret || n->al;
 		is |= may && on[PERSISTENT][h->path];
 		for (int above = 0; above < PATHS; above++)
 			is |= may && !children && on[RECURSIVE][above] && covers(above, h->path);
 		if (is)
-			ret[count++] = (struct owed){ h->zxid, h->type, h->path };
+			ret[count++] = (struct owed){ h->zxid, h->type, h->path, is_optional };
 	}
+	return count;
+}
+
+static bool is_event(const struct owed *o, const struct entry *e)
+{
+	return o->type == e->type && o->path == e->path;
+}
+
+/* With several packets, events may come in any order. */
+static size_t find_unordered(const struct owed *owed, const bool *had, size_t count, const struct entry *e)
+{
+	for (int optional = 0; optional < 2; optional++)
+		for (size_t at = 0; at < count; at++)
+			if (!had[at] && owed[at].is_optional == optional && is_event(&owed[at], e))
+				return at;
 	return count;
 }
 
@@ -388,28 +413,26 @@ static void judge(const struct connection *n, bool to_the_end)
 {
 	static struct owed owed[EVENTS];
 	static bool had[EVENTS];
-	size_t count = work_out(n, owed), events = 0, up_to = 0;
+	size_t count = work_out(n, owed), events = 0, next = 0, up_to = 0, due = 0;
 	memset(had, 0, sizeof had);
 	for (size_t i = 0; i < n->count; i++) {
 		const struct entry *e = &n->log[i];
 		if (e->what == SAW_EVENT) {
-			size_t at = n->several ? 0 : events;
-			while (n->several && at < count &&
-				(had[at] || owed[at].type != e->type || owed[at].path != e->path))
-				at++;
+			while (next < count && owed[next].is_optional && !is_event(&owed[next], e))
+				next++;
+			size_t at = n->several ? find_unordered(owed, had, count, e) : next++;
 			ck_assert_uint_lt(at, count);
-			ck_assert_int_eq(owed[at].type, e->type);
-			ck_assert_int_eq(owed[at].path, e->path);
+			ck_assert(is_event(&owed[at], e));
 			had[at] = true;
-			events++;
+			events += !owed[at].is_optional;
 		} else if (e->what == SAW_REPLY) {
-			while (up_to < count && owed[up_to].zxid <= e->zxid)
-				up_to++;
-			ck_assert_uint_ge(events, up_to);
+			for (; up_to < count && owed[up_to].zxid <= e->zxid; up_to++)
+				due += !owed[up_to].is_optional;
+			ck_assert_uint_ge(events, due);
 		}
 	}
-	if (to_the_end)
-		ck_assert_uint_eq(events, count);
+	for (size_t at = 0; to_the_end && at < count; at++)
+		ck_assert(had[at] || owed[at].is_optional);
 	owed_events += events;
 }
 

@@ -178,7 +178,8 @@ def history(t):
 
 @limit("nothing is replayed with watchHistoryBytes=0")
 def no_history(t):
-    for size, paths in (1, ["/jobs/a", "/jobs/a"]), (0, ["/jobs"]):
+    """Nor is the deletion of a node that exists again, with any size."""
+    for size, paths in (1, ["/jobs/a"]), (0, ["/jobs"]):
         with start(t, watchHistoryBytes=size) as s, s.client() as c:
             c.must("create", "/jobs")
             zxid = c.call("create", "/jobs/a").zxid
