@@ -23,7 +23,7 @@ INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2
 	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
 	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev
 	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni haproxy
-	python3-etcd3gw "${MANUAL_PACKAGES[@]}")
+	python3-etcd3gw runsc "${MANUAL_PACKAGES[@]}")
 HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 	containerd runc containernetworking-plugins conntrack)
 APPS_PACKAGES=(postgresql strace clickhouse-server maven python3-pip)

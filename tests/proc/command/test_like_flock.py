@@ -226,7 +226,8 @@ def main():
     with runner.server(SETTINGS) as server:
         default_signals()
         for (name, (script, expected)), run in itertools.product(SCRIPTS.items(), (on_pipes, on_a_terminal)):
-            runner.run(f"{name} {run.__name__.replace('_', ' ')}", compare, server, next(kinds), run, script, expected)
+            kind = next(kinds) + " --no-wait-all" * (name == "a survivor")
+            runner.run(f"{name} {run.__name__.replace('_', ' ')}", compare, server, kind, run, script, expected)
         for scenario, expected in SCENARIOS.items():
             name = scenario.__name__.replace("_", " ")
             runner.run(name, compare, server, next(kinds), interactively, scenario, expected)

@@ -5,6 +5,7 @@ options for long-running jobs."""
 import contextlib
 import itertools
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -21,6 +22,8 @@ from proxy import Proxy  # noqa: E402
 
 SHORT = ["--session", "4s"]
 TERMINATED, KILLED = 128 + signal.SIGTERM, 128 + signal.SIGKILL
+# Without --rootless, runsc would change the host's network.
+GVISOR = ["runsc", "--rootless", "--network=host", "do"]
 SLEEPER = ["--", "sh", "-c", "echo $$; exec sleep 10000"]
 # Prints its own pid and that of a worker, which is an orphan in another session and ignores SIGTERM.
 WITH_WORKER = ["--", "sh", "-c",
@@ -264,6 +267,35 @@ def wait_all(t, server):
         t.eq(holder.wait(), 3, "the command's status, once the signal has ended the daemon")
 
 
+def descendants_keep_the_lock(t, server):
+    with Holder(server, "lock", "/behind", "--", "setsid", "-f", "sh", "-c", "echo $$; exec sleep 10000") as holder:
+        daemon, = holder.pids()
+        holder.says(f"descendants run: {daemon} (sleep)")
+        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/behind", "--", "true")
+        os.kill(daemon, signal.SIGKILL)
+        t.eq((holder.wait(), len(holder.err.lines)), (0, 1), "the command's status, and one message")
+
+
+def descendants_of_a_failure_are_stopped(t, server):
+    with Holder(server, "lock", "/failed", "--", "sh", "-c", "sleep 10000 & echo $!; read x; exit 3") as holder:
+        pids = holder.pids()
+        with successor(server, "/failed", pids) as next_holder:
+            holder.process.stdin.close()
+            t.eq((holder.wait(), next_holder.rest()), (3, ["held"]), "the status, and nothing runs on")
+
+
+def descendants_can_be_left(t, server):
+    with Holder(server, "lock", "--no-wait-all", "/left", "--", "sh", "-c", "sleep 10000 & echo $!") as holder:
+        helper, = holder.pids()
+        t.eq((holder.wait(), children(server, "/left"), alive(helper)), (0, [], True), "released while it runs")
+
+
+def under_gvisor(t, server):
+    for words in ["lock", "/g1"], ["elect", "/g2"], ["semaphore", "/g3", "2"]:
+        with Holder(server, *words, "--", "sh", "-c", "exit 3", prefix=GVISOR) as holder:
+            t.eq(holder.wait(), 3, "the status of " + words[0])
+
+
 def again(t, server):
     tool = Tool(t, server)
     tool.must("create", "/again")
@@ -348,6 +380,7 @@ def main():
     tests = [killing_any_process_ends_the_job_first, helpers_do_not_look_like_pando, the_job_is_suspended_with_pando,
              a_suspended_job_dies_before_the_expiry, a_stopped_process_is_not_resumed_after_a_loss,
              sigterm_arrives_once, sigint_stops_the_job, signals_are_forwarded, inherited_children_are_left_alone,
+             descendants_keep_the_lock, descendants_of_a_failure_are_stopped, descendants_can_be_left,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
              a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:
@@ -358,6 +391,10 @@ def main():
         tests += [hidepid_keeps_sigterm_from_nobody, the_proc_of_another_namespace_is_refused]
     else:
         print("# no namespaces: skipping the other kinds of /proc")
+    if shutil.which("runsc") and subprocess.run([*GVISOR, "true"], check=False).returncode == 0:
+        tests.append(under_gvisor)
+    else:
+        print("# no runsc: skipping gVisor")
     with runner.server(SETTINGS) as server:
         for test in tests:
             runner.run(test.__name__.replace("_", " "), test, server)

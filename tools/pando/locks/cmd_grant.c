@@ -198,7 +198,9 @@ static int elect(struct app *a, const struct call *c)
 		{ OPT_CHECK_START, "check-start", "TIME",                                          \
 			"time for the command to start before failed checks count (1m)" },         \
 		{ OPT_WAIT_ALL, "wait-all", NULL,                                                  \
-			"hold the lock until the command's descendants have exited too" },         \
+			"wait for the command's descendants even after it has failed" },           \
+		{ OPT_NO_WAIT_ALL, "no-wait-all", NULL,                                            \
+			"release when the command exits, and leave its descendants running" },     \
 	{                                                                                          \
 		OPT_ID, "id", "TEXT", "name shown by `holders` (host and process id)"              \
 	}

@@ -151,7 +151,11 @@ static int read_options(struct holding *h)
 	if (!read_status(h, OPT_LOST_STATUS, "--lost-status", &h->lost_status) ||
 		!read_status(h, 'E', "--skip-status", &h->skip_status))
 		return USAGE;
-	h->guard.wait_all = call_has(c, OPT_WAIT_ALL);
+	if (call_has(c, OPT_WAIT_ALL) && call_has(c, OPT_NO_WAIT_ALL))
+		return app_fail(h->app, USAGE, "--wait-all and --no-wait-all cannot be combined");
+	h->guard.descendants = call_has(c, OPT_WAIT_ALL)      ? RUN_WAIT_ALWAYS
+			       : call_has(c, OPT_NO_WAIT_ALL) ? RUN_LEAVE
+							      : RUN_WAIT_AFTER_SUCCESS;
 	return read_health_options(h) ?: read_once_option(h);
 }
 

@@ -218,9 +218,18 @@ static bool fork_role(struct job *job, enum job_role role)
 	return pid == 0;
 }
 
-_Noreturn static void become_helper(struct helper *h, enum job_role role, const int barrier[2])
+/* Each helper makes its own signalfd: under gVisor, an inherited one reads the signals of the process that made it. */
+_Noreturn static void become_helper(struct job *job, enum job_role role, const int barrier[2])
 {
-	h->role = role;
+	sigset_t all;
+	sigfillset(&all);
+	struct helper *h = &(struct helper){ .job = job,
+		.role = role,
+		.signal_fd = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK) };
+	if (h->signal_fd < 0) {
+		job->shared->start_error = errno;
+		_exit(1);
+	}
 	set_name(role == JOB_WATCHDOG ? JOB_WATCHDOG_NAME : JOB_WITNESS_NAME);
 	if (role == JOB_WATCHDOG)
 		setsid();
@@ -249,7 +258,8 @@ _Noreturn void job_exec(const struct job *job, const struct job_command *command
 _Noreturn static void become_command(const struct job *job, const struct job_command *command)
 {
 	prctl(PR_SET_PDEATHSIG, (unsigned long)SIGTERM); /* in case no supervisor is left */
-	if (getppid() != job->shared->pid[JOB_WATCHDOG] || job_now() >= job->shared->deadline_ms)
+	if (job->shared->start_error != 0 || getppid() != job->shared->pid[JOB_WATCHDOG] ||
+		job_now() >= job->shared->deadline_ms)
 		(void)raise(SIGKILL);
 	job_exec(job, command);
 }
@@ -258,18 +268,10 @@ _Noreturn static void become_command(const struct job *job, const struct job_com
 _Noreturn static void spawn(
 	struct job *job, const struct job_command *command, const int barrier[2])
 {
-	sigset_t all;
-	sigfillset(&all);
-	struct helper h = { .job = job,
-		.signal_fd = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK) };
-	if (h.signal_fd < 0) {
-		job->shared->start_error = errno;
-		_exit(1);
-	}
 	if (!fork_role(job, JOB_WATCHDOG))
-		become_helper(&h, JOB_WITNESS, barrier);
+		become_helper(job, JOB_WITNESS, barrier);
 	if (!fork_role(job, JOB_COMMAND))
-		become_helper(&h, JOB_WATCHDOG, barrier);
+		become_helper(job, JOB_WATCHDOG, barrier);
 	pass_barrier(barrier);
 	become_command(job, command);
 }

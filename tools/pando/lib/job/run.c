@@ -18,6 +18,9 @@ enum {
 /* The pauses between two reports of a job that survives SIGKILL. */
 enum { SURVIVOR_MIN_MS = 3000, SURVIVOR_MAX_MS = 30000 };
 
+/* After the command's exit. A tee(1) that copies its last message needs a moment, and ends by itself. */
+enum { LINGER_MS = 500, DESCENDANTS_NOTE_MS = 10000, DESCENDANTS_NAMED = 5 };
+
 struct run {
 	struct job job;
 	struct run_guard *guard; /* or NULL */
@@ -27,6 +30,8 @@ struct run {
 	int64_t ask_at_ms;
 	int64_t killed_ms;   /* when SIGKILL was first due, or 0 */
 	int64_t survived_ms; /* since then, as last reported */
+	int64_t exited_ms;   /* when the command's exit was noticed, or 0 */
+	bool has_named_descendants;
 	sigset_t asked;
 	bool ctrl_c;      /* the job got a SIGINT, and decides for itself */
 	bool interrupted; /* only pando got a SIGINT */
@@ -130,6 +135,42 @@ static void stop_if_needed(struct run *r, bool exited)
 		job_stop(&r->job, 0);
 }
 
+static void name_descendants(struct run *r)
+{
+	struct procs list = job_processes(&r->job);
+	char names[DESCENDANTS_NAMED * (sizeof list.items->name + 16) + 8] = "";
+	size_t len = 0;
+	for (size_t i = 0; i < list.count && i < DESCENDANTS_NAMED; i++)
+		len += (size_t)snprintf(names + len, sizeof names - len, "%s%d (%s)",
+			i > 0 ? ", " : ": ", (int)list.items[i].pid, list.items[i].name);
+	job_note(r->job.app,
+		"the command has exited, and the lock is held for as long as its descendants run%s%s; "
+		"to leave them running without it, use --no-wait-all",
+		names, list.count > DESCENDANTS_NAMED ? " and others" : "");
+	procs_done(&list);
+}
+
+/* For a command that has exited while descendants remain. Returns the milliseconds until it should be done again, at
+ * most limit_ms. */
+static int follow_descendants(struct run *r, int limit_ms)
+{
+	const struct job_shared *s = r->job.shared;
+	if (r->guard == NULL || r->guard->descendants != RUN_WAIT_AFTER_SUCCESS ||
+		s->kill_at_ms != 0 || r->has_named_descendants)
+		return limit_ms;
+	r->exited_ms = r->exited_ms ?: job_now();
+	int64_t left_ms =
+		r->exited_ms + (s->status == 0 ? DESCENDANTS_NOTE_MS : LINGER_MS) - job_now();
+	if (left_ms > 0)
+		return left_ms < limit_ms ? (int)left_ms : limit_ms;
+	r->has_named_descendants = true;
+	if (s->status == 0)
+		name_descendants(r);
+	else
+		job_stop(&r->job, 0);
+	return limit_ms;
+}
+
 /* Returns the milliseconds until it should be done again, at most limit_ms. */
 static int check_health(struct run *r, int limit_ms)
 {
@@ -194,9 +235,12 @@ static void supervise(struct run *r)
 		int wait_ms = publish_deadline(r);
 		handle_signals(r);
 		stop_if_needed(r, exited);
-		bool wait_all = s->kill_at_ms != 0 || (r->guard != NULL && r->guard->wait_all);
+		bool wait_all = s->kill_at_ms != 0 ||
+				(r->guard != NULL && r->guard->descendants != RUN_LEAVE);
 		if (r->phase == QUIET && (wait_all ? over : exited))
 			return;
+		if (exited && !over)
+			wait_ms = follow_descendants(r, wait_ms);
 		wait_ms = check_health(r, wait_ms);
 		wait_ms = job_enforce(job, r->phase == QUIET ? wait_ms : SOON_MS);
 		report_survivor(r);

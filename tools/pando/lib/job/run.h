@@ -7,10 +7,17 @@
 #include "tools/pando/cli/app.h"
 #include "tools/pando/lib/job/health_check.h"
 
+/* What becomes of the descendants of a program that has exited by itself. */
+enum run_descendants {
+	RUN_WAIT_AFTER_SUCCESS, /* after any other status they are stopped */
+	RUN_WAIT_ALWAYS,
+	RUN_LEAVE
+};
+
 /* For a program that, with all its descendants, may run only while a lock is held. */
 struct run_guard {
-	int64_t grace_ms;   /* from SIGTERM to SIGKILL */
-	bool wait_all;      /* for the descendants too, after the program has exited by itself */
+	int64_t grace_ms; /* from SIGTERM to SIGKILL */
+	enum run_descendants descendants;
 	sigset_t forwarded; /* signals that go to the program instead of stopping it */
 	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. */
 	int64_t (*time_left)(void *arg);
