@@ -19,6 +19,7 @@ NOT_ADVICE = ("the memory for", "the session limit", "the open file limit", "the
               "revoking a password", "role:any admits", "fail unless")
 NOT_FOLLOWED = {
     "check its configuration file": "it is only given for a ZooKeeper",
+    "upgrade it to ZooKeeper 3.9.4": "it is only given for a ZooKeeper",
     "follow the remedy for the members": "it needs a server that answers, but not with its version",
 }
 CALLS = [node for file in pages.ROOT.glob("tests/hosts/*.py") for node in ast.walk(ast.parse(pages.read(file)))

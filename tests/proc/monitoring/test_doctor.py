@@ -192,6 +192,11 @@ def like_zookeeper(t, e):
             replay.changes = {"Zookeeper version": "3.8.0-1", "jute.maxbuffer": None, "zk_avg_fsynctime": 1}
         findings = examine(",".join("%s:%d" % replay.server_address for replay in replays))[1]
         t.eq([(f["check"], f["verdict"]) for f in findings if f["verdict"] != "ok"], [("security", "unknown")], "all")
+        for version, freezes in ("3.9.0", True), ("3.9.3", True), ("3.9.4", False), ("3.9.10", False):
+            for replay in replays:
+                replay.changes["Zookeeper version"] = version + "-1"
+            findings = examine(",".join("%s:%d" % replay.server_address for replay in replays))[1]
+            t.eq("ZOOKEEPER-4858" in str(findings), freezes, "a warning about " + version)
 
 
 def planned_restarts(t, e):

@@ -96,6 +96,18 @@ static void check_feature_version(struct doctor *d)
 			"at feature version %.0f, %s", lowest, lacking_at(lowest));
 }
 
+static void check_zookeeper_version(struct doctor *d, int server)
+{
+	const struct value build = build_of(d, server);
+	const char *version = build.text;
+	bool freezes = strncmp(version, "3.9.", 4) == 0 && version[4] >= '0' && version[4] <= '3' &&
+		       (version[5] < '0' || version[5] > '9');
+	if (freezes)
+		doctor_note(d, VERDICT_WARNING, server, "upgrade it to ZooKeeper 3.9.4 or later",
+			"on ZooKeeper 3.9.0 to 3.9.3, the syncs of libpando and of this command can freeze a "
+			"follower while it writes a snapshot (ZOOKEEPER-4858)");
+}
+
 void check_versions(struct doctor *d)
 {
 	struct value first = { 0 };
@@ -110,6 +122,7 @@ void check_versions(struct doctor *d)
 		first = first.set ? first : version;
 		differ |= strcmp(first.text, version.text) != 0;
 		add_to_list(&list, d, i, version.text);
+		check_zookeeper_version(d, i);
 	}
 	if (differ)
 		doctor_note(d, VERDICT_WARNING, -1,
