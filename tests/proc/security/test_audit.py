@@ -260,7 +260,7 @@ def transactions(t: Runner) -> None:
           ("write", "setAcl", "/a/b/c", None),
           ("denied", "delete", "/a/b/c/kept", "NO_AUTH"), ("denied", "create", "/a/b/c/d", "NO_AUTH"),
           ("denied", "check", "/a/b/c/kept", "NO_AUTH"), ("write", "checkNotExists", "/a", "NODE_EXISTS"),
-          ("denied", "historyChanges", "/a/b/c/kept", None)], "the lines")
+          ("denied", "exists", "/a/b/c/kept", None), ("denied", "historyChanges", "/a/b/c/kept", None)], "the lines")
     t.ok("hush" not in text, "no operand of a comparison")
 
 

@@ -345,7 +345,7 @@ def reload_files(t, site):
         os.symlink(os.path.join("..data", name), link)
     publish(site.server.cert, site.server.key, site.crl)
     with t.server(site.settings(**links)) as server, \
-            zkwire.Client(site.address(server, site.bob), timeout=40000) as bob:
+            zkwire.Client(site.address(server, site.alice), timeout=40000) as early:
         alice = site.address(server, site.alice)
         t.eq(metrics(server)["certificate_expiry"], 4102358400, "the expiry in seconds since 1970")
         counted("reloads", lambda: server.signal(signal.SIGHUP))
@@ -361,7 +361,7 @@ def reload_files(t, site):
             t.eq(certificate_at(alice), site.renewed.der(), "the certificate after bad files")
         counted("reloads", lambda: pki.write(os.path.realpath(links["crlFile"]), pki.read(site.crl)))
         t.eq(certificate_at(alice), site.server.der(), "the certificate after the repair")
-        t.eq(bob.err("exists", "/"), 0, "a connection from before all reloads")
+        t.eq(early.err("exists", "/"), 0, "a connection from before all reloads")
 
 
 def hang_up_without_tls(t):
