@@ -325,6 +325,7 @@ bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pan
 	}
 	bool bad = false;
 	g->kind = kind;
+	g->fence = PANDO_NOT_HELD;
 	g->client = pando_ref(c);
 	g->refs = (struct rc_refs){ 1, destroy };
 	g->sweeps = (struct rc_sweeps){ .owner = &g->refs, .changed = grant_sweeps_changed };
@@ -548,9 +549,9 @@ bool pando_grant_held(struct pando_grant *g)
 int64_t pando_grant_fence(struct pando_grant *g)
 {
 	if (g == NULL)
-		return 0;
+		return PANDO_INVALID;
 	if (!rc_lock(g->client, &g->mutex))
-		return 0;
+		return PANDO_FORKED;
 	int64_t fence = g->fence;
 	pthread_mutex_unlock(&g->mutex);
 	return fence;
@@ -578,18 +579,12 @@ const char *pando_grant_node(struct pando_grant *g)
 	return node;
 }
 
-int pando_multi_check_grant(struct pando_multi *m, struct pando_grant *g)
+int grant_check(struct pando_grant *g, struct pando_multi *m)
 {
-	if (g == NULL)
-		return pando_multi_check(m, NULL, PANDO_ANY_VERSION);
 	if (g->kind->check != NULL)
 		return g->kind->check(g, m);
-	/* The node's name has a UUID: it is this very grant, or nothing. */
-	if (!rc_lock(g->client, &g->mutex))
-		return pando_multi_check(m, NULL, PANDO_ANY_VERSION); /* as if not held */
-	int rc = pando_multi_check(m, g->node, PANDO_ANY_VERSION);
-	pthread_mutex_unlock(&g->mutex);
-	return rc;
+	/* The node's name has a UUID: it is this very tenure, or nothing. */
+	return pando_guard_fence(m, g->node, pando_session_id(g->client));
 }
 
 bool grant_has_token(struct pando_grant *g, int64_t fence)
@@ -598,8 +593,27 @@ bool grant_has_token(struct pando_grant *g, int64_t fence)
 	       (g->kind->has_token != NULL ? g->kind->has_token(g, fence) : g->fence == fence);
 }
 
-int pando_multi_check_token(struct pando_multi *m, struct pando_grant *g, int64_t fence)
+int grant_may_fence(struct pando_grant *g, const int64_t *fence)
+{
+	if (fence == NULL && g->options.again && g->runs == 0) /* G4 covers the work of a run */
+		return PANDO_NEEDS_TOKEN;
+	return (fence != NULL ? grant_has_token(g, *fence) : pando_grant_held(g)) ? PANDO_OK
+										  : PANDO_NOT_HELD;
+}
+
+static int check_tenure(struct pando_multi *m, struct pando_grant *g, const int64_t *fence)
 {
 	PANDO_GUARD(g != NULL ? g->client : NULL);
-	return pando_multi_check_grant(m, grant_has_token(g, fence) ? g : NULL);
+	int refusal = guard.result ?: grant_may_fence(g, fence);
+	return refusal != PANDO_OK ? pando_guard_refuse_multi(m, refusal) : grant_check(g, m);
+}
+
+int pando_multi_check_grant(struct pando_multi *m, struct pando_grant *g)
+{
+	return check_tenure(m, g, NULL);
+}
+
+int pando_multi_check_token(struct pando_multi *m, struct pando_grant *g, int64_t fence)
+{
+	return check_tenure(m, g, &fence);
 }

@@ -33,7 +33,7 @@ static void part_event(struct pando_grant *part, enum pando_grant_event event, v
 		if (++a->had < a->count)
 			ask_next(a);
 		else
-			grant_taken(g, 0, NULL, false);
+			grant_taken(g, PANDO_INVALID, NULL, false);
 		break;
 	case PANDO_GRANT_LOST: /* also while others are still waited for: all or none */
 	case PANDO_GRANT_FAILED: {
@@ -83,7 +83,7 @@ static int all_check(struct pando_grant *g, struct pando_multi *m)
 	struct all *a = all_of(g);
 	int rc = PANDO_OK;
 	for (size_t i = 0; i < a->count && rc == PANDO_OK; i++)
-		rc = pando_multi_check_grant(m, a->parts[i]);
+		rc = grant_check(a->parts[i], m);
 	return rc;
 }
 
@@ -141,6 +141,7 @@ struct pando_grant *pando_all_new(
 		free(parts);
 		return NULL;
 	}
+	a->grant.fence = PANDO_INVALID;
 	a->count = count;
 	a->parts = parts;
 	for (size_t i = 0; i < count; i++) {

@@ -17,7 +17,7 @@ struct grant_kind {
 	void (*drop)(struct pando_grant *g);    /* from any phase */
 	void (*expired)(struct pando_grant *g); /* the session is gone, and its nodes */
 	void (*done)(struct pando_grant *g);    /* frees what it has, after drop */
-	/* Of what is more than one grant; else NULL. From any thread. */
+	/* Of what is more than one grant; else NULL. */
 	int (*check)(struct pando_grant *g, struct pando_multi *m);
 	bool (*has_token)(struct pando_grant *g, int64_t fence);
 };
@@ -57,7 +57,7 @@ struct pando_grant {
 	} waiter;
 	bool kazoo; /* its nodes have kazoo's names */
 	struct {
-		bool is_logged;
+		bool is_logged, keeps_path;
 		pando_mixed_fn *fn;
 		void *arg;
 		enum rc_family family; /* of its own name */
@@ -95,6 +95,10 @@ void grant_moved(struct pando_grant *g, int64_t fence, const char *node);
 
 /* Whether it is held, in the tenure that has this token. */
 bool grant_has_token(struct pando_grant *g, int64_t fence);
+/* Why a write with this token, or with NULL without one, is refused; or PANDO_OK. */
+int grant_may_fence(struct pando_grant *g, const int64_t *fence);
+/* Adds the checks of a held grant's nodes to the multi. */
+int grant_check(struct pando_grant *g, struct pando_multi *m);
 
 /* As the public functions, under the guard. */
 int grant_ask(struct pando_grant *g, bool only_now);

@@ -22,7 +22,7 @@ static void claim_news(struct rc_claim *k, enum rc_news news, int result)
 	struct pando_grant *g = k->owner;
 	switch (news) {
 	case RC_TAKEN:
-		grant_mixed_start(g);
+		grant_mixed_start(g, k);
 		grant_taken(g, k->fence, k->node, k->revoked);
 		break;
 	case RC_LOST:
@@ -69,10 +69,10 @@ static void turned_news(struct rc_claim *k, enum rc_news news, int result)
 static void claim_waits(struct rc_claim *k)
 {
 	for (size_t i = 0; i < RC_AHEAD; i++)
-		grant_mixed_check(k->owner, k->ahead[i].name);
+		grant_mixed_check(k->owner, k, k->ahead[i].name);
 }
 
-static void claim_meets(struct rc_claim *k, const char *name) { grant_mixed_check(k->owner, name); }
+static void claim_meets(struct rc_claim *k, const char *name) { grant_mixed_check(k->owner, k, name); }
 
 static void line_ask(struct pando_grant *g)
 {
@@ -80,10 +80,12 @@ static void line_ask(struct pando_grant *g)
 	enum rc_mark mark = l->claim.shared ? RC_SHARED : RC_EXCLUSIVE;
 	l->claim.infix = g->kazoo ? rc_kazoo_infix(mark) : l->infix;
 	l->turned.infix = g->kazoo ? rc_kazoo_infix(RC_SHARED) : "__READ__";
+	l->claim.universal_infix = rc_universal_infix(l->infix, g->kazoo);
+	l->turned.universal_infix = rc_universal_infix("__READ__", g->kazoo);
+	l->claim.dir_stays = l->turned.dir_stays = g->kazoo;
 	l->claim.waits = claim_waits;
 	l->claim.meets = claim_meets;
 	l->claim.foreign.path = l->turned.foreign.path = g->path;
-	g->mixed.family = rc_family_of(l->claim.infix);
 	g->mixed.reported = false;
 	l->claim.only_now = g->only_now;
 	rc_claim_ask(&l->claim);

@@ -34,9 +34,20 @@ static void log_contender(struct pando_grant *g, const char *name)
 	rc_unref(&g->refs);
 }
 
-void grant_mixed_check(struct pando_grant *g, const char *name)
+static void on_done(struct pando *c, int result, void *arg) {}
+
+/* Each of kazoo's recipes creates its path only once, and fails for good when an empty container is removed. */
+static void keep_for_kazoo(struct pando_grant *g, const char *name, bool in_container)
 {
-	if (g->mixed.reported || name == NULL || rc_place_of(name).family == g->mixed.family)
+	if (!in_container || g->mixed.keeps_path || rc_place_of(name).family != RC_KAZOO)
+		return;
+	g->mixed.keeps_path = true;
+	(void)rc_keep_async(g->client, g->path, PANDO_FOREVER, on_done, NULL);
+}
+
+static void report(struct pando_grant *g, const char *name)
+{
+	if (g->mixed.reported || !rc_may_ignore(rc_place_of(name).family, g->mixed.family))
 		return;
 	g->mixed.reported = true;
 	if (g->mixed.fn == NULL) {
@@ -55,12 +66,21 @@ void grant_mixed_check(struct pando_grant *g, const char *name)
 	free(copy);
 }
 
+void grant_mixed_check(struct pando_grant *g, const struct rc_claim *own, const char *name)
+{
+	if (name == NULL)
+		return;
+	g->mixed.family = rc_place_of(rc_claim_name(own)).family;
+	keep_for_kazoo(g, name, own->in_container);
+	report(g, name);
+}
+
 static bool on_foreign(const char *name, void *arg)
 {
 	struct mixed_watch *watcher = arg;
 	struct pando_grant *g = watcher->grant;
 	rc_op_finish(&watcher->op, PANDO_OK);
-	grant_mixed_check(g, name);
+	report(g, name);
 	return false;
 }
 
@@ -71,15 +91,18 @@ static void on_page(struct pando *c, const struct pando_reply *reply, void *arg)
 	struct mixed_watch *watcher = (struct mixed_watch *)rc_op_answered(arg, reply);
 	if (watcher == NULL)
 		return;
-	if (reply->result == PANDO_OK && reply->names_count == 0) {
-		if (reply->stat->num_children > 1 && watcher->foreign.running == NULL)
-			rc_foreign_start(c, &watcher->foreign);
-		return;
-	}
 	struct pando_grant *g = watcher->grant;
-	rc_op_finish(&watcher->op, reply->result);
-	if (reply->result == PANDO_OK)
-		grant_mixed_check(g, reply->names[0]);
+	const char *name = reply->names_count > 0 ? reply->names[0] : NULL;
+	if (name != NULL)
+		keep_for_kazoo(g, name, reply->stat->container);
+	if (reply->result != PANDO_OK) {
+		rc_op_finish(&watcher->op, reply->result);
+	} else if (name != NULL && rc_may_ignore(rc_place_of(name).family, g->mixed.family)) {
+		rc_op_finish(&watcher->op, PANDO_OK);
+		report(g, name);
+	} else if (reply->stat->num_children > 1 && watcher->foreign.running == NULL) {
+		rc_foreign_start(c, &watcher->foreign);
+	}
 }
 
 static void read_page(struct rc_op *op)
@@ -118,15 +141,9 @@ static void on_ending(struct rc_op *op, int result)
 	watcher->grant->mixed.lookout = NULL;
 }
 
-static void on_done(struct pando *c, int result, void *arg)
+void grant_mixed_start(struct pando_grant *g, const struct rc_claim *own)
 {
-	(void)c;
-	(void)result;
-	(void)arg;
-}
-
-void grant_mixed_start(struct pando_grant *g)
-{
+	g->mixed.family = rc_place_of(rc_claim_name(own)).family;
 	if (g->mixed.fn == NULL || g->mixed.reported || g->mixed.lookout != NULL)
 		return;
 	struct mixed_watch *watcher = calloc(1, sizeof *watcher);

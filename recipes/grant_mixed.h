@@ -5,11 +5,12 @@
 
 #include "recipes/grant_int.h"
 
-/* Reports the contender with this name if it is of another kind, and none has been reported since the grant was
- * asked for. Without a function from pando_grant_on_mixed, it goes to the log. NULL is fine. */
-void grant_mixed_check(struct pando_grant *g, const char *name);
+/* Reports the contender with this name if it may ignore the grant's node `own`, and none has been reported since the
+ * grant was asked for. Without a function from pando_grant_on_mixed, it goes to the log. If it is kazoo's, a container
+ * is made persistent. NULL is fine. */
+void grant_mixed_check(struct pando_grant *g, const struct rc_claim *own, const char *name);
 /* Watches the queue until grant_mixed_stop or a report, if there is such a function. A failure only ends the watch. */
-void grant_mixed_start(struct pando_grant *g);
+void grant_mixed_start(struct pando_grant *g, const struct rc_claim *own);
 void grant_mixed_stop(struct pando_grant *g);
 
 #endif

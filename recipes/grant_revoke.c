@@ -6,8 +6,9 @@
  * the other request, which alone knows the id, from putting it back.
  *
  * Neither write is made while a LeaderLatch is next in line (rc_may_be_curators_latch). One can arrive during the wait,
- * so each read of an election's node is preceded by a look at its successor. A latch's own node is never written: it
- * would not react, and a program that compares the leader's id with its own would find that it does not lead. */
+ * so each read of a node that a latch may watch is preceded by a look at its successor. A latch's own node is never
+ * written: it would not react, and a program that compares the leader's id with its own would find that it does not
+ * lead. */
 #include <pando/grant.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +20,7 @@
 struct revocation {
 	struct rc_op op;
 	char *node;
-	char *election; /* the parent, if the node is named like a latch */
+	char *election; /* the parent, if a latch may watch the node */
 	/* Why the node must not be written now, or PANDO_OK. */
 	int obstacle;
 	/* The node before our write; NULL if we have not written. */
@@ -148,7 +149,7 @@ static void on_successor(struct pando *c, const struct pando_reply *page, void *
 static int read_successor(struct revocation *r, const char *after)
 {
 	const struct pando_page page = { .after = after,
-		.marks = rc_own_infixes(RC_LATCH),
+		.marks = rc_latch_queue_infixes(),
 		.limit = 1,
 		.flags = PANDO_PAGE_BY_SEQUENCE };
 	return pando_children_page_async(
@@ -178,7 +179,7 @@ int pando_grant_revoke_async(
 		free(r);
 		return PANDO_NO_MEMORY;
 	}
-	if (rc_place_of(node).family == RC_LATCH &&
+	if (rc_is_in_latch_queue(rc_place_of(node).family) &&
 		(r->election = strndup(node, (size_t)(strrchr(node, '/') - node) ?: 1)) == NULL) {
 		clean(&r->op);
 		free(r);

@@ -16,9 +16,6 @@ static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg
 	if (w == NULL)
 		return;
 	int result = reply->result;
-	for (size_t i = 0; i + 1 < reply->parts_count; i++)
-		if (reply->parts[i].result == PANDO_NO_NODE)
-			result = PANDO_NOT_HELD;
 	if (result == (w->missing ? PANDO_NODE_EXISTS : PANDO_NO_NODE)) {
 		w->missing = !w->missing;
 		w->op.look(&w->op);
@@ -53,9 +50,9 @@ struct write_call {
 static int start(struct pando *c, void *what, pando_result_fn *done, void *arg)
 {
 	const struct write_call *call = what;
-	if (call->fence != NULL ? !grant_has_token(call->grant, *call->fence)
-				: !pando_grant_held(call->grant))
-		return pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : PANDO_NOT_HELD;
+	int refusal = grant_may_fence(call->grant, call->fence);
+	if (refusal != PANDO_OK)
+		return pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : refusal;
 	struct fenced_write *w = calloc(1, sizeof *w);
 	if (w == NULL)
 		return PANDO_NO_MEMORY;
@@ -65,7 +62,7 @@ static int start(struct pando *c, void *what, pando_result_fn *done, void *arg)
 	/* Running a multi reports what went wrong in building it. */
 	w->set = pando_multi_new(c);
 	if (w->set != NULL) {
-		pando_multi_check_grant(w->set, call->grant);
+		grant_check(call->grant, w->set);
 		pando_multi_set(w->set, call->path, call->data, call->data_len, PANDO_ANY_VERSION);
 	}
 	w->create = pando_multi_new(c);
@@ -73,7 +70,7 @@ static int start(struct pando *c, void *what, pando_result_fn *done, void *arg)
 		const struct pando_node node = {
 			.data = call->data, .data_len = call->data_len, .acl = call->grant->acl
 		};
-		pando_multi_check_grant(w->create, call->grant);
+		grant_check(call->grant, w->create);
 		pando_multi_create(w->create, call->path, &node);
 	}
 	return rc_op_start_writing(&w->op, call->timeout_ms);

@@ -165,10 +165,12 @@ int rc_catch_up(struct pando *c, const char *path)
 		       : pando_sync_async(c, path, PANDO_FOREVER, NULL, NULL);
 }
 
-int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done_fn *done, void *arg)
+int rc_list_now(struct pando *c, const char *dir, const char *part, const char *after,
+	pando_done_fn *done, void *arg)
 {
-	const struct pando_page page = { .prefix = prefix };
-	int rc = rc_catch_up(c, dir);
-	return rc != PANDO_OK ? rc
-			      : pando_children_page_async(c, dir, &page, NULL, PANDO_FOREVER, done, arg);
+	const struct pando_page page = {
+		.after = after, .contains = part, .flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_REVERSE
+	};
+	int rc = after == NULL ? rc_catch_up(c, dir) : PANDO_OK;
+	return rc ?: pando_children_page_async(c, dir, &page, NULL, PANDO_FOREVER, done, arg);
 }

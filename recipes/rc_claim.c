@@ -23,7 +23,9 @@
  *     line, and not at all if the first page accounts for all children
  * K8  a claim that expects to be alone takes one round trip. Its create makes the directory too, and is followed
  *     by a page of the names with its UUID, which reads and watches its node and counts the children. Without
- *     PANDO_MIXED_PIPELINES that read would keep the session's writes from sharing a commit */
+ *     PANDO_MIXED_PIPELINES that read would keep the session's writes from sharing a commit
+ * K9  where the server offers universal names, a lock's node has one before it holds. The name is chosen when the
+ *     create is queued, which may be before the first handshake, so a node with another name is replaced */
 #include "recipes/rc_int.h"
 
 #include <assert.h>
@@ -33,7 +35,7 @@
 
 #include "common/locks/lock_queue.h"
 
-#define NAME_MAX_BYTES 96u       /* _c_, a UUID, the longest infix and a number of 20 digits */
+#define NAME_MAX_BYTES 160u      /* _c_, a UUID, the longest infix and four numbers of 20 digits */
 #define UNORDERED_NUMBERS 2      /* K6 */
 
 static void join(struct rc_claim *k);
@@ -283,6 +285,7 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 	bool more = reply->path != NULL, counted = more && reply->number >= 0;
 	size_t rest = counted ? (size_t)reply->number : 0;
 	k->contended |= reply->stat->num_children > 1;
+	k->in_container = reply->stat->container;
 	if (k->foreign_state == RC_FOREIGN_UNKNOWN) {
 		if ((size_t)reply->stat->num_children == reply->names_count + rest + 1)
 			k->foreign_state = RC_FOREIGN_NONE;
@@ -309,7 +312,7 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 static void read_page(struct rc_claim *k, const char *after)
 {
 	const struct pando_page page = { .after = after,
-		.marks = rc_blocking_infixes(mark_of(k)),
+		.marks = rc_blocking_infixes_of(rc_place_of(rc_claim_name(k))),
 		.limit = k->continued && k->room > 0 ? 0 : RC_AHEAD,
 		.flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_REVERSE |
 			 (watches_nearest(k) ? PANDO_PAGE_WATCH_FIRST : 0) };
@@ -412,6 +415,11 @@ static void peeked(struct pando *c, const struct pando_reply *page, void *arg)
 	take(k);
 }
 
+static bool can_be_universal(const struct rc_claim *k)
+{
+	return k->universal_infix != NULL && pando_features(k->client) & PANDO_TEMPLATES;
+}
+
 /* name is that of our node. */
 static void made(struct rc_claim *k, const char *name)
 {
@@ -422,7 +430,10 @@ static void made(struct rc_claim *k, const char *name)
 	}
 	memcpy(k->node + strlen(k->dir) + 1, name, strlen(name) + 1);
 	k->phase = RC_LISTING;
-	if (rc_place_is_ordered(place)) {
+	if (can_be_universal(k) && place.family != RC_UNIVERSAL) { /* K9 */
+		rc_claim_drop(k);
+		join(k);
+	} else if (rc_place_is_ordered(place)) {
 		k->contended = false;
 		if (!k->peeks)
 			look_around(k);
@@ -434,14 +445,13 @@ static void made(struct rc_claim *k, const char *name)
 	}
 }
 
-/* What its name begins with, whatever its number: Curator's way to find a node whose creation was
- * not answered. */
-static void own_beginning(const struct rc_claim *k, char ret_text[NAME_MAX_BYTES])
+/* What its name contains, whatever its number: Curator's way to find a node whose creation was not answered. */
+static void own_part(const struct rc_claim *k, char ret_text[NAME_MAX_BYTES])
 {
 	snprintf(ret_text, NAME_MAX_BYTES, "_c_%s-", k->uuid);
 }
 
-static void find(struct rc_claim *k);
+static void find(struct rc_claim *k, const char *after);
 
 static void found(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -451,20 +461,22 @@ static void found(struct pando *c, const struct pando_reply *reply, void *arg)
 		return;
 	if (reply->names_count > 0)
 		made(k, reply->names[0]);
+	else if (reply->path != NULL)
+		find(k, reply->path);
 	else if (reply->result == PANDO_OK || reply->result == PANDO_NO_NODE)
 		make(k);
 	else if (reply->result == PANDO_CONNECTION_LOST)
-		find(k);
+		find(k, NULL);
 	else
 		fail(k, reply->result);
 }
 
-static void find(struct rc_claim *k)
+static void find(struct rc_claim *k, const char *after)
 {
-	char begins[NAME_MAX_BYTES];
-	own_beginning(k, begins);
+	char part[NAME_MAX_BYTES];
+	own_part(k, part);
 	k->phase = RC_FINDING;
-	sent(k, rc_list_now(k->client, k->dir, begins, found, k));
+	sent(k, rc_list_now(k->client, k->dir, part, after, found, k));
 }
 
 static void dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -494,7 +506,9 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 		k->peeks = false;
 		rc_forget(&k->calls);
 	}
-	if (was_first && reply->result == PANDO_UNIMPLEMENTED) { /* the client has moved to an older server */
+	if ((was_first && reply->result == PANDO_UNIMPLEMENTED) ||
+		(reply->result == PANDO_BAD_ARGUMENTS && k->is_template && !can_be_universal(k))) {
+		/* The client has moved to an older server. */
 		make(k);
 		return;
 	}
@@ -505,25 +519,28 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 	case PANDO_NO_NODE:
 		if (k->dir_result != PANDO_OK)
 			create_refused(k, k->dir_result);
-		else if (sent(k, rc_make_dir(c, k->dir, k->acl, rc_family_of(k->infix) == RC_KAZOO,
-					 dir_created, k)))
+		else if (sent(k, rc_make_dir(c, k->dir, k->acl, k->dir_stays, dir_created, k)))
 			make(k);
 		break;
 	case PANDO_UNKNOWN:
-		find(k);
+		find(k, NULL);
 		break;
 	default:
 		create_refused(k, reply->result);
 	}
 }
 
-static void peek(struct rc_claim *k, const char *prefix)
+static void peek(struct rc_claim *k)
 {
+	char part[NAME_MAX_BYTES];
+	own_part(k, part);
 	/* With its size known, the page does not hold up other claims in the client's send window. */
-	const struct pando_page page = { .prefix = prefix,
+	const struct pando_page page = { .contains = part,
+		.marks = rc_blocking_infixes(RC_EXCLUSIVE),
 		.limit = 1,
 		.max_bytes = NAME_MAX_BYTES + strlen(k->id),
-		.flags = PANDO_PAGE_DATA | PANDO_PAGE_WATCH_FIRST };
+		.flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_REVERSE | PANDO_PAGE_DATA |
+			 PANDO_PAGE_WATCH_FIRST };
 	k->peeks = true;
 	sent(k, pando_children_page_async(k->client, k->dir, &page, k->own, PANDO_FOREVER, peeked, k));
 }
@@ -535,14 +552,15 @@ static void make(struct rc_claim *k)
 	if (k->deferred)
 		return;
 	char name[NAME_MAX_BYTES];
-	snprintf(name, sizeof name, "_c_%s-%s", k->uuid, k->infix);
+	k->is_template = can_be_universal(k);
+	snprintf(name, sizeof name, "%s_c_%s-%s", k->is_template ? RC_NUMBER_PLACE : "", k->uuid,
+		k->is_template ? k->universal_infix : k->infix);
 	char *path = rc_join(k->dir, name);
 	const struct pando_node node = { .data = k->id,
 		.data_len = strlen(k->id),
 		.acl = k->acl,
-		.flags = PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
-	const struct pando_node parents = { .acl = k->acl,
-		.flags = rc_family_of(k->infix) == RC_KAZOO ? 0 : PANDO_CONTAINER };
+		.flags = k->is_template ? PANDO_TEMPLATE : PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
+	const struct pando_node parents = { .acl = k->acl, .flags = k->dir_stays ? 0 : PANDO_CONTAINER };
 	bool may_be_alone = !k->answered && !k->contended && !k->optional && k->passes == NULL &&
 			    rc_can_create_parents(k->client, k->dir); /* K8 */
 	int rc = PANDO_NO_MEMORY;
@@ -553,7 +571,7 @@ static void make(struct rc_claim *k)
 	free(path);
 	if (sent(k, rc) && may_be_alone && k->room == 0 && !k->foreign.for_semaphore &&
 		pando_features(k->client) & PANDO_MIXED_PIPELINES)
-		peek(k, name);
+		peek(k);
 }
 
 /* --- outside ---------------------------------------------------------------------------------- */
@@ -632,10 +650,10 @@ void rc_claim_drop(struct rc_claim *k)
 		return;
 	k->abandoned = k->abandoned || (phase == RC_MAKING && k->calls.skip > 0);
 	if (phase == RC_MAKING || phase == RC_FINDING) {
-		char begins[NAME_MAX_BYTES];
-		own_beginning(k, begins);
+		char part[NAME_MAX_BYTES];
+		own_part(k, part);
 		rc_sweep(k->client,
-			(struct rc_sweep){ .path = k->dir, .prefix = begins, .sweeps = k->sweeps });
+			(struct rc_sweep){ .path = k->dir, .part = part, .sweeps = k->sweeps });
 	} else {
 		rc_sweep(k->client, (struct rc_sweep){ .path = k->node, .sweeps = k->sweeps });
 	}

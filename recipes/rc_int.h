@@ -50,8 +50,10 @@ int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, 
 /* Makes the next read show all that was sent before: also to a server of ZooKeeper that the connection broke with,
  * and of which the next server has not heard yet. */
 int rc_catch_up(struct pando *c, const char *path);
-/* Lists the children of dir that have a unique prefix, after rc_catch_up. */
-int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done_fn *done, void *arg);
+/* Reads a page of the sequential children of dir whose names contain `part`, the newest first. `after` is the `path` of
+ * the previous page, or NULL for the first, which follows rc_catch_up. */
+int rc_list_now(struct pando *c, const char *dir, const char *part, const char *after,
+	pando_done_fn *done, void *arg);
 
 /* --- one thing that is waited for ------------------------------------------------------------- */
 
@@ -167,6 +169,8 @@ struct rc_claim {
 	void *owner;
 	struct rc_sweeps *sweeps; /* may be NULL */
 	const char *infix; /* of the name, before its number */
+	const char *universal_infix; /* instead, where the server has PANDO_TEMPLATES; may be NULL */
+	bool dir_stays;    /* a missing dir is created as persistent nodes */
 	bool shared;       /* only exclusive places before it matter */
 	const char *id;
 	const struct pando_acl *acl;
@@ -209,6 +213,8 @@ struct rc_claim {
 	bool deferred;  /* and the next one waits for that */
 	bool peeks;     /* K8: a page follows its create */
 	bool contended; /* it was not alone in dir when it last joined */
+	bool is_template;  /* its last create was one */
+	bool in_container; /* when the line was last read */
 	bool revoked;  /* somebody has asked for it */
 	/* K7. The caller sets its path if it is to wait for those, and may ask to hear of them. */
 	struct rc_foreign foreign;

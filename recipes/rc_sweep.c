@@ -116,7 +116,10 @@ static void on_listed(struct pando *c, const struct pando_reply *reply, void *ar
 			result = PANDO_NO_MEMORY;
 		free(path);
 	}
-	end_attempt(s, result);
+	if (result == PANDO_OK && reply->path != NULL)
+		sent(s, rc_list_now(c, s->what.path, s->what.part, reply->path, on_listed, s));
+	else
+		end_attempt(s, result);
 }
 
 static int read_owner(struct sweep *s)
@@ -134,8 +137,8 @@ static void attempt(struct rc_op *op)
 	bool uncertain = s->what.uncertain;
 	/* By the next attempt the node may be gone, and another session may have reused its name. */
 	s->what.uncertain = true;
-	if (s->what.prefix != NULL)
-		sent(s, rc_list_now(op->client, s->what.path, s->what.prefix, on_listed, s));
+	if (s->what.part != NULL)
+		sent(s, rc_list_now(op->client, s->what.path, s->what.part, NULL, on_listed, s));
 	else
 		sent(s, uncertain ? read_owner(s)
 				  : delete_nodes(op->client, &s->what, on_deleted, s));
@@ -144,7 +147,7 @@ static void attempt(struct rc_op *op)
 static int start(struct pando *c, struct rc_sweep what)
 {
 	enum { TEXTS = 3 };
-	const char **texts[TEXTS] = { &what.path, &what.prefix, &what.proof };
+	const char **texts[TEXTS] = { &what.path, &what.part, &what.proof };
 	size_t sizes[TEXTS], bytes = 0;
 	for (size_t i = 0; i < TEXTS; i++) {
 		sizes[i] = *texts[i] != NULL ? strlen(*texts[i]) + 1 : 0;
@@ -179,7 +182,7 @@ void rc_sweep(struct pando *c, struct rc_sweep what)
 	if (result == PANDO_OK)
 		return;
 	/* Without memory there is one attempt, and the session's end has to do the rest. */
-	if (what.prefix == NULL && !what.uncertain)
+	if (what.part == NULL && !what.uncertain)
 		delete_nodes(c, &what, NULL, NULL);
 	count_end(what.sweeps, result);
 }

@@ -17,8 +17,8 @@ struct rc_sweeps {
 
 struct rc_sweep {
 	const char *path;
-	/* If the create was not answered: the beginning of the node's name, and path is its directory. */
-	const char *prefix;
+	/* If the create was not answered: a unique part of the node's name, and path is its directory. */
+	const char *part;
 	const char *proof; /* a node that exists only if path is ours; one multi deletes both */
 	/* If not 0, the node was ours at this zxid. It is then deleted even without `proof`, unless it is newer. */
 	int64_t zxid;

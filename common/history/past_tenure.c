@@ -219,8 +219,11 @@ static void grant(struct replay *r, const struct pando_change *cause)
 							: contender_of(r->leases.next)->czxid;
 	for (struct rt_list *at = r->queue.next; at != &r->queue; at = at->next) {
 		struct contender *c = contender_of(at);
-		if (c->czxid > leased_zxid || !lock_holders_add(&holders, c->place))
+		enum lock_standing standing = lock_holders_add(&holders, c->place);
+		if (c->czxid > leased_zxid || standing == LOCK_BLOCKED)
 			break;
+		if (standing == LOCK_OVERTAKEN)
+			continue;
 		if (c->tenure.guess == NULL)
 			c->tenure.guess = lock_guess_text(lock_guess_of_queue(&r->kinds));
 		if (!c->tenure.held) {

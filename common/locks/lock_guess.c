@@ -14,7 +14,7 @@ enum lock_guess lock_guess_of_queue(const struct lock_kinds *kinds)
 		return LOCK_GUESS_RECIPE;
 	int families = 0;
 	for (int i = 0; i < RC_NO_FAMILY; i++)
-		families += kinds->count[i] > 0;
+		families += i != RC_UNIVERSAL && kinds->count[i] > 0;
 	return families > 1 ? LOCK_GUESS_MIXED : LOCK_CERTAIN;
 }
 

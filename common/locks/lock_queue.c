@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-bool lock_holders_add(struct lock_holders *holders, struct rc_place next)
+enum lock_standing lock_holders_add(struct lock_holders *holders, struct rc_place next)
 {
 	const struct rc_place *first = &holders->first;
 	if (holders->count == 0)
@@ -12,15 +12,29 @@ bool lock_holders_add(struct lock_holders *holders, struct rc_place next)
 			   next.number != RC_LAST_NUMBER;
 	bool holds = holders->count == 0 ||
 		     (first->mark == RC_EXCLUSIVE ? downgrading : next.mark == first->mark);
-	holders->count += holds;
-	return holds;
+	if (!holds)
+		return LOCK_BLOCKED;
+	if (next.trusts_seeming && holders->has_seeming_writer)
+		return LOCK_OVERTAKEN;
+	holders->has_seeming_writer |= next.seems_writer;
+	holders->count++;
+	return LOCK_HOLDS;
 }
 
-size_t lock_count_holders(const struct rc_place *queue, size_t count)
+size_t lock_count_holders(struct rc_place *queue, size_t count)
 {
 	struct lock_holders holders = { 0 };
-	while (holders.count < count && lock_holders_add(&holders, queue[holders.count]))
-		;
+	for (size_t i = 0; i < count; i++) {
+		struct rc_place next = queue[i];
+		size_t at = holders.count;
+		enum lock_standing standing = lock_holders_add(&holders, next);
+		if (standing == LOCK_BLOCKED)
+			break;
+		if (standing == LOCK_HOLDS) {
+			memmove(&queue[at + 1], &queue[at], (i - at) * sizeof *queue);
+			queue[at] = next;
+		}
+	}
 	return holders.count;
 }
 

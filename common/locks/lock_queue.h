@@ -9,12 +9,19 @@
 struct lock_holders {
 	size_t count;
 	struct rc_place first;
+	bool has_seeming_writer;
 };
 
-/* Whether the next contender holds too; if so, it is counted. The walk ends at the first that does not. */
-bool lock_holders_add(struct lock_holders *holders, struct rc_place next);
-/* How many contenders hold, at the front of a queue that rc_places has sorted. */
-size_t lock_count_holders(const struct rc_place *queue, size_t count);
+enum lock_standing {
+	LOCK_HOLDS,
+	LOCK_OVERTAKEN, /* a reader that waits for another reader, while later ones may hold */
+	LOCK_BLOCKED    /* it waits, and so do all after it */
+};
+/* Takes the next contender of the walk, and counts it if it holds. */
+enum lock_standing lock_holders_add(struct lock_holders *holders, struct rc_place next);
+/* Moves the holders of a queue that rc_places has sorted to its front, and returns their number. Holders and waiters
+ * each keep their order. */
+size_t lock_count_holders(struct rc_place *queue, size_t count);
 
 /* Orders all contenders at one path, and returns how many hold, at the front. They are its children, and a semaphore's
  * in RC_LEASES and RC_GATE; their names are relative to the path. If there are leases, all need their czxid and

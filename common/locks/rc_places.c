@@ -20,22 +20,31 @@ enum { DIGITS = 10 }; /* of a sequence number */
 #define KAZOO SIGNED(KAZOO_WRITER), SIGNED(KAZOO_READER)
 #define EXCLUSIVE_INFIXES MUTEX, LATCH, CURATOR_WRITER, SIGNED(KAZOO_WRITER)
 #define SHARED_INFIXES CURATOR_READER, SIGNED(KAZOO_READER)
+#define UNIVERSAL_WRITER "_w" KAZOO_WRITER
+#define UNIVERSAL_READER "_r" KAZOO_WRITER
+#define UNIVERSAL_KAZOO_READER "_r" KAZOO_READER
+#define UNIVERSAL UNIVERSAL_WRITER, UNIVERSAL_READER, UNIVERSAL_KAZOO_READER
+#define NOT_UNIVERSAL "/" UNIVERSAL_WRITER, "/" UNIVERSAL_READER, "/" UNIVERSAL_KAZOO_READER
+#define NUMBERED(infix) RC_NUMBER_PLACE infix RC_NUMBER_PLACE
 #define LIST(...) ((const char *const[]){ __VA_ARGS__, NULL })
 
 static const struct {
 	const char *const *own, *const *foreign;
 	const char *users;
 } families[RC_NO_FAMILY] = {
-	[RC_MUTEX] = { LIST(MUTEX), LIST(LATCH, READ_WRITE, KAZOO),
+	[RC_MUTEX] = { LIST(MUTEX), LIST(NOT_UNIVERSAL, LATCH, READ_WRITE, KAZOO),
 		"Curator's InterProcessMutex or LeaderSelector" },
-	[RC_LATCH] = { LIST(LATCH), LIST(MUTEX, READ_WRITE, KAZOO), "Curator's LeaderLatch" },
-	[RC_READ_WRITE] = { LIST(READ_WRITE), LIST(MUTEX, LATCH, KAZOO),
+	[RC_LATCH] = { LIST(LATCH), LIST(NOT_UNIVERSAL, MUTEX, READ_WRITE, KAZOO),
+		"Curator's LeaderLatch" },
+	[RC_READ_WRITE] = { LIST(READ_WRITE), LIST(NOT_UNIVERSAL, MUTEX, LATCH, KAZOO),
 		"Curator's InterProcessReadWriteLock" },
 	[RC_KAZOO] = { LIST(KAZOO), LIST(MUTEX, LATCH, READ_WRITE), "kazoo" },
+	[RC_UNIVERSAL] = { LIST(UNIVERSAL), LIST(NOT_UNIVERSAL, KAZOO), "pando" },
 };
 static const char *const downgrading[] = { CURATOR_WRITER, NULL };
 static const char *const exclusive[] = { EXCLUSIVE_INFIXES, NULL };
-static const char *const shared[] = { SHARED_INFIXES, NULL };
+static const char *const writers[] = { "/" UNIVERSAL_READER, EXCLUSIVE_INFIXES, NULL };
+static const char *const shared[] = { UNIVERSAL_READER, SHARED_INFIXES, NULL };
 static const char *const any_lock[] = { EXCLUSIVE_INFIXES, SHARED_INFIXES, NULL };
 static const char *const leases[] = { SIGNED("lease-"), NULL }; /* InterProcessSemaphoreV2 */
 static const char *const negative[] = { "--", "_-", NULL };     /* every infix ends in - or _ */
@@ -57,10 +66,41 @@ const char *const *rc_any_infix(void)
 
 const char *const *rc_blocking_infixes(enum rc_mark mark)
 {
-	return mark == RC_LEASE ? leases : mark == RC_SHARED ? exclusive : any_lock;
+	return mark == RC_LEASE ? leases : mark == RC_SHARED ? writers : any_lock;
 }
 
-const char *const *rc_own_infixes(enum rc_family family) { return families[family].own; }
+const char *const *rc_blocking_infixes_of(struct rc_place place)
+{
+	return place.trusts_seeming ? exclusive : rc_blocking_infixes(place.mark);
+}
+
+const char *rc_universal_infix(const char *infix, bool kazoo)
+{
+	if (rc_family_of(infix) == RC_LATCH)
+		return NUMBERED(RC_ELECTION_INFIX) UNIVERSAL_WRITER;
+	if (strcmp(infix, "__READ__") != 0)
+		return NUMBERED("__WRIT__") UNIVERSAL_WRITER;
+	return kazoo ? NUMBERED("__READ__") UNIVERSAL_KAZOO_READER
+		     : NUMBERED("__READ__") UNIVERSAL_READER;
+}
+
+bool rc_may_ignore(enum rc_family theirs, enum rc_family ours)
+{
+	return theirs == RC_NO_FAMILY ||
+	       (theirs != ours && theirs != RC_UNIVERSAL && ours != RC_UNIVERSAL);
+}
+
+bool rc_is_in_latch_queue(enum rc_family family)
+{
+	return family == RC_LATCH || family == RC_UNIVERSAL;
+}
+
+const char *const *rc_latch_queue_infixes(void)
+{
+	static const char *const infixes[] = { LATCH, UNIVERSAL, NULL };
+	return infixes;
+}
+
 const char *const *rc_foreign_infixes(enum rc_family family) { return families[family].foreign; }
 const char *rc_family_users(enum rc_family family) { return families[family].users; }
 
@@ -129,6 +169,8 @@ static bool has_infix(const char *name, const char *number, const char *const *i
 
 static enum rc_family family_before(const char *name, const char *number)
 {
+	if (has_infix(name, number, families[RC_UNIVERSAL].own)) /* which ends like kazoo's */
+		return RC_UNIVERSAL;
 	enum rc_family family = RC_MUTEX;
 	while (family < RC_NO_FAMILY && !has_infix(name, number, families[family].own))
 		family++;
@@ -146,14 +188,21 @@ struct rc_place rc_place_of(const char *name)
 	const char *number = number_of(name);
 	if (number == NULL)
 		return place;
-	place.mark = has_infix(name, number, exclusive) ? RC_EXCLUSIVE
-		     : has_infix(name, number, shared)  ? RC_SHARED
-		     : has_infix(name, number, leases)  ? RC_LEASE
-							: RC_OTHER;
+	place.mark = has_infix(name, number, shared)      ? RC_SHARED
+		     : has_infix(name, number, exclusive) ? RC_EXCLUSIVE
+		     : has_infix(name, number, leases)    ? RC_LEASE
+							  : RC_OTHER;
 	place.number = has_infix(name, number, negative) ? RC_LAST_NUMBER
 							 : strtoll(number, NULL, 10);
 	place.may_downgrade = has_infix(name, number, downgrading);
 	place.family = family_before(name, number);
+	if (place.mark == RC_SHARED) {
+		const char *slash = strrchr(name, '/');
+		place.seems_writer = has_infix(name, number, exclusive);
+		place.trusts_seeming = place.family == RC_KAZOO ||
+				       (place.family == RC_READ_WRITE &&
+					       rc_has_uuid(slash != NULL ? slash + 1 : name, RC_UUID_OURS));
+	}
 	return place;
 }
 

@@ -4,11 +4,31 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 
 /* What a node under a recipe's path stands for. Curator's and kazoo's names are known. */
 enum rc_mark { RC_OTHER, RC_EXCLUSIVE, RC_SHARED, RC_LEASE };
-/* Kinds of name. Other clients wait only for contenders with their own kind; we wait for all. */
-enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_NO_FAMILY };
+/* Kinds of name. Other clients wait only for contenders with their own kind or a universal name; we wait for all. */
+enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_UNIVERSAL, RC_NO_FAMILY };
+
+/* A universal name is N_c_UUID-N__WRIT__N_w__lock__N, where pandod writes the sequence number N at four places. kazoo
+ * and go-zookeeper sort by the last. Curator's read-write lock sorts by what follows __WRIT__ or __READ__. Its mutex
+ * and its latch sort a name without their infix as a whole, and so by the first. Programs with a recipe of their own
+ * often sort by the text after the last hyphen. */
+#define RC_NUMBER_PLACE "##########"
+/* The part after the UUID, given the infix with which Curator's recipe would name the contender. Static. */
+const char *rc_universal_infix(const char *infix, bool kazoo);
+/* Whether a name that is to be created is an election's. It need not end in a zero. */
+#define RC_ELECTION_INFIX "elect__WRIT__"
+static inline bool rc_is_for_election(const char *name, size_t len)
+{
+	static const char latch[] = "latch-";
+	const size_t latch_len = sizeof latch - 1;
+	return (len > latch_len && memcmp(name + len - latch_len, latch, latch_len) == 0) ||
+	       memmem(name, len, RC_ELECTION_INFIX, sizeof RC_ELECTION_INFIX - 1) != NULL;
+}
+/* Whether a contender of this family may take the lock beside one of ours that came first. */
+bool rc_may_ignore(enum rc_family theirs, enum rc_family ours);
 
 /* ZooKeeper's sequence counter stops here. Every further node gets this number again or, while an earlier create is
  * still being committed, a negative one. pandod counts on. */
@@ -41,6 +61,9 @@ bool rc_has_uuid(const char *name, char version);
 /* A LeaderLatch watches the latch node before its own for one event, and ignores a change of its data. So after a write
  * to that node it never leads. */
 bool rc_may_be_curators_latch(const char *name);
+/* Whether a LeaderLatch that is next in line would watch a node of this family; and the infixes of all such nodes. */
+bool rc_is_in_latch_queue(enum rc_family family);
+const char *const *rc_latch_queue_infixes(void);
 
 struct rc_place {
 	const char *name;
@@ -52,6 +75,9 @@ struct rc_place {
 	size_t index;       /* for the caller, to find its own record after sorting */
 	bool foreign;       /* see rc_contender_of */
 	bool may_downgrade; /* Curator's write lock */
+	/* Of readers. kazoo takes a universal one for a writer, unless it has kazoo's infix. So does one of ours that
+	 * lacks a universal name, since that is what release 0.11.0 does. */
+	bool seems_writer, trusts_seeming;
 };
 /* What one name stands for; the mark is RC_OTHER if it is not a contender. */
 struct rc_place rc_place_of(const char *name);
@@ -69,8 +95,9 @@ bool rc_place_is_ordered(struct rc_place place);
 
 /* The infixes of the names that a contender with this mark waits for, as the NULL-terminated `marks` of a page. */
 const char *const *rc_blocking_infixes(enum rc_mark mark);
-/* Likewise, the infixes of a family, and of the contenders that might not wait for one of that family. */
-const char *const *rc_own_infixes(enum rc_family family);
+/* The same for a contender of the recipes, which may have trusts_seeming. */
+const char *const *rc_blocking_infixes_of(struct rc_place place);
+/* Likewise, the contenders to look out for: those that might not wait for one of that family, and kazoo's. */
 const char *const *rc_foreign_infixes(enum rc_family family);
 /* Likewise. The first selects all children except a lock's known contenders, the second all numbered children. */
 const char *const *rc_unknown_infixes(void);

@@ -76,6 +76,13 @@ static struct api_glance glance(void *run, const char *path)
 	return found;
 }
 
+static bool has_templates(void *run)
+{
+	struct node_status status;
+	run_standing(run, &status);
+	return status.level >= DISK_TEMPLATE_LEVEL;
+}
+
 static bool defers(void *run, bool stale)
 {
 	struct node_status status;
@@ -98,7 +105,8 @@ static void on_started(struct http_thread *t)
 	t->hub = port_hub_new(t->base, t->io->channel);
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
-		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_acl_tags, r });
+		run_conf_required_schemes(r->conf) != NULL,
+		(struct api_level){ has_acl_tags, has_templates, r });
 	api_set_tree(t->api, (struct api_tree){ glance, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);

@@ -162,9 +162,21 @@ void request_drop(struct cl *cl, struct cl_request *r)
 	cl_request_free(r);
 }
 
+static bool is_fenced(const struct cl_request *r) { return r->parts != NULL && r->parts->holder != 0; }
+
+/* Sent now, it would probably go into a dead connection, and nobody could say that it was not applied. */
+static bool has_lost_its_lock(const struct cl *cl, const struct cl_request *r, int64_t now_ms)
+{
+	return is_fenced(r) && r->number == 0 && !(r->flags & REQUEST_SENT) &&
+	       (r->parts->holder != cl->session_id || now_ms >= cl_session_safe_until_ms(cl));
+}
+
 /* The caller gets its result; the request stays. */
 static void tell(struct cl *cl, struct cl_request *r, const struct pando_reply *reply)
 {
+	static const struct pando_reply not_held = { .result = PANDO_NOT_HELD };
+	if (is_fenced(r) && reply->result == PANDO_SESSION_EXPIRED)
+		reply = &not_held;
 	pando_done_fn *done = r->done;
 	r->done = NULL;
 	r->flags |= REQUEST_ANSWERED;
@@ -228,6 +240,8 @@ int cl_submit(struct cl *cl, struct cl_request *r, bool accepted, int64_t now_ms
 	int err = 0;
 	if (cl->over || cl->ending)
 		err = PANDO_CLOSED;
+	else if (has_lost_its_lock(cl, r, now_ms))
+		err = PANDO_NOT_HELD;
 	else if (cl->stopped != 0)
 		err = cl->stopped;
 	else if (!accepted && !cl_admit(cl, r))
@@ -482,6 +496,10 @@ size_t cl_output(struct cl *cl, uint32_t slot, const uint8_t **ret_bytes, int64_
 			page_prepare(cl, r);
 		if (too_long(cl, r)) {
 			request_fail(cl, r, PANDO_TOO_LARGE);
+			continue;
+		}
+		if (has_lost_its_lock(cl, r, now_ms)) {
+			request_fail(cl, r, PANDO_NOT_HELD);
 			continue;
 		}
 		if (is_unsupported(cl, r)) {

@@ -258,6 +258,9 @@ int cl_make_multi(
 
 /* NULL without memory. config has to stay for as long as operations are added. */
 struct pando_multi *cl_multi_new(const struct cl_config *config);
+/* As pando_guard_fence and pando_guard_refuse_multi. */
+int cl_multi_fence(struct pando_multi *m, const char *node, int64_t session_id);
+int cl_multi_refuse(struct pando_multi *m, int result);
 
 /* A copy that stands on its own, in `block` when that has room enough, else in new memory; block is freed
  * then. NULL without memory. block may be NULL. */

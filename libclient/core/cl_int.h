@@ -51,8 +51,10 @@ struct cl_parts {
 	bool single;      /* the caller made a single call, and gets the one part as the reply */
 	bool conditional; /* the answer has the first then_count parts, or the others */
 	uint32_t then_count;
+	int64_t holder; /* the session whose lock fences it, or 0 */
 	struct cl_part {
 		int32_t op;
+		bool is_fence; /* it checks the node of a lock's holder */
 		bool has_stat; /* its answer has one */
 		struct pando_stat stat;
 	} * part;

@@ -19,7 +19,11 @@ struct pando_multi {
 	bool reads, writes, has_ephemeral;
 	struct bytes bytes;
 	size_t value_bytes; /* of those, the values of keys */
-	int32_t *ops;
+	struct multi_op {
+		int32_t op;
+		bool is_fence;
+	} *ops;
+	int64_t holder; /* as in struct cl_parts */
 	uint32_t count, ops_cap;
 	struct bytes compares;
 	int32_t compare_count;
@@ -81,13 +85,13 @@ static int op_add(struct pando_multi *m, int32_t op, size_t len, struct rt_write
 		return err;
 	if (m->count == m->ops_cap) {
 		uint32_t cap = m->ops_cap != 0 ? m->ops_cap * 2 : 8;
-		int32_t *p = cl_resize(m->ops, cap * sizeof *p);
+		struct multi_op *p = cl_resize(m->ops, cap * sizeof *p);
 		if (p == NULL)
 			return PANDO_NO_MEMORY;
 		m->ops = p;
 		m->ops_cap = cap;
 	}
-	m->ops[m->count++] = op;
+	m->ops[m->count++] = (struct multi_op){ .op = op };
 	wire_multi_header_encode(ret_w, &(struct wire_multi_header){ .type = op, .err = -1 });
 	return 0;
 }
@@ -168,6 +172,18 @@ int pando_multi_check(struct pando_multi *m, const char *path, int version)
 {
 	return check_add(m, WIRE_OP_CHECK, path, version);
 }
+
+int cl_multi_fence(struct pando_multi *m, const char *node, int64_t session_id)
+{
+	int err = pando_multi_check(m, node, PANDO_ANY_VERSION);
+	if (err == 0) {
+		m->ops[m->count - 1].is_fence = true;
+		m->holder = session_id;
+	}
+	return err;
+}
+
+int cl_multi_refuse(struct pando_multi *m, int result) { return fail(m, result); }
 
 int pando_multi_check_absent(struct pando_multi *m, const char *path)
 {
@@ -447,7 +463,7 @@ int pando_multi_else(struct pando_multi *m)
 static bool has_op(const struct pando_multi *m, int32_t op)
 {
 	for (uint32_t i = 0; i < m->count; i++)
-		if (m->ops[i] == op)
+		if (m->ops[i].op == op)
 			return true;
 	return false;
 }
@@ -467,6 +483,7 @@ static int parts_describe(const struct pando_multi *m, struct cl_parts *ret)
 		       has_op(m, WIRE_OP_REMOVE_RECURSIVE) ||
 		       has_op(m, WIRE_OP_PANDO_CREATE_PARENTS),
 		.conditional = conditional,
+		.holder = branches ? 0 : m->holder, /* a fence may be in the branch that does not run */
 		.then_count = m->has_else ? m->then_count : m->count,
 	};
 	return 0;
@@ -485,7 +502,7 @@ static int parts_new(const struct pando_multi *m, const struct cl_parts *like, s
 		return PANDO_NO_MEMORY;
 	p->count = m->count;
 	for (uint32_t i = 0; i < m->count; i++)
-		p->part[i].op = m->ops[i];
+		p->part[i] = (struct cl_part){ .op = m->ops[i].op, .is_fence = m->ops[i].is_fence };
 	return 0;
 }
 

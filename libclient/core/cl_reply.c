@@ -305,6 +305,8 @@ static bool get_parts(struct body *b, struct cl_parts *parts, struct pando_reply
 		*one = (struct pando_reply){ .zxid = reply->zxid };
 		if (!get_part(b, &parts->part[first + i], one))
 			return false;
+		if (parts->part[first + i].is_fence && one->result == PANDO_NO_NODE)
+			reply->result = one->result = PANDO_NOT_HELD;
 		if (reply->result == 0 && !parts->reads && !parts->conditional)
 			reply->result = one->result;
 		/* To the caller, a write and what completes it are one operation. */

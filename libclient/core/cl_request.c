@@ -178,6 +178,11 @@ size_t cl_reply_bound(const struct cl_request *r)
 static int create_op(const struct pando_node *node, int32_t *ret_op, int32_t *ret_flags)
 {
 	unsigned f = node->flags;
+	if (f == PANDO_TEMPLATE && node->ttl_ms == 0) {
+		*ret_op = WIRE_OP_CREATE;
+		*ret_flags = WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE;
+		return 0;
+	}
 	if ((f & ~7U) != 0 || node->ttl_ms < 0)
 		return PANDO_INVALID;
 	if (f & PANDO_CONTAINER) {
@@ -216,7 +221,7 @@ int create_get(struct create_body *b, const struct cl_config *config, const char
 		return err;
 	}
 	t->ttl_ms = node->ttl_ms;
-	b->is_ephemeral = (node->flags & PANDO_EPHEMERAL) != 0;
+	b->is_ephemeral = (node->flags & (PANDO_EPHEMERAL | PANDO_TEMPLATE)) != 0;
 	b->plain = (struct wire_create_request){ t->path, t->data, t->acl, t->flags };
 	b->size = b->op == WIRE_OP_CREATE_TTL ? wire_create_ttl_request_size(t)
 					      : wire_create_request_size(&b->plain);

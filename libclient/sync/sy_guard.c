@@ -94,3 +94,13 @@ unsigned pando_guard_withdraw(struct pando *c, const void *arg, bool writes, uns
 	ASSERT(pando_guard_is_held(c));
 	return c->cl != NULL ? cl_withdraw(c->cl, arg, writes, limit) : 0;
 }
+
+int pando_guard_fence(struct pando_multi *m, const char *node, int64_t session_id)
+{
+	return cl_multi_fence(m, node, session_id);
+}
+
+int pando_guard_refuse_multi(struct pando_multi *m, int result)
+{
+	return cl_multi_refuse(m, result);
+}

@@ -50,6 +50,12 @@ void pando_guard_lock_mutex(struct pando *c, pthread_mutex_t *mutex);
  * are not called. Returns their number. */
 unsigned pando_guard_withdraw(struct pando *c, const void *arg, bool writes, unsigned limit);
 
+/* Adds a check of a holder's node, which that session owns. The multi fails with PANDO_NOT_HELD if the node or the
+ * session is gone, and is not sent once the client can no longer rely on the session. These two need no guard. */
+int pando_guard_fence(struct pando_multi *m, const char *node, int64_t session_id);
+/* Makes running the multi fail with that result, and returns it. */
+int pando_guard_refuse_multi(struct pando_multi *m, int result);
+
 /* Passes a message to the program's log. It suspends the guard. */
 void pando_guard_log(struct pando *c, enum pando_log_level level, const char *message);
 

@@ -42,7 +42,7 @@ def kazoo_lock(client, path, name):
 
     class SharedLock(Lock):
         _NODE_NAME = "-%s-" % name
-        _EXCLUDE_NAMES = ["%s-" % name]
+        _EXCLUDE_NAMES = ["%s-" % name, *Lock._EXCLUDE_NAMES]
 
     return SharedLock(client, path)
 
@@ -261,10 +261,11 @@ def write_lock_to_read(t, _program):
         ours, path = ctypes.c_void_p(), "/recipe/rw"
         t.eq(recipes.pando_connect(server.hosts.encode(), 60000, ctypes.byref(ours)), 0, "connected")
         both = ctypes.c_void_p(recipes.pando_write_lock_new(ours, path.encode(), None))
+        t.eq(recipes.pando_grant_use_kazoo_names(both), 0, "it is to share with kazoo's readers")
         t.eq(recipes.pando_grant_take(both, 60000), 0, "our write lock")
         client = kazoo_client(server)
-        reader = client.ReadLock(path, extra_lock_patterns=["__WRIT__"])
-        writer = client.WriteLock(path, extra_lock_patterns=["__WRIT__", "__READ__"])
+        reader = client.ReadLock(path)
+        writer = client.WriteLock(path)
         t.eq(reader.acquire(blocking=False), False, "kazoo's reader waits for it")
         t.eq(recipes.pando_write_lock_to_read(both), 0, "made a read lock")
         t.eq(reader.acquire(timeout=PATIENCE), True, "kazoo's reader comes in")

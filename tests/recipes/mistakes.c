@@ -37,7 +37,7 @@ static void test_null_grant(struct pando *c)
 	pando_multi_create(m, "/unfenced", NULL);
 	INVALID(pando_multi_run(c, m, 0, NULL));
 	CHECK(pando_multi_check_grant(NULL, g) != PANDO_OK);
-	CHECK(!pando_grant_held(g) && pando_grant_fence(g) == 0 &&
+	CHECK(!pando_grant_held(g) && pando_grant_fence(g) < 0 &&
 		pando_all_new(&g, 1, NULL) == NULL);
 	pando_grant_interrupt(g);
 	pando_grant_drop(g);

@@ -262,25 +262,27 @@ static void test_free_releases_a_mutex_with_kazoos_names(struct pando *c)
 
 static void count_warning(struct pando *c, enum pando_log_level level, const char *text, void *arg)
 {
-	if (level == PANDO_LOG_WARNING && strstr(text, "pando_grant_use_kazoo_names") != NULL)
+	if (level == PANDO_LOG_WARNING && strstr(text, "uses another recipe") != NULL)
 		count_kind(arg, 0);
 }
 
-static void test_a_contender_of_kazoos_is_logged_once(struct pando *c)
+static void test_only_a_contender_that_may_not_wait_is_logged_and_once(struct pando *c)
 {
 	struct count warnings = COUNT_INIT;
-	struct pando_grant *holder = pando_lock_new(c, "/mutex/mixed", NULL);
 	struct pando_grant *waiter = pando_lock_new(c, "/mutex/mixed", NULL);
+	const struct pando_node node = { .flags = PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
 	pando_set_log_callback(c, count_warning, &warnings);
+	CHECK_IS(pando_create(c, "/mutex/mixed", NULL, 0, NULL), PANDO_OK);
 	for (int round = 0; round < 3; round++) {
-		CHECK_IS(pando_grant_take(holder, PANDO_FOREVER), PANDO_OK);
+		const char *name = round == 0 ? "/mutex/mixed/a__lock__" : "/mutex/mixed/a-lease-";
+		struct pando_reply *made = NULL;
+		CHECK_IS(pando_create(c, name, &node, 0, &made), PANDO_OK);
 		CHECK_IS(pando_grant_try(waiter), PANDO_TIMED_OUT);
 		CHECK(warnings.kinds[0] == (round > 0));
-		pando_grant_drop(holder);
-		CHECK_IS(pando_grant_use_kazoo_names(holder), PANDO_OK);
+		CHECK_IS(pando_delete(c, made->path, PANDO_ANY_VERSION, 0), PANDO_OK);
+		pando_reply_free(made);
 	}
 	pando_grant_free(waiter);
-	pando_grant_free(holder);
 	pando_set_log_callback(c, NULL, NULL);
 }
 
@@ -312,7 +314,7 @@ int main(int argc, char **argv)
 	test_loss_is_reported(c);
 	test_threads_take_turns(c);
 	test_free_releases_a_mutex_with_kazoos_names(c);
-	test_a_contender_of_kazoos_is_logged_once(c);
+	test_only_a_contender_that_may_not_wait_is_logged_and_once(c);
 	test_a_timeout_ends_with_its_wait(c);
 	test_bad_arguments(c);
 	test_connect_reports_why();

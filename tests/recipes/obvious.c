@@ -126,14 +126,61 @@ static void a_token_names_one_tenure(void)
 		for (int i = 0; i < 3; i++) {
 			struct pando_multi *m = pando_multi_new(c);
 			pando_multi_check_token(m, g, tokens[i]);
-			CHECK_IS(pando_multi_run(c, m, 0, NULL), i == 0 ? PANDO_OK : PANDO_INVALID);
+			CHECK_IS(
+				pando_multi_run(c, m, 0, NULL), i == 0 ? PANDO_OK : PANDO_NOT_HELD);
 			pando_multi_free(m);
 			CHECK_IS(pando_fenced_set_token(g, tokens[i], "/counter", "3", 1, 0),
 				i == 0 ? PANDO_OK : PANDO_NOT_HELD);
 		}
+		struct pando_multi *m = pando_multi_new(c);
+		CHECK_IS(pando_multi_check_grant(m, g), PANDO_NEEDS_TOKEN);
+		CHECK_IS(pando_multi_run(c, m, 0, NULL), PANDO_NEEDS_TOKEN);
+		pando_multi_free(m);
+		CHECK_IS(pando_fenced_set(g, "/counter", "4", 1, 0), PANDO_NEEDS_TOKEN);
+		CHECK(is_whole ? pando_grant_fence(g) < 0 : pando_grant_fence(g) > 0);
 		pando_grant_free(g);
 	}
 	pando_close(c);
+}
+
+static void a_lost_grant_has_one_result(void)
+{
+	struct pando *c = open_client();
+	struct pando_grant *g = pando_lock_new(c, "/fenced", NULL);
+	CHECK(pando_grant_fence(g) < 0);
+	for (int ends_session = 0; ends_session < 2; ends_session++) {
+		CHECK_IS(pando_grant_take(g, PATIENCE), PANDO_OK);
+		struct pando_multi *before = pando_multi_new(c), *after = pando_multi_new(c);
+		CHECK_IS(pando_multi_check_grant(before, g), PANDO_OK);
+		pando_multi_set(before, "/fenced", "x", 1, PANDO_ANY_VERSION);
+		int64_t session = pando_session_id(c);
+		if (ends_session)
+			end_session_of(c);
+		else
+			depose(g);
+		AWAIT(!pando_grant_held(g) && (pando_session_id(c) != session) == ends_session);
+		pando_multi_check_grant(after, g);
+		CHECK_IS(pando_multi_run(c, before, PATIENCE, NULL), PANDO_NOT_HELD);
+		CHECK_IS(pando_multi_run(c, after, PATIENCE, NULL), PANDO_NOT_HELD);
+		pando_multi_free(before);
+		pando_multi_free(after);
+	}
+	pando_grant_free(g);
+	pando_close(c);
+}
+
+/* Its create is queued before the client knows what the server offers. */
+static void an_early_contender_gets_the_universal_name(void)
+{
+	struct pando *c;
+	CHECK_IS(pando_new(servers, &c), PANDO_OK);
+	pando_start(c);
+	struct pando_grant *g = pando_lock_new(c, "/early", NULL);
+	CHECK_IS(pando_grant_ask(g), PANDO_OK);
+	AWAIT(pando_process(c) == PANDO_OK && pando_grant_held(g));
+	CHECK(strstr(pando_grant_node(g), "_w__lock__") != NULL);
+	pando_close(c);
+	pando_grant_free(g);
 }
 
 static void drop_when_lost(struct pando_grant *g, enum pando_grant_event event, void *arg)
@@ -385,6 +432,8 @@ int main(int argc, char **argv)
 	RUN(calls_return_while_a_callback_waits);
 	RUN(run_rejoins_only_after_work);
 	RUN(a_token_names_one_tenure);
+	RUN(a_lost_grant_has_one_result);
+	RUN(an_early_contender_gets_the_universal_name);
 	RUN(a_drop_after_a_loss_is_final);
 	RUN(abandoned_requests_are_not_sent);
 	RUN(a_silent_server_gets_one_attempt);

@@ -98,14 +98,14 @@ static void test_fencing(void)
 	CHECK_IS(pando_multi_run(a, m, 0, NULL), PANDO_OK);
 	/* somebody deletes its node: the lock is another's now */
 	CHECK_IS(pando_delete(b, pando_grant_node(g), PANDO_ANY_VERSION, 0), PANDO_OK);
-	CHECK_IS(pando_multi_run(a, m, 0, NULL), PANDO_NO_NODE);
+	CHECK_IS(pando_multi_run(a, m, 0, NULL), PANDO_NOT_HELD);
 	count_wait_kind(&events, PANDO_GRANT_LOST, 1);
 	CHECK(!pando_grant_held(g));
 	CHECK_IS(pando_grant_result(g), PANDO_NO_NODE);
 	pando_multi_free(m);
 	m = pando_multi_new(a);
-	CHECK_IS(pando_multi_check_grant(m, g), PANDO_INVALID);
-	CHECK_IS(pando_multi_run(a, m, 0, NULL), PANDO_INVALID);
+	CHECK_IS(pando_multi_check_grant(m, g), PANDO_NOT_HELD);
+	CHECK_IS(pando_multi_run(a, m, 0, NULL), PANDO_NOT_HELD);
 	pando_multi_free(m);
 	pando_grant_free(g);
 	pando_close(a);

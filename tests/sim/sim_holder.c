@@ -51,7 +51,7 @@ static void on_written(struct pando *client, const struct pando_reply *reply, vo
 {
 	struct sim *sim = arg;
 	sim->check.writes += reply->result == PANDO_OK;
-	sim->check.fenced_off += reply->result == PANDO_NO_NODE;
+	sim->check.fenced_off += reply->result == PANDO_NOT_HELD;
 }
 
 static void on_node_made(struct pando *client, const struct pando_reply *reply, void *arg)

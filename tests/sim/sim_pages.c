@@ -44,10 +44,12 @@ static bool has_mark(struct rt_slice name, struct rt_vec marks)
 	struct rt_reader r = rt_reader_of_vec(marks);
 	while (has_number(name) && rt_left(&r) > 0) {
 		struct rt_slice mark = rt_get_slice(&r);
+		bool excludes = mark.len > 0 && mark.p[0] == '/';
+		mark = rt_slice_of(mark.p + excludes, mark.len - excludes);
 		if (name.len >= mark.len + DIGITS &&
 			rt_slice_eq(
 				rt_slice_of(name.p + name.len - DIGITS - mark.len, mark.len), mark))
-			return true;
+			return !excludes;
 	}
 	return marks.count <= 0;
 }
@@ -108,6 +110,7 @@ void pages_expect(const struct mtree *tree, int64_t zxid,
 	int32_t selected;
 	struct child *children = select_children(tree, zxid, q, &selected);
 	int32_t count = q->limit > 0 && q->limit < selected ? q->limit : selected;
+	bool goes_on = count < selected || (uncounted && q->contains.len > 0 && count == q->limit);
 	struct wire_children_page_response a = { .stat = stat_of(
 							 mtree_get(tree, q->path, zxid), marked) };
 	struct rt_buf names, details;
@@ -122,12 +125,12 @@ void pages_expect(const struct mtree *tree, int64_t zxid,
 		MAKE(&names, wire_create_response, { c->name }); /* one string */
 		if (detailed)
 			MAKE(&details, wire_child_detail, detail);
-		if (count < selected)
+		if (goes_on)
 			a.next = c->name;
 	}
 	a.children = (struct rt_vec){ names.p, (uint32_t)names.len, count };
 	a.details = (struct rt_vec){ details.p, (uint32_t)details.len, detailed ? count : 0 };
-	a.remaining = count < selected && uncounted && may_scan(q) ? -1 : selected - count;
+	a.remaining = goes_on && uncounted && may_scan(q) ? -1 : selected - count;
 	MAKE(out, wire_children_page_response, a);
 	rt_buf_done(&names);
 	rt_buf_done(&details);

@@ -191,10 +191,11 @@ static void update_parent(struct mtree *t, int64_t zxid, struct rt_slice child, 
 int32_t mtree_create(struct mtree *t, const struct mtree_txn *txn,
 	const struct wire_create_request *q, int64_t ttl_ms, struct rt_slice *ret_path)
 {
-	ASSERT(q->flags >= 0 && q->flags <= WIRE_CREATE_MODE_PERSISTENT_WITH_TTL);
-	bool sequential = q->flags == WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL ||
+	bool is_template = q->flags == WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE;
+	ASSERT(is_template || (q->flags >= 0 && q->flags <= WIRE_CREATE_MODE_PERSISTENT_WITH_TTL));
+	bool sequential = is_template || q->flags == WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL ||
 			  q->flags == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL;
-	bool ephemeral = q->flags == WIRE_CREATE_MODE_EPHEMERAL ||
+	bool ephemeral = is_template || q->flags == WIRE_CREATE_MODE_EPHEMERAL ||
 			 q->flags == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL;
 	const struct mtree_state *parent = mtree_get(t, parent_of(q->path), MTREE_NOW);
 	if (parent == NULL)
@@ -205,6 +206,9 @@ int32_t mtree_create(struct mtree *t, const struct mtree_txn *txn,
 		int len = snprintf(numbered, sizeof numbered, "%.*s%010d", (int)path.len,
 			(const char *)path.p, parent->next_sequence);
 		ASSERT(len > 0 && (size_t)len < sizeof numbered);
+		char *place = strrchr(numbered, '/');
+		while (is_template && (place = strstr(place, "##########")) != NULL)
+			memcpy(place, numbered + path.len, strlen("##########"));
 		path = rt_slice_str(numbered);
 	}
 	if (mtree_get(t, path, MTREE_NOW) != NULL)

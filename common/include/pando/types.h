@@ -65,9 +65,10 @@ enum pando_result {
 	PANDO_TLS_FAILED = -2015, /* see pando_set_tls; pando_trouble says why */
 
 	/* of libpando-recipes */
-	PANDO_INTERRUPTED = -2016,       /* see pando_grant_interrupt */
-	PANDO_NOT_HELD = -2017,          /* see pando_fenced_set */
-	PANDO_SEQUENCE_EXHAUSTED = -2018 /* only with ZooKeeper */
+	PANDO_INTERRUPTED = -2016,        /* see pando_grant_interrupt */
+	PANDO_NOT_HELD = -2017,           /* see pando_multi_check_grant */
+	PANDO_SEQUENCE_EXHAUSTED = -2018, /* only with ZooKeeper */
+	PANDO_NEEDS_TOKEN = -2019         /* see the grant's option `again` */
 };
 
 /* What a node has besides its data and its ACL. Only pandod reports `container` and ttl_ms, and only in reads. */

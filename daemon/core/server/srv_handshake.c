@@ -37,6 +37,8 @@ static uint32_t offered_features(const struct srv *s)
 		features |= WIRE_FEATURE_AMEND;
 	if (s->level >= POLICY_RANGES_LEVEL)
 		features |= WIRE_FEATURE_ROLE_RANGES;
+	if (s->level >= DISK_TEMPLATE_LEVEL)
+		features |= WIRE_FEATURE_TEMPLATES;
 	return features;
 }
 

@@ -153,14 +153,16 @@ static bool add_child(struct page *p, struct rt_slice name)
 	return true;
 }
 
-/* Looks past a full page, so that the last page says that it is the last. */
+/* Looks past a full page, so that the last page says that it is the last. A search by `contains` does not: its next
+ * match may be thousands of names away, and a lock's contender seeks only its own node. */
 static void collect(struct page *p)
 {
 	struct rt_slice name;
 	uint32_t scan_limit = p->limit > LIMIT_PAGE_SCAN_CHILDREN ? p->limit
 								  : LIMIT_PAGE_SCAN_CHILDREN;
 	for (uint32_t scanned = 0; next_child(p, &name); scanned++) {
-		if (scanned == scan_limit || p->work_bytes > LIMIT_PAGE_BYTES)
+		if (scanned == scan_limit || p->work_bytes > LIMIT_PAGE_BYTES ||
+			(p->range.contains.len > 0 && (uint32_t)p->count == p->limit))
 			return;
 		bool selected = rt_name_is_selected(&p->range, name);
 		p->work_bytes += name.len;

@@ -204,6 +204,8 @@ static void walk_range(
 		if (rt_name_is_selected(children->range, znode_name(child)) && selected++ < limit &&
 			(flags & PAGE_DETAIL_FLAGS))
 			(void)add_node(w, child, flags & WIRE_PAGE_FLAG_DATA);
+		else if (selected == limit && children->range->contains.len > 0)
+			break;
 	}
 }
 

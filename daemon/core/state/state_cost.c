@@ -221,7 +221,7 @@ static bool creates_transient(const struct write *w)
 	if (w->op != WIRE_OP_CREATE && w->op != WIRE_OP_CREATE2)
 		return w->op == WIRE_OP_CREATE_CONTAINER;
 	int32_t mode = w->q.create.flags;
-	return mode == WIRE_CREATE_MODE_EPHEMERAL ||
+	return mode == WIRE_CREATE_MODE_EPHEMERAL || mode == WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE ||
 	       mode == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL || mode == WIRE_CREATE_MODE_CONTAINER;
 }
 

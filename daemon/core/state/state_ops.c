@@ -175,24 +175,37 @@ static void child_changed(const struct op_context *c, uint32_t parent, struct ki
 		ttl_emptied(s, k, c->elapsed_ms);
 }
 
-/* The path with its number behind it, in the arena. */
+/* The path with its number behind it, in the arena. In a template's last name, the number also takes the place of each
+ * NUMBER_DIGITS placeholders in a row. */
 static struct rt_slice numbered_path(
-	const struct op_context *c, struct rt_slice path, int64_t number)
+	const struct op_context *c, struct rt_slice path, int64_t number, bool is_template)
 {
 	char digits[20];
 	size_t n = 0;
 	for (uint64_t v = (uint64_t)number; v != 0 || n < NUMBER_DIGITS; v /= 10)
 		digits[sizeof digits - ++n] = (char)('0' + v % 10);
-	uint8_t *p = feed_alloc(c->fb, path.len + n);
-	memcpy(p, path.p, path.len);
-	memcpy(p + path.len, digits + sizeof digits - n, n);
-	return rt_slice_of(p, path.len + n);
+	size_t len = is_template ? (size_t)path_last_slash(path) : path.len;
+	size_t places = (path.len - len) / NUMBER_DIGITS;
+	uint8_t *p = feed_alloc(c->fb, path.len + places * (n - NUMBER_DIGITS) + n);
+	memcpy(p, path.p, len);
+	for (size_t from = len, run = 0; from < path.len; from++) {
+		p[len++] = path.p[from];
+		run = path.p[from] == '#' ? run + 1 : 0;
+		if (run == NUMBER_DIGITS) {
+			memcpy(p + len - run, digits + sizeof digits - n, n);
+			len += n - run;
+			run = 0;
+		}
+	}
+	memcpy(p + len, digits + sizeof digits - n, n);
+	return rt_slice_of(p, len + n);
 }
 
 /* What the flags of a create ask for. */
 struct create_mode {
 	bool ephemeral;
 	bool sequential;
+	bool is_template;
 	int64_t ttl_ms; /* as in struct ttl; 0 for none */
 };
 
@@ -204,7 +217,9 @@ static int mode_of(const struct op_context *c, const struct write *w, struct cre
 	bool ttl = flags == WIRE_CREATE_MODE_PERSISTENT_WITH_TTL ||
 		   flags == WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL_WITH_TTL;
 	bool container = flags == WIRE_CREATE_MODE_CONTAINER || w->op == WIRE_OP_CREATE_CONTAINER;
-	if (flags < 0 || flags > WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL_WITH_TTL ||
+	bool is_template = flags == WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE && !container &&
+			   c->level >= DISK_TEMPLATE_LEVEL;
+	if (flags < 0 || (flags > WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL_WITH_TTL && !is_template) ||
 		(c->level < 2 && flags > WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL))
 		return ZK_BAD_ARGUMENTS;
 	if (ttl && (c->flags & DISK_ENTRY_FLAG_TTL) == 0)
@@ -215,6 +230,7 @@ static int mode_of(const struct op_context *c, const struct write *w, struct cre
 	*ret = (struct create_mode){
 		.ephemeral = !ttl && !container && (flags & WIRE_CREATE_MODE_EPHEMERAL) != 0,
 		.sequential = (flags & WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL) != 0,
+		.is_template = is_template,
 		.ttl_ms = ttl         ? w->ttl_ms
 			  : container ? TTL_CONTAINER
 				      : 0,
@@ -256,7 +272,7 @@ static int create_judge(const struct op_context *c, const struct write *w, struc
 		return ZK_NO_AUTH;
 	if (mode->sequential) {
 		const struct kids *k = znode_kids(parent);
-		*ret_path = numbered_path(c, q->path, k != NULL ? k->created : 0);
+		*ret_path = numbered_path(c, q->path, k != NULL ? k->created : 0, mode->is_template);
 	} else {
 		*ret_path = feed_copy(c->fb, q->path);
 	}

@@ -14,6 +14,33 @@ bool line_take(struct line *line, struct call *call, struct reply *reply)
 	return line_take_below(line, call, reply, "");
 }
 
+static void take_names(struct line *line, struct rt_vec encoded, const char *prefix, int cversion)
+{
+	size_t count = (size_t)encoded.count;
+	const char **names = rt_calloc(count + 1, sizeof *names);
+	char *to = line->names = rt_calloc((size_t)encoded.bytes + count * strlen(prefix) + 1, 1);
+	struct rt_reader children = rt_reader_of_vec(encoded);
+	for (size_t i = 0; i < count; i++) {
+		struct rt_slice name = rt_get_slice(&children);
+		ASSERT(name.p != NULL);
+		line->has_leases |= rt_slice_is(name, RC_LEASES);
+		names[i] = memcpy(to, prefix, strlen(prefix) + 1);
+		to = memcpy(to + strlen(prefix), name.p, name.len);
+		line->has_content = line->has_content || lock_child_is_unknown(to);
+		to += name.len + 1;
+	}
+	line->places = rc_places(names, count, cversion, &line->count);
+	MUST(line->places != NULL);
+	line->bytes = encoded.bytes + count * sizeof *line->places;
+	rt_free((void *)names);
+}
+
+void line_take_names(struct line *line, struct rt_vec names)
+{
+	line_done(line);
+	take_names(line, names, "", 0);
+}
+
 bool line_take_below(struct line *line, struct call *call, struct reply *reply, const char *prefix)
 {
 	line_done(line);
@@ -37,25 +64,7 @@ bool line_take_below(struct line *line, struct call *call, struct reply *reply, 
 	line->has_others = listing.children.count + listing.remaining < listing.stat.num_children;
 	line->is_ephemeral = api_owner_of(&listing.stat) != 0;
 	line->has_content = listing.stat.data_length > 0;
-	size_t count = (size_t)listing.children.count;
-	const char **names = rt_calloc(count + 1, sizeof *names);
-	char *to = line->names =
-		rt_calloc((size_t)listing.children.bytes + count * strlen(prefix) + 1, 1);
-	struct rt_reader children = rt_reader_of_vec(listing.children);
-	for (size_t i = 0; i < count; i++) {
-		struct rt_slice name = rt_get_slice(&children);
-		ASSERT(name.p != NULL);
-		line->has_leases |= rt_slice_is(name, RC_LEASES);
-		names[i] = memcpy(to, prefix, strlen(prefix) + 1);
-		to = memcpy(to + strlen(prefix), name.p, name.len);
-		line->has_content = line->has_content || lock_child_is_unknown(to);
-		to += name.len + 1;
-	}
-	int cversion = *prefix == 0 ? listing.stat.cversion : 0;
-	line->places = rc_places(names, count, cversion, &line->count);
-	MUST(line->places != NULL);
-	line->bytes = listing.children.bytes + count * sizeof *line->places;
-	rt_free((void *)names);
+	take_names(line, listing.children, prefix, *prefix == 0 ? listing.stat.cversion : 0);
 	return true;
 }
 
@@ -73,28 +82,33 @@ static struct rt_vec encode_marks(
 	return marks;
 }
 
+void line_read(struct call *call, struct wire_children_page_request page,
+	const char *const *infixes, call_reply_fn *next)
+{
+	uint8_t encoded[WIRE_PAGE_MARKS_BYTES_MAX];
+	page.marks = encode_marks(infixes, encoded);
+	page.flags |= WIRE_PAGE_FLAG_BY_SEQUENCE;
+	RT_APPEND(call_body(call), wire_children_page_request, &page);
+	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
+}
+
 void line_read_stats(struct call *call, struct rt_slice dir, const char *const *infixes,
 	struct rt_slice before, call_reply_fn *next)
 {
-	uint8_t encoded[WIRE_PAGE_MARKS_BYTES_MAX];
-	struct rt_vec marks = encode_marks(infixes, encoded);
-	struct rt_buf *body = call_body(call);
-	API_PUT(body, children_page_request, .path = dir, .after = before, .marks = marks,
-		.flags = WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE | WIRE_PAGE_FLAG_STAT);
-	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
+	const struct wire_children_page_request page = {
+		.path = dir, .after = before, .flags = WIRE_PAGE_FLAG_REVERSE | WIRE_PAGE_FLAG_STAT
+	};
+	line_read(call, page, infixes, next);
 }
 
 void line_read_page(struct call *call, enum rc_mark mark, struct rt_slice before, int32_t limit,
 	call_reply_fn *next)
 {
-	uint8_t encoded[WIRE_PAGE_MARKS_BYTES_MAX];
-	struct rt_vec marks = encode_marks(rc_blocking_infixes(mark), encoded);
-	struct rt_buf *body = call_body(call);
-	API_PUT(body, children_page_request, .path = rt_slice_str(call->path),
-		.flags = WIRE_PAGE_FLAG_BY_SEQUENCE |
-			 (before.p != NULL ? WIRE_PAGE_FLAG_REVERSE : 0u),
-		.limit = limit, .after = before, .marks = marks);
-	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
+	const struct wire_children_page_request page = { .path = rt_slice_str(call->path),
+		.flags = before.p != NULL ? WIRE_PAGE_FLAG_REVERSE : 0u,
+		.limit = limit,
+		.after = before };
+	line_read(call, page, rc_blocking_infixes(mark), next);
 }
 
 struct rt_slice line_path(const struct call *call, const char *name, struct rt_buf *out)

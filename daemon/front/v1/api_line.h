@@ -26,7 +26,12 @@ struct line {
 bool line_take(struct line *line, struct call *call, struct reply *reply);
 /* The same for a child of the lock's node, whose name and slash are put before each name. */
 bool line_take_below(struct line *line, struct call *call, struct reply *reply, const char *prefix);
+/* Replaces the line with the contenders among these encoded names. */
+void line_take_names(struct line *line, struct rt_vec names);
 void line_done(struct line *line);
+/* Reads that page, in sequence order and with these infixes as its marks. */
+void line_read(struct call *call, struct wire_children_page_request page,
+	const char *const *infixes, call_reply_fn *next);
 /* Reads a page of the places that a contender with this mark waits for: the first of the line, or with
  * `before` the nearest before that name. */
 void line_read_page(struct call *call, enum rc_mark mark, struct rt_slice before, int32_t limit,

@@ -86,12 +86,12 @@ static const char *revoke_obstacle(const struct show_call *show, size_t at)
 		return "keyspace";
 	if (own.mark == RC_OTHER)
 		return "recipe";
-	if (own.family != RC_LATCH)
+	if (!rc_is_in_latch_queue(own.family))
 		return NULL;
 	if (rc_may_be_curators_latch(own.name))
 		return "latch";
 	for (size_t i = at + 1; i < line->count; i++)
-		if (line->places[i].family == RC_LATCH)
+		if (rc_is_in_latch_queue(line->places[i].family))
 			return rc_may_be_curators_latch(line->places[i].name) ? "latch" : NULL;
 	return line->rest.more ? "latch" : NULL;
 }

@@ -1,4 +1,4 @@
-/* PUT and DELETE of /v1/locks and /v1/elections. The nodes are those of the recipes and of Curator.
+/* PUT and DELETE of /v1/locks and /v1/elections. The nodes are those of the recipes.
  * All state is in the tree: a contender's name is derived from its session, so a request at any member
  * finds the place that an earlier one has taken.
  *
@@ -19,23 +19,31 @@ struct lock_call {
 	struct call call;
 	const char *infix;
 	enum rc_mark mark;
-	bool kazoo;                    /* its node has kazoo's kind of name */
-	bool mixed;                    /* it has met a blocker with another kind of name */
+	enum rc_family family;         /* of its node */
+	bool kazoo;                    /* ?kazoo */
+	bool mixed;                    /* it has met a blocker that would not wait for it */
 	enum rc_family blocker_family; /* that blocker's kind */
 	bool stays;                    /* it stays in the queue when the request gives up */
 	bool giving_up;                /* its time is over, or its client gone */
 	bool raise_refused;            /* the caller lacks the admin permission */
 	bool stale;                    /* something has changed since the last look */
+	bool is_unique;                /* the session has no earlier node in the queue */
+	bool keeps_path;               /* it has tried to make a container persistent */
 	size_t released;               /* places */
 	unsigned attempts;
-	struct rt_buf prefix; /* of its session's names, with a NUL */
-	struct rt_buf node;   /* its path */
-	struct rt_buf id;     /* its data, from the request's body */
+	struct rt_buf uuid; /* the part _c_UUID- of its session's names */
+	struct rt_buf node; /* its path */
+	struct rt_buf id;   /* its data, from the request's body */
 	struct rt_buf scratch;
 	int32_t version;
 	int64_t czxid;
 	bool has_leases, in_leases; /* while it looks for foreign contenders */
 	size_t ahead;
+	struct {
+		struct rt_buf names; /* encoded */
+		int32_t count;
+		call_step_fn *then;
+	} listing;
 	struct line line; /* the last page that was read */
 };
 
@@ -46,29 +54,70 @@ static struct rt_slice node_of(const struct lock_call *lock)
 	return rt_slice_of(lock->node.p, lock->node.len);
 }
 
-static const char *infix_of(const struct lock_call *lock)
+static struct rt_slice own_name(const struct lock_call *lock)
 {
-	return lock->kazoo ? rc_kazoo_infix(lock->mark) : lock->infix;
+	size_t dir_len = strlen(lock->call.path) + 1;
+	return rt_slice_of(lock->node.p + dir_len, lock->node.len - dir_len);
 }
 
 static void clean_lock(struct call *call)
 {
 	struct lock_call *lock = lock_of(call);
-	rt_buf_done(&lock->prefix);
+	rt_buf_done(&lock->uuid);
+	rt_buf_done(&lock->listing.names);
 	rt_buf_done(&lock->node);
 	rt_buf_done(&lock->id);
 	rt_buf_done(&lock->scratch);
 	line_done(&lock->line);
 }
 
-/* Lists the session's nodes in the queue. There is at most one, unless requests have raced. */
-static void list(struct call *call, call_reply_fn *next)
+/* False when it has failed the call. A missing node has an empty page. */
+static bool take_page(
+	struct call *call, struct reply *reply, struct wire_children_page_response *ret)
 {
-	const struct rt_buf *prefix = &lock_of(call)->prefix;
-	struct rt_buf *body = call_body(call);
-	API_PUT(body, children_page_request, .path = rt_slice_str(call->path),
-		.prefix = rt_slice_of(prefix->p, prefix->len - 1));
-	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
+	*ret = (struct wire_children_page_response){ 0 };
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, children_page_response, ret);
+	return reply->err == ZK_NO_NODE || call_expect_ok(call, reply);
+}
+
+static call_reply_fn on_listed;
+
+static void list_after(struct lock_call *lock, struct rt_slice after)
+{
+	const struct wire_children_page_request page = { .path = rt_slice_str(lock->call.path),
+		.after = after,
+		.contains = rt_buf_view(&lock->uuid) };
+	line_read(&lock->call, page, rc_blocking_infixes(RC_EXCLUSIVE), on_listed);
+}
+
+static void on_listed(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	struct rt_buf *names = &lock->listing.names;
+	struct wire_children_page_response page;
+	if (!take_page(call, reply, &page))
+		return;
+	rt_buf_put(names, page.children.p, page.children.bytes);
+	lock->listing.count += page.children.count;
+	if (page.next.p != NULL) {
+		list_after(lock, page.next);
+		return;
+	}
+	line_take_names(&lock->line,
+		(struct rt_vec){ names->p, (uint32_t)names->len, lock->listing.count });
+	lock->listing.then(call);
+}
+
+/* Puts the session's nodes into `line`. There is at most one, unless requests have raced. The server has to search the
+ * whole queue for them. */
+static void list(struct call *call, call_step_fn *then)
+{
+	struct lock_call *lock = lock_of(call);
+	rt_buf_clear(&lock->listing.names);
+	lock->listing.count = 0;
+	lock->listing.then = then;
+	list_after(lock, (struct rt_slice){ 0 });
 }
 
 static void delete_own(struct lock_call *lock, int32_t version, call_reply_fn *next)
@@ -109,12 +158,17 @@ static void on_place_lost(struct call *call, struct reply *reply)
 /* ---- Waiting ---- */
 
 static void join(struct call *call);
-static void on_look(struct call *call, struct reply *reply);
+static call_step_fn on_look_listed;
+static call_reply_fn on_look;
 
 static void look(struct call *call)
 {
-	lock_of(call)->stale = false;
-	list(call, on_look);
+	struct lock_call *lock = lock_of(call);
+	lock->stale = false;
+	if (lock->is_unique)
+		call_read_node(call, WIRE_OP_GET_DATA, node_of(lock), false, on_look);
+	else
+		list(call, on_look_listed);
 }
 
 static json_t *with_warning(const struct lock_call *lock, json_t *object)
@@ -218,12 +272,6 @@ static void on_duplicate_deleted(struct call *call, struct reply *reply)
 		join(call);
 }
 
-static struct rt_slice own_name(const struct lock_call *lock)
-{
-	size_t dir_len = strlen(lock->call.path) + 1;
-	return rt_slice_of(lock->node.p + dir_len, lock->node.len - dir_len);
-}
-
 static void stop_waiting(struct lock_call *lock)
 {
 	if (lock->stays)
@@ -308,31 +356,51 @@ static void on_ahead_counted(struct call *call, struct reply *reply)
 		stop_waiting(lock);
 }
 
-/* Leaves the blocker's path in `scratch`. */
-static void take_blocker(struct lock_call *lock, struct rt_vec names)
+/* Leaves the blocker's path in `scratch`, and returns its family. */
+static enum rc_family take_blocker(struct lock_call *lock, struct rt_vec names)
 {
 	struct rt_reader reader = rt_reader_of_vec(names);
 	line_path(&lock->call, "", &lock->scratch);
 	rt_buf_slice(&lock->scratch, rt_get_slice(&reader));
 	rt_buf_char(&lock->scratch, '\0');
 	enum rc_family family = rc_place_of((const char *)lock->scratch.p).family;
-	if (family != rc_family_of(infix_of(lock))) {
-		ASSERT(family != RC_NO_FAMILY); /* the page has only contenders */
+	ASSERT(family != RC_NO_FAMILY); /* the page has only contenders */
+	if (rc_may_ignore(family, lock->family)) {
 		lock->mixed = true;
 		lock->blocker_family = family;
 	}
+	return family;
+}
+
+static void on_path_kept(struct call *call, struct reply *reply) { look(call); }
+
+/* Each of kazoo's recipes creates its path only once, and fails for good when an empty container is removed. A caller
+ * without the permissions for this can still take the lock. */
+static void keep_path(struct lock_call *lock, int32_t version)
+{
+	struct rt_slice path = rt_slice_str(lock->call.path);
+	struct rt_buf *body = call_body(&lock->call);
+	lock->keeps_path = true;
+	api_put_multi_op(body, WIRE_OP_SET_DATA);
+	API_PUT(body, set_data_request, path, rt_slice_str(""), version);
+	api_put_multi_op(body, WIRE_OP_PANDO_AMEND);
+	API_PUT(body, amend_request, .path = path, .persists = true);
+	api_put_multi_end(body);
+	call_write(&lock->call, WIRE_OP_MULTI, 0, on_path_kept);
 }
 
 static void on_blocker_read(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
-	struct wire_children_page_response page = { 0 };
-	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+	struct wire_children_page_response page;
+	if (!take_page(call, reply, &page))
 		return;
-	if (reply->err == ZK_OK)
-		API_DECODE(reply, children_page_response, &page);
-	if (page.children.count > 0)
-		take_blocker(lock, page.children);
+	if (page.children.count > 0 && take_blocker(lock, page.children) == RC_KAZOO &&
+		(uint64_t)page.stat.ephemeral_owner == WIRE_OWNER_CONTAINER &&
+		page.stat.data_length == 0 && !lock->keeps_path) {
+		keep_path(lock, page.stat.version);
+		return;
+	}
 	/* Every event leads to a new look, so what a blocker leaves in its place is seen. */
 	enum lock_step step =
 		lock_next_step((struct lock_blockers){ .found = (size_t)page.children.count,
@@ -355,15 +423,25 @@ static void on_blocker_read(struct call *call, struct reply *reply)
 static void on_look(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
-	if (!line_take(&lock->line, call, reply))
-		return;
-	if (lock->line.count == 0)
-		check_session(call, on_place_lost);
-	else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)) &&
-		 rc_place_is_ordered(lock->line.places[0]))
+	struct wire_get_data_response own;
+	if (take_own(call, reply, &own))
 		line_read_page(call, lock->mark, own_name(lock), 1, on_blocker_read);
-	else /* The node needs a new number, or two requests joined at once and the earlier counts. */
+}
+
+/* A node of the session that is created later is behind this one, so the queue is searched only once. */
+static void on_look_listed(struct call *call)
+{
+	struct lock_call *lock = lock_of(call);
+	if (lock->line.count == 0) {
+		check_session(call, on_place_lost);
+	} else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)) &&
+		   rc_place_is_ordered(lock->line.places[0])) {
+		lock->is_unique = true;
+		lock->family = lock->line.places[0].family;
+		line_read_page(call, lock->mark, own_name(lock), 1, on_blocker_read);
+	} else { /* The node needs a new number, or two requests joined at once and the earlier counts. */
 		delete_own(lock, lock->version, on_duplicate_deleted);
+	}
 }
 
 static void look_soon(struct call *call)
@@ -406,17 +484,19 @@ static void on_created(struct call *call, struct reply *reply)
 static void create_own(struct lock_call *lock)
 {
 	struct call *call = &lock->call;
-	struct api_node node;
-	api_node_init(&node);
-	node.ephemeral = node.sequential = true;
-	rt_buf_slice(&node.data, rt_buf_view(&lock->id));
-	if (node.data.len == 0)
-		rt_buf_str(&node.data, http_caller(call->req)->address);
-	line_path(call, (const char *)lock->prefix.p, &lock->node);
-	rt_buf_str(&lock->node, infix_of(lock));
-	int32_t op = api_node_encode(call_body(call), node_of(lock), &node);
-	api_node_done(&node);
-	call_write(call, op, CALL_SESSION, on_created);
+	bool is_template = call->api->level.has_templates(call->api->level.arg);
+	line_path(call, is_template ? RC_NUMBER_PLACE : "", &lock->node);
+	rt_buf_slice(&lock->node, rt_buf_view(&lock->uuid));
+	rt_buf_str(&lock->node, is_template   ? rc_universal_infix(lock->infix, lock->kazoo)
+				: lock->kazoo ? rc_kazoo_infix(lock->mark)
+					      : lock->infix);
+	struct rt_slice id = lock->id.len > 0 ? rt_buf_view(&lock->id)
+					      : rt_slice_str(http_caller(call->req)->address);
+	static const struct api_node plain;
+	API_PUT(call_body(call), create_request, node_of(lock), id, api_node_acl(&plain),
+		is_template ? WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE
+			    : WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL);
+	call_write(call, WIRE_OP_CREATE2, CALL_SESSION, on_created);
 }
 
 static void on_adopted(struct call *call, struct reply *reply)
@@ -451,8 +531,9 @@ static void on_raised(struct call *call, struct reply *reply)
 
 /* Unlike a setData this fires no watch, so a LeaderLatch that is next keeps its own (rc_may_be_curators_latch). An
  * earlier request that still waits is not woken either, and finds out at its next look. */
-static void raise_version(struct lock_call *lock, int32_t version)
+static void raise_version(struct lock_call *lock)
 {
+	int32_t version = lock->version;
 	struct rt_buf *body = call_body(&lock->call);
 	api_put_multi_op(body, WIRE_OP_CHECK);
 	API_PUT(body, check_version_request, node_of(lock), version);
@@ -462,7 +543,56 @@ static void raise_version(struct lock_call *lock, int32_t version)
 	call_write(&lock->call, WIRE_OP_MULTI, CALL_SESSION, on_raised); /* L1 */
 }
 
-/* The data stay as they are: they may be Curator's request to release the lock. */
+static void put_rewrite(struct lock_call *lock, struct rt_buf *body)
+{
+	API_PUT(body, set_data_request, node_of(lock), rt_buf_view(&lock->scratch), lock->version);
+}
+
+static void on_rewritten(struct call *call, struct reply *reply)
+{
+	struct wire_multi_header header;
+	struct wire_if_response choice = { .first_false = -1, .err = reply->err };
+	if (reply->err == ZK_OK) {
+		API_DECODE(reply, multi_header, &header);
+		API_DECODE(reply, if_response, &choice);
+		API_DECODE(reply, multi_header, &header);
+	}
+	reply->err = choice.err;
+	if (choice.err == ZK_OK && choice.first_false >= 0)
+		raise_version(lock_of(call));
+	else
+		on_adopted(call, reply);
+}
+
+/* The write wakes an earlier request. It is made only if the queue is still as it was seen, without a latch next. */
+static void on_successor(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	struct wire_children_page_response page;
+	if (!take_page(call, reply, &page))
+		return;
+	line_take_names(&lock->line, page.children);
+	if (lock->line.count > 0 ? lock->line.places[0].family == RC_LATCH : page.next.p != NULL) {
+		raise_version(lock);
+		return;
+	}
+	struct rt_buf unchanged;
+	rt_buf_init(&unchanged, SIZE_MAX);
+	API_PUT(&unchanged, compare, .path = rt_slice_str(call->path),
+		.target = WIRE_COMPARE_TARGET_PZXID, .relation = WIRE_COMPARE_RELATION_EQUAL,
+		.number = page.stat.pzxid);
+	struct rt_buf *body = call_body(call);
+	api_put_multi_op(body, WIRE_OP_PANDO_IF);
+	API_PUT(body, if_request, .compares = { unchanged.p, (uint32_t)unchanged.len, 1 },
+		.then_count = 1);
+	rt_buf_done(&unchanged);
+	api_put_multi_op(body, WIRE_OP_SET_DATA);
+	put_rewrite(lock, body);
+	api_put_multi_end(body);
+	call_write(call, WIRE_OP_MULTI, CALL_SESSION, on_rewritten); /* L1 */
+}
+
+/* The data stay as they are, in `scratch`: they may be Curator's request to release the lock. */
 static void on_found(struct call *call, struct reply *reply)
 {
 	if (reply->err == ZK_NO_NODE) {
@@ -480,25 +610,35 @@ static void on_found(struct call *call, struct reply *reply)
 		return;
 	}
 	struct lock_call *lock = lock_of(call);
-	if (lock->line.places[0].family == RC_LATCH && !lock->raise_refused &&
-		own.stat.version >= 0 && own.stat.version < INT32_MAX) {
-		raise_version(lock, own.stat.version);
-		return;
+	lock->version = own.stat.version;
+	rt_buf_clear(&lock->scratch);
+	rt_buf_slice(&lock->scratch, own.data);
+	if (!rc_is_in_latch_queue(lock->line.places[0].family) || lock->raise_refused ||
+		lock->version < 0 || lock->version == INT32_MAX) {
+		put_rewrite(lock, call_body(call));
+		call_write(call, WIRE_OP_SET_DATA, CALL_SESSION, on_adopted); /* L1 */
+	} else if (rc_family_of(lock->infix) == RC_LATCH) {
+		raise_version(lock);
+	} else {
+		const struct wire_children_page_request page = {
+			.path = rt_slice_str(call->path), .after = own_name(lock), .limit = 1
+		};
+		line_read(call, page, rc_latch_queue_infixes(), on_successor);
 	}
-	struct rt_buf *body = call_body(call);
-	API_PUT(body, set_data_request, node_of(lock), own.data, own.stat.version);
-	call_write(call, WIRE_OP_SET_DATA, CALL_SESSION, on_adopted); /* L1 */
 }
 
-static void on_join_listed(struct call *call, struct reply *reply)
+static bool is_other_mode(const struct lock_call *lock, struct rc_place own)
+{
+	return own.mark != lock->mark ||
+	       (own.family != RC_UNIVERSAL && (own.family == RC_KAZOO) != lock->kazoo);
+}
+
+static void on_join_listed(struct call *call)
 {
 	struct lock_call *lock = lock_of(call);
-	if (!line_take(&lock->line, call, reply))
-		return;
 	if (lock->line.count == 0)
 		create_own(lock);
-	else if (lock->line.places[0].mark != lock->mark ||
-		 (lock->line.places[0].family == RC_KAZOO) != lock->kazoo)
+	else if (is_other_mode(lock, lock->line.places[0]))
 		fail_conflict(call, "place_taken", "this session is in the line in another mode",
 			"leave the line with DELETE first");
 	else
@@ -584,16 +724,12 @@ static void release_next(struct lock_call *lock)
 	}
 }
 
-static void on_release_listed(struct call *call, struct reply *reply)
-{
-	if (line_take(&lock_of(call)->line, call, reply))
-		release_next(lock_of(call));
-}
+static void on_release_listed(struct call *call) { release_next(lock_of(call)); }
 
 /* ---- The request ---- */
 
-/* The prefix has Curator's form, _c_UUID-. It cannot be predicted without the session's token. */
-static bool derive_prefix(struct lock_call *lock)
+/* The part has Curator's form, _c_UUID-. It cannot be predicted without the session's token. */
+static bool derive_uuid(struct lock_call *lock)
 {
 	struct api_token token = lock->call.token;
 	uint8_t uuid[API_HASH_BYTES];
@@ -604,11 +740,11 @@ static bool derive_prefix(struct lock_call *lock)
 	rt_buf_str(&input, lock->call.path);
 	if (!call_hash(&lock->call, &input, uuid))
 		return false;
-	rt_buf_str(&lock->prefix, "_c_");
+	rt_buf_str(&lock->uuid, "_c_");
 	for (size_t i = 0; i < sizeof uuid; i++)
-		rt_buf_fmt(&lock->prefix, i == 3 || i == 5 || i == 7 || i == 9 ? "%02x-" : "%02x",
+		rt_buf_fmt(&lock->uuid, i == 3 || i == 5 || i == 7 || i == 9 ? "%02x-" : "%02x",
 			uuid[i]);
-	rt_buf_put(&lock->prefix, "-", 2);
+	rt_buf_char(&lock->uuid, '-');
 	return true;
 }
 
@@ -625,15 +761,15 @@ static void contend(
 	if (lock == NULL)
 		return;
 	struct call *call = &lock->call;
-	rt_buf_init(&lock->prefix, SIZE_MAX);
-	lock->node = lock->id = lock->scratch = lock->prefix;
+	rt_buf_init(&lock->uuid, SIZE_MAX);
+	lock->node = lock->id = lock->scratch = lock->listing.names = lock->uuid;
 	lock->infix = infix;
 	lock->mark = RC_EXCLUSIVE;
 	call->clean = clean_lock;
 	call->outage_remedy = "repeat the request at any member, or send DELETE: the session may "
 			      "still be in line, or hold the lock";
 	call->sync = true; /* its place may have been taken at another member */
-	if (!call_take_path(call, false) || !call_take_session(call) || !derive_prefix(lock))
+	if (!call_take_path(call, false) || !call_take_session(call) || !derive_uuid(lock))
 		return;
 	if (call->path[1] == '\0')
 		call_refuse(call, "a lock or an election needs a path below /");

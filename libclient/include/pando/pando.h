@@ -342,7 +342,8 @@ enum pando_feature {
 	PANDO_AMEND = 256,          /* pando_multi_amend, and PANDO_WITH_CONTENDERS */
 	PANDO_COMMANDS = 512,       /* pando_set_command, and the history's queries about commands */
 	PANDO_ROLE_RANGES = 1024,   /* roles can have ranges of keys, and role:any works in every mode */
-	PANDO_MIXED_PIPELINES = 2048 /* writes do not wait for the reads that were sent before them */
+	PANDO_MIXED_PIPELINES = 2048, /* writes do not wait for the reads that were sent before them */
+	PANDO_TEMPLATES = 4096        /* PANDO_TEMPLATE, and so locks that every library waits for */
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);
@@ -365,7 +366,10 @@ int pando_may_wait(struct pando *c);
 enum pando_create_flag {
 	PANDO_EPHEMERAL = 1,  /* deleted when the session ends */
 	PANDO_SEQUENTIAL = 2, /* a ten-digit sequence number is appended to the name */
-	PANDO_CONTAINER = 4   /* deleted some time after its last child; takes no other flag or TTL */
+	PANDO_CONTAINER = 4,  /* deleted some time after its last child; takes no other flag or TTL */
+	/* Ephemeral and sequential, and the number also replaces each `##########` in the name. It takes no other flag
+	 * or TTL. A server without PANDO_TEMPLATES gives PANDO_BAD_ARGUMENTS. */
+	PANDO_TEMPLATE = 8
 };
 
 /* A node to create. All zeros, or NULL, is an empty persistent node with an open ACL. */
@@ -464,8 +468,9 @@ struct pando_page {
 	const char *prefix;       /* only names that begin with it */
 	const char *contains;     /* only names that contain it */
 	/* A NULL-terminated array: only names whose sequence number directly follows one of these texts, such as
-	 * `__WRIT__`. If each begins with a slash, they select all other names instead. Together they may have 256
-	 * bytes, counting 4 more for each. */
+	 * `__WRIT__`. One that begins with a slash excludes such names instead. The first that matches a name decides,
+	 * and other names are selected only if the last has a slash. Together they may have 256 bytes, counting 4 more
+	 * for each. */
 	const char *const *marks;
 	int limit; /* the maximum number of children; 0 for the server's limit, 2048 */
 	/* The maximum size of the encoded names, data and Stats; a single child may exceed it. 0 selects the server's

@@ -46,7 +46,8 @@ struct pando_grant_options {
 	bool reentrant;
 	/* Rejoins the queue after a loss, and with a backoff after a refusal, until the grant is dropped. A take, a try
 	 * or a pando_grant_ask_now that is refused is not repeated. The grant can be lost and held again between two
-	 * calls, so fence with pando_fenced_set_token. pando_grant_run does not need this option, and ignores it. */
+	 * calls, so a fenced write needs its token (PANDO_NEEDS_TOKEN). pando_grant_run does not need this option, and
+	 * ignores it. */
 	bool again;
 };
 
@@ -91,14 +92,15 @@ struct pando_grant *pando_slot_new(
 struct pando_grant *pando_leader_new(
 	struct pando *c, const char *path, const struct pando_grant_options *options);
 
-/* Gives a lock, a read or write lock or leadership the names of kazoo's Lock, ReadLock, WriteLock and Election. kazoo
- * then waits for it, and Curator does not. Note that kazoo's Lock ignores readers; its WriteLock waits for them. A
- * missing path is created as persistent nodes, because a kazoo object fails once its path has been deleted. It returns
- * PANDO_INVALID for other grants, and PANDO_WRONG_TIME while the grant is held or awaited. */
+/* Prepares a lock, a read or write lock or leadership for a path that kazoo uses. A missing path is created as
+ * persistent nodes, because a kazoo object fails once its path has been deleted. kazoo's ReadLock then shares with a
+ * read lock; its WriteLock waits for readers, and its Lock ignores them. On a server without PANDO_TEMPLATES, kazoo
+ * waits only for such a grant, and Curator only for others. It returns PANDO_INVALID for other kinds of grant, and
+ * PANDO_WRONG_TIME while the grant is held or awaited. */
 int pando_grant_use_kazoo_names(struct pando_grant *grant);
 
 /* Calls `fn` at most once per acquisition, with the name of a contender that may ignore this grant because it uses
- * another recipe. For example, a lock reports a read or write lock, a LeaderLatch or a kazoo Lock on its path. `fn`
+ * an unknown recipe or a semaphore. Without PANDO_TEMPLATES that is true of every other kind of lock or election. `fn`
  * must not use the grant. A waiter notices the two contenders ahead of it. A holder reads the whole queue about once a
  * second while it changes, so it can miss a brief contender. The results are those of pando_grant_use_kazoo_names. If
  * the call replaces an earlier function, it waits for a running callback.
@@ -110,8 +112,8 @@ int pando_grant_on_mixed(struct pando_grant *grant, pando_mixed_fn *fn, void *ar
 
 /* Several grants, all held or none. They are acquired in path order, so two clients that want the same set cannot
  * deadlock. The parts must have one client and different paths. On success the new grant owns them: **do not free
- * them**, and use them only with pando_grant_fence. **The whole has the fencing token 0**, because each path has its
- * own tokens; ask each part. A part that is held or awaited is dropped. On failure the parts stay yours. */
+ * them**, and use them only with pando_grant_fence. The whole has no fencing token, because each path has its
+ * own; ask each part. A part that is held or awaited is dropped. On failure the parts stay yours. */
 struct pando_grant *pando_all_new(
 	struct pando_grant *const *grants, size_t count, const struct pando_grant_options *options);
 
@@ -165,8 +167,9 @@ void pando_grant_free(struct pando_grant *grant);
 bool pando_grant_held(struct pando_grant *grant);
 
 /* Returns the fencing token, which is the zxid that created the holder's node. It increases with each holder of a path,
- * and never resets, even if the path is deleted and created again. It is 0 before the first acquisition, and keeps its
- * value after a loss. For a grant from pando_all_new, ask each part. */
+ * and never resets, even if the path is deleted and created again. It keeps its value after a loss. A token is
+ * positive. The result is PANDO_NOT_HELD before the first acquisition, and PANDO_INVALID for a grant from
+ * pando_all_new, whose parts have the tokens. */
 int64_t pando_grant_fence(struct pando_grant *grant);
 
 /* Why it failed or was lost, or why a server refuses its release. Otherwise PANDO_OK. */
@@ -178,10 +181,9 @@ const char *pando_grant_node(struct pando_grant *grant);
 /* The slot of a grant from pando_slot_new, from its acquisition until it is dropped or lost. Otherwise -1. */
 int pando_grant_slot(struct pando_grant *grant);
 
-/* Fences the writes of a multi. The server checks the grant and applies the write atomically, and fails the multi with
- * PANDO_NO_NODE if the grant is lost. If the client already knows that it does not hold the grant,
- * pando_multi_check_grant returns PANDO_INVALID, and running the multi fails with the same result. Either way nothing
- * is written. */
+/* Fences the writes of a multi. The server checks the grant and applies the write atomically. If the grant or its
+ * session is lost, running the multi gives PANDO_NOT_HELD, and nothing is written. This call returns that too, if the
+ * client knows it already. PANDO_UNKNOWN remains possible for a multi that was sent while the grant was held. */
 int pando_multi_check_grant(struct pando_multi *m, struct pando_grant *grant);
 
 /* Sets a node's data only while the grant is held, and otherwise returns PANDO_NOT_HELD. It creates a missing node,

@@ -19,8 +19,7 @@ struct pando_mutex;
 struct pando_mutex *pando_mutex_new(
 	struct pando *c, const char *path, const struct pando_grant_options *options);
 
-/* Lets the mutex share its path with kazoo instead of Curator; see pando_grant_use_kazoo_names. Call it before any
- * thread uses the mutex. */
+/* As pando_grant_use_kazoo_names. Call it before any thread uses the mutex. */
 void pando_mutex_use_kazoo_names(struct pando_mutex *mutex);
 
 /* Releases the lock, whichever thread holds it, and frees the handle. No other thread may be using it. A thread that

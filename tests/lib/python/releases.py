@@ -41,6 +41,15 @@ def build(version):
     return str(program)
 
 
+def tool(t, version=LAST):
+    """The path of that release's command, for a test case as with pandod."""
+    directory = pathlib.Path(pandod(t, version)).parents[1]
+    with open(CACHE / f"{version}.lock", "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run(["ninja", "-C", directory, "--quiet", "tools/pando"], stdout=sys.stderr, check=True)
+    return str(directory / "tools/pando")
+
+
 def pandod(t, version=LAST):
     """For a test case, which is skipped without it."""
     return build(version) or t.skip(f"release {version} is built from the git history, which this checkout lacks")

@@ -122,7 +122,10 @@ static void check_page(const struct pando_page *q, const struct pando_reply *pag
 	while (same < count && strcmp(page->names[same], all.names[same]) == 0)
 		same++;
 	ck_assert_uint_eq(same, count);
-	ck_assert_pstr_eq(page->path, count < all.count ? all.names[count - 1] : NULL);
+	/* A search stops at a full page, without looking whether it is the last. */
+	bool is_cut = q->contains != NULL && count > 0 && count == (size_t)q->limit &&
+		      page->number == -1;
+	ck_assert_pstr_eq(page->path, count < all.count || is_cut ? all.names[count - 1] : NULL);
 	bool may_scan = q->contains != NULL || q->marks != NULL ||
 			(q->prefix != NULL && q->flags & PANDO_PAGE_BY_SEQUENCE);
 	if (page->number != -1 || !may_scan)

@@ -1,4 +1,5 @@
 /* A shard of the server at its bounds: what waits, what is refused, and who goes on. One rule a test. */
+#include "common/locks/rc_places.h"
 #include "tests/unit/server/one_server.h"
 
 TEST_CASE("bounds", .setup = begin, .teardown = end);
@@ -336,6 +337,23 @@ TEST(test_full_server_has_a_bounded_reserve_for_ephemeral_nodes)
 		p->given.refuse_growth = false;
 		ck_assert_int_eq(take_reserve(), 5);
 	}
+}
+
+TEST(test_an_election_has_a_reserve_that_a_lock_cannot_use)
+{
+	struct zk_client *c = zk_session(p, 0);
+	struct zk_reply m;
+	p->given.refuse_growth = true;
+	while (take_reserve() > 0)
+		continue;
+	for (int is_election = 0; is_election < 2; is_election++) {
+		const char *path = is_election ? "/" RC_ELECTION_INFIX "_w__lock__" : "/_w__lock__";
+		zk_create(c, path, big(3950), WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE);
+		inproc_settle(p);
+		ck_assert(zk_next(c, &m));
+		ck_assert_int_eq(m.err, is_election ? ZK_OK : ZK_SYSTEM_ERROR);
+	}
+	zk_free(c);
 }
 
 TEST(test_client_without_its_ephemeral_node_is_disconnected_when_there_is_space)

@@ -9,8 +9,7 @@
  * other ephemeral nodes may use only a part of the reserve, and the rest is kept for latches and their parents.
  *
  * Deletes do not refill the reserve: only the end of the shortage does. So it bounds the log's growth too. */
-#include <string.h>
-
+#include "common/locks/rc_places.h"
 #include "daemon/core/server/srv_int.h"
 
 #define SHARD_BYTES (256u << 10)
@@ -36,13 +35,11 @@ static uint64_t cost_of(const struct write_request *w)
 
 static bool may_be_for_latch(const struct write_request *w)
 {
-	static const char infix[] = "latch-";
-	const size_t len = sizeof infix - 1;
 	struct rt_reader r = rt_reader_of(w->body.p, w->body.len);
 	struct wire_create_request q;
 	return wire_create_request_decode(&r, &q) == 0 &&
 	       (q.flags == WIRE_CREATE_MODE_CONTAINER ||
-		       (q.path.len > len && memcmp(q.path.p + q.path.len - len, infix, len) == 0));
+		       rc_is_for_election((const char *)q.path.p, q.path.len));
 }
 
 bool full_reserve_covers(

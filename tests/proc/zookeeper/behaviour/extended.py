@@ -16,6 +16,26 @@ SOON = {"znode.container.checkIntervalMs": 50}
 LONG = (1 << 40) - 1
 
 
+@rule("templates: from feature version 11, mode 259 writes the number over each ten # of the last name")
+def templates(t, s):
+    place = "#" * 10
+    with s.client() as c:
+        root = area(c) + "/" + place
+        c.must("create", root)
+        c.must("create", root + "/first")
+        reply = c.call("create2", f"{root}/{place}a{place * 2}#b{place[1:]}", b"", flags=259)
+        if t.real:
+            t.eq(reply.err, BADARGUMENTS, "ZooKeeper")
+            return
+        n = "0000000001"
+        t.eq((reply.value[0], reply.value[1].owner), (f"{root}/{n}a{n}{n}#b{place[1:]}{n}", c.session.id), "the node")
+        t.eq(c.must("create", f"{root}/{place}", flags=3), f"{root}/{place}0000000002", "an ordinary sequential node")
+        t.eq([c.call("create", root + "/x", flags=flags).err for flags in (256, 257, 258, 260)], [BADARGUMENTS] * 4,
+             "its neighbours")
+    with t.server({"entryLevel": 10}) as old, old.client() as c:
+        t.eq(c.call("create", "/x", flags=259).err, BADARGUMENTS, "at feature version 10")
+
+
 @rule("containers: made by createContainer and by the flag, answered as create2 is")
 def containers(t, s):
     with s.client() as c:

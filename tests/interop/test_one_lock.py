@@ -1,0 +1,330 @@
+#!/usr/bin/env python3
+"""pando's locks and elections beside other libraries', all with their defaults: never two holders, and a turn for each.
+
+A rival is a program that reads lines "take|drop|leader ID RECIPE PATH", and prints "holds ID" or "leader ID WHO".
+--newest adds the rivals that Debian lacks, and the last release's command.
+"""
+
+import contextlib
+import itertools
+import json
+import os
+import random
+import subprocess
+import sys
+import threading
+
+sys.dont_write_bytecode = True
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
+
+import command  # noqa: E402
+import httpapi  # noqa: E402
+import jvm  # noqa: E402
+import pandotest  # noqa: E402
+import registries  # noqa: E402
+import releases  # noqa: E402
+from command import PATIENCE, expect, pando  # noqa: E402
+
+READERS = "reader", "ReadLock", "lock -r", "lock -r --kazoo", "/locks?mode=read"
+ORDERS = "OTO", "TOT", "OOT", "TTO"  # of ours and theirs
+NUMBERS = itertools.count()
+
+
+def until(what, condition):
+    return pandotest.wait_until(condition, what, PATIENCE, pause=0.002)
+
+
+class Contender:
+    """`holds` is true from its library's word until the test is about to drop it."""
+
+    def __init__(self, library, recipe, path):
+        self.library, self.recipe, self.path = library, recipe, path
+        self.id, self.shared = "c%d" % next(NUMBERS), recipe in READERS
+        self.granted, self.dropped = threading.Event(), False
+        library.take(self)
+
+    def __repr__(self):
+        return "%s (%s)" % (self.id, self.recipe)
+
+    @property
+    def holds(self):
+        return self.granted.is_set() and not self.dropped
+
+    def drop(self):
+        self.dropped = True
+        self.library.drop(self)
+
+
+class Rival(subprocess.Popen):
+    def __init__(self, words, recipes, **variables):
+        super().__init__(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
+                         env={**os.environ, **variables})
+        self.recipes, self.contenders, self.leaders = recipes, {}, {}
+        threading.Thread(target=self.listen, args=(os.dup(self.stdout.fileno()),), daemon=True).start()
+
+    def listen(self, fd):
+        with open(fd, encoding="utf-8") as lines:
+            for verb, name, *rest in map(str.split, lines):
+                if verb == "holds":
+                    self.contenders[name].granted.set()
+                else:
+                    self.leaders[name] = rest
+
+    def say(self, verb, name, c):
+        self.stdin.write(f"{verb} {name} {c.recipe} {c.path}\n".encode())
+
+    def take(self, c):
+        self.contenders[c.id] = c
+        self.say("take", c.id, c)
+
+    def drop(self, c):
+        self.say("drop", c.id, c)
+
+    def leader(self, c):
+        question = "q%d" % next(NUMBERS)
+        self.say("leader", question, c)
+        until("getLeader", lambda: question in self.leaders)
+        return " ".join(self.leaders[question])
+
+
+class Command:
+    recipes = "lock", "lock -x", "lock -r", "elect"
+
+    def __init__(self, server, tool=command.TOOL):
+        self.server, self.tool, self.warnings = server, tool, []
+
+    def take(self, c):
+        def listen():
+            for line in c.process.stdout:
+                (c.granted.set if line == b"in\n" else lambda text=line: self.warnings.append(text))()
+
+        c.process = subprocess.Popen(
+            [self.tool, *c.recipe.split(), "--id", c.id, c.path, "--", "sh", "-c", "echo in; exec cat"],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            env=command.environment(self.server))
+        threading.Thread(target=listen, daemon=True).start()
+
+    def drop(self, c):
+        c.process.stdin.close()
+        c.process.wait(PATIENCE)
+
+
+class Http:
+    recipes = "/locks?mode=write", "/locks?mode=read", "/elections?stay"
+
+    def __init__(self, server):
+        self.api = server.api
+
+    def request(self, c, wait):
+        route, query = c.recipe.split("?")
+        return self.api.begin("PUT", f"{route}{c.path}?{query}&wait={wait}", c.id.encode(), c.session)
+
+    def take(self, c):
+        c.session = self.api.session()
+        waiting = self.request(c, "10m")
+        threading.Thread(target=lambda: waiting.reply().status == 200 and c.granted.set(), daemon=True).start()
+
+    def drop(self, c):
+        self.api.delete(c.recipe.split("?")[0] + c.path, c.session)
+
+
+class World(contextlib.ExitStack):
+    def __init__(self, runner, newest):
+        super().__init__()
+        settings = {"maxSessionTimeout": 600000, "znode.container.checkIntervalMs": 200}
+        self.server = server = self.enter_context(httpapi.serve(runner, settings))
+        self.client = self.enter_context(server.client(timeout=600000))
+        self.command, self.http = Command(server), Http(server)
+        self.curator = self.enter_context(curator(server))
+        kazoo = [sys.executable, os.path.join(HERE, "rivals/with_kazoo.py"), server.hosts]
+        recipes = "Lock", "WriteLock", "ReadLock", "Election"
+        self.kazoo = self.enter_context(Rival(kazoo, recipes))
+        self.rivals = {"Curator": self.curator, "Debian's kazoo": self.kazoo}
+        if newest:
+            self.rivals["the newest kazoo"] = self.enter_context(
+                Rival(kazoo, recipes, PYTHONPATH=str(registries.fetch("kazoo"))))
+            self.rivals["go-zookeeper"] = self.enter_context(
+                Rival([registries.fetch("go-zookeeper") / "zk_rival", server.hosts], ["Lock"]))
+            self.rivals["the last release"] = Command(server, releases.tool(runner))
+        self.ours = [(library, recipe) for library in (self.command, self.http) for recipe in library.recipes]
+
+    def nodes(self, path):
+        return sorted(self.client.call("children", path).value or (), key=lambda name: name[-10:])
+
+    def watched_by(self, session):
+        _, _, rest = self.server.word("wchc").partition(hex(session) + "\n")
+        return [line.strip() for line in itertools.takewhile(lambda line: line[:1] == "\t", rest.splitlines())]
+
+    def join(self, library, recipe, path):
+        """Returns when it holds, or has decided to wait."""
+        ahead = self.nodes(path)
+        c = Contender(library, recipe, path)
+        name, = until("the node of %s" % c, lambda: set(self.nodes(path)) - set(ahead))
+        c.node = path + "/" + name
+        session = self.client.must("exists", c.node).owner
+        until("the decision of %s" % c, lambda: c.holds or (library is self.http and ahead) or
+              any(path + "/" + name in self.watched_by(session) for name in ahead))
+        return c
+
+
+def curator(server):
+    return Rival(jvm.command(os.path.join(HERE, "rivals/Rival.java"), server.hosts),
+                 ("mutex", "selector", "latch", "writer", "reader"))
+
+
+def new_path():
+    return "/lock%d" % next(NUMBERS)
+
+
+def exclude_each_other(t, contenders):
+    holders = [c for c in contenders if c.holds]
+    t.ok(len(holders) < 2 or all(c.shared for c in holders), "%s hold at once, of %s" % (holders, contenders))
+
+
+def take_turns(t, w, queue):
+    for i, c in enumerate(queue):
+        until("the turn of %s in %s" % (c, queue), c.granted.is_set)
+        exclude_each_other(t, queue)
+        for other in queue[i + 1:]:
+            if other.recipe in ("latch", "selector"):
+                t.eq(w.curator.leader(other), c.id, "getLeader in %s" % queue)
+        c.drop()
+
+
+def in_every_order(t, w, rival):
+    for ours, recipe, order in itertools.product(w.ours, rival.recipes, ORDERS):
+        if rival is w.kazoo and recipe == "ReadLock" and order == "OTO":
+            continue  # in kazoo 2.8 it waits for later writers too, and so deadlocks beside kazoo's own
+        path = new_path()
+        take_turns(t, w, [w.join(*(ours if who == "O" else (rival, recipe)), path) for who in order])
+    t.eq(w.command.warnings, [], "warnings")
+
+
+def storm(t, kinds, steps, midway=lambda: None):
+    dice, path, present = random.Random(1), new_path(), []
+    for step in itertools.count():
+        if step == steps // 2:
+            midway()
+        if step < steps and (len(present) < 2 or len(present) < 8 and dice.random() < 0.6):
+            present.append(Contender(*dice.choice(kinds), path))
+        elif present:
+            c = until("a holder among %s" % present, lambda: next((c for c in present if c.holds), None))
+            exclude_each_other(t, present)
+            c.drop()
+            present.remove(c)
+        else:
+            return
+
+
+def at_random(t, w, rival):
+    """Curator's recipes ignore each other, so each has a storm of its own."""
+    groups = [[recipe] for recipe in rival.recipes if recipe not in READERS and recipe != "writer"]
+    for recipes in groups + [["writer", "reader"]] * (rival is w.curator):
+        storm(t, w.ours + [(rival, recipe) for recipe in recipes] * (len(w.ours) // len(recipes)), 60)
+
+
+def while_the_level_rises(t, newest):
+    def rise():
+        del server.settings["entryLevel"]
+        server.restart()
+
+    with t.server({"entryLevel": 10, "maxSessionTimeout": 600000}) as server, curator(server) as java:
+        ours = Command(server)
+        kinds = [(ours, "lock"), (java, "mutex")] + ([(Command(server, releases.tool(t)), "lock")] if newest else [])
+        name = ["lock", "/name", "--", "sh", "-c", "echo $PANDO_NODE"]
+        expect(t, pando(server, *name), 0, "-lock-0")
+        storm(t, kinds, 100, rise)
+        expect(t, pando(server, *name), 0, "_w__lock__0")
+
+
+def holders(t, w, path):
+    rows = map(json.loads, command.Tool(t, w.server).run("-o", "json", "holders", path)[1].splitlines())
+    nodes = [row["node"] for row in rows if row["held"]]
+    t.eq([one["node"] for one in w.http.api.get("/locks" + path)["holders"]], nodes, "the holders over HTTP")
+    tenures = w.http.api.get("/history/locks" + path)["tenures"]
+    t.eq([one["node"] for one in tenures if one["state"] == "holding"], nodes, "the holders in the history")
+    return nodes
+
+
+def readers_share(t, w):
+    for recipe, kazoo_shares in ("lock -r", False), ("lock -r --kazoo", True):
+        path = new_path()
+        first = w.join(w.command, recipe, path)
+        theirs = w.join(w.kazoo, "ReadLock", path)
+        later = [w.join(library, recipe, path) for library, recipe in
+                 ((w.command, "lock -r"), (w.http, "/locks?mode=read"), (w.curator, "reader"))]
+        until("the later readers", lambda: all(c.holds for c in later))
+        t.eq(theirs.holds, kazoo_shares, "kazoo's reader beside " + recipe)
+        t.eq(holders(t, w, path), [c.node for c in (first, theirs, *later) if c.holds], "who is shown to hold")
+        take_turns(t, w, [first, *later, theirs])
+
+
+def a_latch_is_not_stranded(t, w):
+    """It ignores a change of the node that it watches, and then never hears of the deletion."""
+    for recipe in "lock", "elect":
+        path = new_path()
+        queue = [w.join(w.command, recipe, path), w.join(w.curator, "latch", path)]
+        expect(t, pando(w.server, "revoke", path), 1, "LeaderLatch")
+        t.eq(w.http.api.get("/locks" + path)["holders"][0].get("irrevocable"), "latch", "what the page is told")
+        take_turns(t, w, queue)
+    for recipe in w.http.recipes:
+        path = new_path()
+        queue = [w.join(w.http, recipe, path), w.join(w.curator, "latch", path)]
+        t.eq(w.http.request(queue[0], "0s").reply().status, 200, "a repeated request")
+        take_turns(t, w, queue)
+
+
+def kazoo_keeps_its_path(t, w):
+    for library, recipe in (w.command, "lock"), (w.http, "/locks?mode=write"):
+        path = new_path()
+        queue = [w.join(library, recipe, path), w.join(w.kazoo, "Lock", path), w.join(library, recipe, path)]
+        until("it is no container", lambda: "container" not in expect(t, pando(w.server, "stat", path), 0))
+        take_turns(t, w, queue)
+        expect(t, pando(w.server, "lock", "/passing", "--", "true"), 0)
+        until("containers have been deleted", lambda: not w.client.call("exists", "/passing").value)
+        t.ok(w.client.call("exists", path).value, "the path that kazoo has used")
+
+
+def a_recursive_delete_spares_them(t, w):
+    api = w.http.api
+    for library, recipe in (w.command, "lock"), (w.kazoo, "Lock"), (w.curator, "mutex"), (w.curator, "latch"):
+        top = new_path()
+        c = w.join(library, recipe, top + "/locks/job")
+        expect(t, pando(w.server, "delete", "-r", top), 5, c.node, "--force")
+        command.Tool(t, w.server).fails(5, c.node, "multi", data=b"delete -r " + top.encode())
+        t.eq(api.delete("/nodes%s?recursive" % top).code, "in_use", "over HTTP")
+        t.eq(api.post("/txn", {"ops": [{"op": "delete", "path": top, "recursive": True}]}).code, "in_use", "in a txn")
+        t.ok(w.client.call("exists", c.node).value, "the holder's node")
+        c.drop()
+    for force in (lambda top: pando(w.server, "delete", "-r", "--force", top)[0] == 0,
+                  lambda top: api.delete("/nodes%s?recursive&protect=false" % top).status == 204):
+        top = new_path()
+        w.client.must("create", top)
+        w.client.must("create", top + "/a__lock__", flags=3)
+        t.ok(force(top), "it can be forced")
+    for delete in (lambda top: pando(w.server, "delete", "-r", top)[0] == 0,
+                   lambda top: api.delete("/nodes%s?recursive" % top).status == 204):
+        top = new_path()
+        w.client.must("create", top)
+        w.client.must("create", top + "/member-", flags=3)
+        t.ok(delete(top), "a list of members is no lock")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__, lambda p: p.add_argument("--newest", action="store_true"))
+    if jvm.missing("curator"):
+        pandotest.skip("Apache Curator: " + jvm.missing("curator"))
+    runner = pandotest.Runner(options, server_class)
+    with World(runner, options.newest) as w:
+        for name, rival in w.rivals.items():
+            runner.run(name + " in every order", in_every_order, w, rival)
+            runner.run(name + " at random", at_random, w, rival)
+        for test in readers_share, a_latch_is_not_stranded, kazoo_keeps_its_path, a_recursive_delete_spares_them:
+            runner.run(test.__name__.replace("_", " "), test, w)
+    runner.run("while the level rises", while_the_level_rises, options.newest)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
