@@ -52,6 +52,11 @@ const char *live_node_objection(const struct live_node *node, enum node_class cl
 	return node_is_of_lock(class) ? node_class_text(class) : NULL;
 }
 
+bool live_node_guards_subtree(const char *path, const char *top)
+{
+	return names_a_key(path) || (rc_place_of(path).mark != RC_OTHER && strcmp(path, top) != 0);
+}
+
 static bool contains(struct rt_slice text, struct rt_slice part)
 {
 	return text.len > 0 && memmem(text.p, text.len, part.p, part.len) != NULL;

@@ -27,6 +27,10 @@ enum node_class live_node_exact_class(const struct live_node *node, int64_t leas
 /* Given the exact class, completes "PATH is ..." if writing the node could break a lock; else NULL. Static. */
 const char *live_node_objection(const struct live_node *node, enum node_class class);
 
+/* Whether a recursive delete of `top` is refused by default if this node below it is part of a lock. Scripts delete
+ * other ephemeral sequential nodes on purpose, such as a list of members, and so they do a contender that they name. */
+bool live_node_guards_subtree(const char *path, const char *top);
+
 /* The key, in the directory of a semaphore of Consul's, whose value lists the sessions that hold it. */
 #define SEMAPHORE_KEY_NAME ".lock="
 /* Whether a contender holds, given its rank by creation, its lease's id, and the value of any SEMAPHORE_KEY_NAME. */

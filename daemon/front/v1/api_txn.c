@@ -249,6 +249,14 @@ static void check_next(struct call *call)
 
 static const char *const known[] = { "consistency", "short", "protect", NULL };
 
+static bool deletes_subtree(const struct api_txn *txn)
+{
+	for (size_t i = txn->conditions; i < txn->conditions + txn->count; i++)
+		if (txn->ops[i] == WIRE_OP_REMOVE_RECURSIVE)
+			return true;
+	return false;
+}
+
 static void run_txn(struct call *call)
 {
 	struct txn_call *t = txn_call_of(call);
@@ -261,7 +269,7 @@ static void run_txn(struct call *call)
 		!call_take_consistency(call) ||
 		(t->txn.has_ephemeral && !call_take_session(call)) || !call_take_key(call, known))
 		return;
-	if (!is_short && !protects) {
+	if (!is_short && !protects && !deletes_subtree(&t->txn)) {
 		send_txn(call);
 		return;
 	}

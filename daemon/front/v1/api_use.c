@@ -31,11 +31,19 @@ static void refuse_write(struct call *call)
 	if (path == NULL)
 		MUST(!call_expect_whole_use(call));
 	else
-		call_fail(call, (struct http_error){ .status = 409,
-					.code = "in_use",
-					.path = path,
-					.message = "the node is part of a lock that is in use",
-					.remedy = "stop its client first, or leave out ?protect" });
+		call_fail(call,
+			(struct http_error){ .status = 409,
+				.code = "in_use",
+				.path = path,
+				.message = "the node is part of a lock that is in use",
+				.remedy = "stop its client first, or insist with ?protect=false" });
+}
+
+/* One write cannot delete more than a page of nodes, so it is left to fail by itself then. */
+static bool is_in_doubt(const struct api_use *use)
+{
+	return use->by_default ? use->is_cut && use->visited < API_PAGE_MAX
+			       : use->has_hidden || use->is_cut;
 }
 
 static call_reply_fn on_lease;
@@ -53,7 +61,7 @@ static void classify(struct call *call)
 	if (lease.len > 0)
 		call_read_node(
 			call, WIRE_OP_EXISTS, rt_slice_of(lease.p, lease.len - 1), false, on_lease);
-	else if (use->refuses_locks && (use->has_hidden || use->is_cut || find_lock(use) != NULL))
+	else if (use->refuses_locks && (is_in_doubt(use) || find_lock(use) != NULL))
 		call_refuse_unless_applied(call, refuse_write);
 	else
 		use->then(call);
@@ -81,13 +89,20 @@ static bool visit(
 		return true;
 	/* Above its own subtrees, a role sees Stats of zeros. */
 	use->has_hidden |= node == NULL || (node->stat.czxid == 0 && node->stat.num_children == 0);
-	if (node == NULL || api_owner_of(&node->stat) == 0)
+	if (node != NULL && api_owner_of(&node->stat) == 0)
 		return true;
+	struct owned_node owned = { .path = memcpy(rt_calloc(path.len + 1, 1), path.p, path.len),
+		.owner = node != NULL ? node->stat.ephemeral_owner : -1,
+		.czxid = node != NULL ? node->stat.czxid : 0 };
+	/* A contender that the caller may not read is still known by its name. */
+	if (use->by_default ? !live_node_guards_subtree(owned.path, call->path) ||
+				      (node == NULL && names_a_key(owned.path))
+			    : node == NULL) {
+		rt_free(owned.path);
+		return true;
+	}
 	use->nodes = rt_array_grow(use->nodes, use->count, sizeof *use->nodes);
-	use->nodes[use->count++] =
-		(struct owned_node){ .path = memcpy(rt_calloc(path.len + 1, 1), path.p, path.len),
-			.owner = node->stat.ephemeral_owner,
-			.czxid = node->stat.czxid };
+	use->nodes[use->count++] = owned;
 	call->collected += sizeof *use->nodes + path.len;
 	return call->collected < API_PAGE_BYTES && !call_page_is_full(call);
 }
@@ -124,7 +139,7 @@ void call_read_use(struct call *call, int64_t depth, call_step_fn *then)
 
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
 {
-	bool protects = false;
+	bool protects = recursive;
 	if (!call_flag(call, "protect", &protects))
 		return;
 	if (!protects) {
@@ -132,9 +147,10 @@ void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
 		return;
 	}
 	call->sync |= call->use == NULL;
-	read_use(call,
-		(struct api_use){
-			.depth = recursive ? INT64_MAX : 0, .refuses_locks = true, .then = then });
+	read_use(call, (struct api_use){ .depth = recursive ? INT64_MAX : 0,
+			       .refuses_locks = true,
+			       .by_default = http_query(call->req, "protect") == NULL,
+			       .then = then });
 }
 
 void api_use_free(struct api_use *use)

@@ -21,13 +21,14 @@ struct api_use {
 	size_t visited; /* also for the call's earlier paths */
 	size_t classified;
 	bool refuses_locks;
+	bool by_default; /* without ?protect: only for live_node_guards_subtree, and only if it is sure */
 	call_step_fn *then;
 };
 
 /* Sets call.keyspaces, and call.use for call.path and `depth` levels below it. The node need not exist. */
 void call_read_use(struct call *call, int64_t depth, call_step_fn *then);
-/* With ?protect, fails the call if call.path, or with `recursive` a node below it, may be part of a lock. All paths of
- * a call share one page of nodes. */
+/* With ?protect, fails the call if call.path, or with `recursive` a node below it, may be part of a lock. A recursive
+ * one is protected unless ?protect=false. All paths of a call share one page of nodes. */
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then);
 /* The rest need call.use. Answers GET ?use. */
 void call_answer_use(struct call *call);

@@ -814,7 +814,9 @@ components:
       name: protect
       in: query
       schema: {type: boolean}
-      description: Fail with in_use if a node is part of a lock. This is checked just before the write.
+      description: |
+        Fail with in_use if a node is part of a lock. This is checked just before the write. Unless it is false, a
+        recursive delete fails like that if its subtree has a lock that is in use.
     version:
       name: version
       in: query
@@ -866,7 +868,7 @@ components:
       name: kazoo
       in: query
       schema: {type: boolean}
-      description: Use kazoo's node names instead of Curator's, so that kazoo waits for it and Curator does not.
+      description: As --kazoo in pando-lock(1), so that a reader shares with kazoo's readers.
     fence:
       name: fence
       in: query

@@ -89,7 +89,8 @@ def locks(t, tool, client):
     t.ok("not kept: 6 ephemeral nodes" in tool.must("cp", "-r", "/app", "/other"), "a copy has no locks")
     expect(t, tool.answering("n", "delete", "-r", "/app"), FAILED, "two holders")
     t.eq(tool.must("count", "/app"), "10\n", "nothing was deleted")
-    tool.must("delete", "-r", "/app")
+    tool.fails(CONFLICT, "two holders", "delete", "-r", "/app")
+    tool.must("delete", "-r", "--force", "/app")
     listed = tool.must("service", "register", "/services", "web", "80", "--", TOOL, "locks", "/services")
     t.ok("no locks" in listed, "a service's instance is no lock")
 

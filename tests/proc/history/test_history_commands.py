@@ -92,7 +92,7 @@ def endings(t, server):
         check(path, "deleted", "deleted by session %s (digest:ann, from 127.0.0.1)" % name_of(other),
               "not by its owner, session " + name_of(holder))
         path = contend(holder, "swept")
-        expect(t, pando(server, "delete", "-r", "/swept"), 0)
+        expect(t, pando(server, "delete", "-r", "--force", "/swept"), 0)
         check(path, "deleted-recursively", "deleted recursively by session")
         path = contend(holder, "closed")
         holder.must("close")

@@ -16,20 +16,20 @@ def replayed(reply):
 def test_a_repeated_write_is_applied_once(t, server):
     api = server.api
     for i, request in enumerate((
-            lambda k: api.put("/nodes/once/n-?sequential&parents", b"x", k),
-            lambda k: api.put("/nodes/once/new", b"x", k),
-            lambda k: api.put("/nodes/once/new?version=0", b"y", k),
-            lambda k: api.put("/nodes/once?acl&version=0", {"acl": ["world:anyone:cdrwa"]}, k),
-            lambda k: api.txn(create("/once/t-", sequential=True), headers=k),
-            lambda k: api.delete("/nodes/once/new", k),
-            lambda k: api.delete("/nodes/once?recursive", k))):
+            lambda k: api.put("/nodes/repeated/n-?sequential&parents", b"x", k),
+            lambda k: api.put("/nodes/repeated/new", b"x", k),
+            lambda k: api.put("/nodes/repeated/new?version=0", b"y", k),
+            lambda k: api.put("/nodes/repeated?acl&version=0", {"acl": ["world:anyone:cdrwa"]}, k),
+            lambda k: api.txn(create("/repeated/t-", sequential=True), headers=k),
+            lambda k: api.delete("/nodes/repeated/new", k),
+            lambda k: api.delete("/nodes/repeated?recursive", k))):
         first = request(key("once-%d" % i))
-        tree = api.get("/nodes/once?tree").body
+        tree = api.get("/nodes/repeated?tree").body
         again = request(key("once-%d" % i))
         t.eq((first.status < 300, replayed(first), replayed(again)), (True, False, True), "request %d" % i)
         t.eq((again.status, again.body, again.etag, again.index), (first.status, first.body, first.etag, first.index),
              "the same reply")
-        t.eq(api.get("/nodes/once?tree").body, tree, "the same tree")
+        t.eq(api.get("/nodes/repeated?tree").body, tree, "the same tree")
     replies = httpapi.together(*[lambda: api.put("/nodes/race/?sequential&parents", b"", key("race"))] * 4)
     t.eq({reply["path"] for reply in replies}, {"/race/0000000000"}, "at the same time")
 

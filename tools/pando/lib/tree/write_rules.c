@@ -12,6 +12,7 @@
 
 /* Who is in the way of a write. */
 struct holders {
+	const char *top;        /* the path that is written */
 	char *lock;             /* the first node that is part of a lock, or NULL */
 	const char *lock_class; /* as from live_node_objection */
 	char *owned;            /* the first other ephemeral node, or NULL */
@@ -49,14 +50,15 @@ int node_class_wait(
 	return r;
 }
 
-/* Scripts that were written for ZooKeeper change its ephemeral nodes on purpose, so only a person is asked. */
+/* Scripts that were written for ZooKeeper change its ephemeral nodes on purpose, so only a person is asked
+ * about each of them. */
 static int see_node(struct app *a, const struct walk_node *n, bool asks, struct holders *h)
 {
 	enum node_class class;
 	int r = node_class_wait(a, n, node_class_begin(a, n), &class);
 	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
 	const char *objection = live_node_objection(&node, class);
-	if (objection != NULL && (asks || names_a_key(n->path))) {
+	if (objection != NULL && (asks || live_node_guards_subtree(n->path, h->top))) {
 		h->lock = rt_strdup(n->path);
 		h->lock_class = objection;
 	} else if (asks && class == NODE_EPHEMERAL &&
@@ -73,6 +75,7 @@ static int find_holders(
 	struct app *a, const char *path, unsigned depth, bool asks, struct holders *h)
 {
 	struct walk *w = walk_new(a, &a->main, path, 0, depth);
+	h->top = path;
 	const struct walk_node *n;
 	int r = OK, fd = app_mute(a);
 	while (r == OK && h->lock == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
@@ -94,7 +97,8 @@ int write_check_holders(struct app *a, const char *path, enum write_kind write)
 			? keyspaces_load(a, &a->main)
 			: OK;
 	if (r != OK || keyspace_within(&a->main, path) != NULL ||
-		(!asks && keyspace_of(&a->main, path) == NULL && !keyspaces_are_hidden(&a->main)))
+		(!asks && !is_recursive && keyspace_of(&a->main, path) == NULL &&
+			!keyspaces_are_hidden(&a->main)))
 		return r;
 	struct holders h = { 0 };
 	r = find_holders(a, path, is_recursive ? WALK_ALL_DEPTHS : 0, asks, &h);
