@@ -109,6 +109,7 @@ pando_sources = files(
   'pando/lib/history/history_query.c',
   'pando/lib/history/line_diff.c',
   'pando/lib/history/record.c',
+  'pando/lib/history/tenure.c',
   'pando/lib/history/view.c',
   'pando/lib/job/health_check.c',
   'pando/lib/job/job.c',

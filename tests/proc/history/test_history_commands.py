@@ -138,6 +138,26 @@ def tenures(t, server):
     t.eq([one["state"] for one in why(t, server, "/ours")["tenures"]], ["ended"] * 2, "tenures of `pando lock`")
 
 
+def held_since(t, server):
+    with server.client() as a, server.client() as b:
+        build(a, "/since")
+        first = a.must("create", "/since/a__lock__", b"ann", flags=EPHEMERAL | SEQUENTIAL)
+        b.must("create", "/since/b__lock__", b"", flags=EPHEMERAL | SEQUENTIAL)
+        joined = lines(t, server, "holders", "/since")[1]["since"]
+        wait_until(lambda: a.must("set", "/since", b"").mtime > b.must("exists", first).ctime + 1100, "a later second")
+        a.must("delete", first)
+        began = why(t, server, "/since")["tenures"][-1]["acquired"]["time"]
+        t.ok(began > joined, "it has waited")
+        for name in "locks", "holders":
+            row, = lines(t, server, name, "/since")
+            t.eq((row["since"], row["heldSince"]), (joined, began), name)
+            expect(t, pando(server, name, "/since", TZ="UTC"), 0, began[11:19], name_of(b), "127.0.0.1")
+    with t.server({"history.enable": "false"}) as bare, bare.client() as c:
+        build(c, "/since")
+        c.must("create", "/since/a__lock__", b"ann", flags=EPHEMERAL | SEQUENTIAL)
+        expect(t, pando(bare, "locks"), 0, "JOINED", "ann")
+
+
 def a_long_story(t, server):
     with server.client() as client:
         build(client, "/busy")
@@ -525,7 +545,7 @@ def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     with runner.server(SETTINGS) as server:
-        for test in (endings, tenures, a_long_story, absent_long_ago, times, old_states_look_like_live_ones,
+        for test in (endings, tenures, held_since, a_long_story, absent_long_ago, times, old_states_look_like_live_ones,
                      hostile_text, restore_refuses_races, sweeping_restore, without_a_quorum, large_restore,
                      undo_plans_around_races, restored_queue, acls, hidden_deletion, roles, watch_selects,
                      watch_resumes, gaps, pruned, zookeeper, completion, library):

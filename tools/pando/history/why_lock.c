@@ -135,7 +135,8 @@ void lock_history_done(struct lock_history *lock)
 /* ---- Showing ---- */
 
 /* lease: NULL unless the contender is a key. */
-static void tenure_json(struct out *o, const struct past_tenure *t, const struct lease_name *lease)
+static void contender_json(
+	struct out *o, const struct past_tenure *t, const struct lease_name *lease)
 {
 	js_open(o, '{');
 	js_key(o, "id");
@@ -252,7 +253,7 @@ void lock_history_show(struct app *a, const struct lock_history *lock, int64_t l
 		if (is_key)
 			lease = lease_name_of(a, &leases, t->path, t->session_id,
 				t->ended != NULL ? t->ended->zxid : 0);
-		(o->json ? tenure_json : show_tenure)(o, t, is_key ? &lease : NULL);
+		(o->json ? contender_json : show_tenure)(o, t, is_key ? &lease : NULL);
 	}
 	leases_done(&leases);
 	if (o->json)

@@ -7,6 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/history/tenure.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/subtrees.h"
@@ -161,6 +162,9 @@ static int sum_up_queue(
 		const struct pando_holder *first = &view->who.holders[0];
 		ret->fence = first->fence;
 		ret->since_ms = first->since;
+		ret->node = rt_strdup(first->node);
+		ret->czxid = first->fence;
+		ret->owner = first->session;
 		(void)snprintf(ret->id, sizeof ret->id, "%s", contender_name(first->id));
 	}
 	lock_view_done(view);
@@ -227,13 +231,46 @@ static size_t path_column_width(const struct path_list *locks)
 	return widest;
 }
 
-static void show(struct out *o, const char *path, size_t width, const char *protocol,
-	const struct lock_summary *s)
+struct row {
+	const char *path;
+	struct lock_summary lock;
+	int64_t began_ms; /* 0 if unknown */
+	char name[sizeof((struct lock_summary *)0)->id];
+};
+
+static struct tenure tenure_of(const struct lock_summary *s)
 {
+	return (struct tenure){ s->node, s->czxid, s->since_ms, s->owner };
+}
+
+static void ask_history(struct app *a, struct row *rows, size_t count)
+{
+	for (struct row *row = rows; row < rows + count; row++) {
+		if (row->lock.node != NULL)
+			tenure_prefetch_began(a, tenure_of(&row->lock));
+		if (row->lock.node != NULL && row->lock.id[0] == 0 && !a->out.json)
+			tenure_prefetch_name(a, tenure_of(&row->lock));
+	}
+	for (struct row *row = rows; row < rows + count; row++) {
+		const struct lock_summary *s = &row->lock;
+		row->began_ms = s->node != NULL ? tenure_began_ms(a, tenure_of(s)) : s->since_ms;
+		memcpy(row->name, s->id, sizeof row->name);
+		if (s->node != NULL && s->id[0] == 0 && !a->out.json)
+			tenure_name(a, tenure_of(s), row->name, sizeof row->name);
+	}
+}
+
+/* shows_tenures: the column is that of the times at which the locks were acquired. */
+static void show(struct out *o, const struct row *row, size_t width, const char *protocol,
+	bool shows_tenures)
+{
+	const struct lock_summary *s = &row->lock;
+	const char *path = row->path;
 	char since[32] = "-";
 	bool is_held = s->holders > 0;
 	if (is_held)
-		text_time(since, s->since_ms, o->json);
+		text_time(since, row->began_ms != 0 && !o->json ? row->began_ms : s->since_ms,
+			o->json);
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "path", path);
@@ -242,6 +279,7 @@ static void show(struct out *o, const char *path, size_t width, const char *prot
 		js_put_i64(o, "waiters", (int64_t)s->waiters);
 		js_put_str(o, "id", is_held ? s->id : NULL);
 		js_put_str(o, "since", is_held ? since : NULL);
+		tenure_json(o, is_held ? row->began_ms : 0);
 		lock_guess_json(o, s->guess);
 		js_close(o, '}');
 		js_end(o);
@@ -252,10 +290,30 @@ static void show(struct out *o, const char *path, size_t width, const char *prot
 	for (size_t column = out_width(path); column < width; column++)
 		out_char(o, ' ');
 	out_str(o, "\t  ");
-	out_name(o, is_held ? s->id : "");
+	out_name(o, is_held ? row->name : "");
+	if (is_held && shows_tenures && row->began_ms == 0)
+		out_in(o, DIM, "  (joined then, and may have waited)");
 	if (s->guess != LOCK_CERTAIN)
 		out_in(o, DIM, "  (a guess; see `holders`)");
 	out_char(o, '\n');
+}
+
+static void show_all(struct app *a, const struct row *rows, size_t count, size_t width)
+{
+	bool shows_tenures = false;
+	for (size_t i = 0; i < count; i++)
+		shows_tenures |= rows[i].lock.holders > 0 && rows[i].began_ms != 0;
+	struct out table = layout_table_begin(&a->out);
+	if (count > 0 && !a->out.json)
+		out_fmt(&table, "PROTOCOL\t   HOLD\t  WAIT\t  %s\t%*s%-*s\t  HOLDER\n",
+			shows_tenures ? "SINCE" : "JOINED", shows_tenures ? 16 : 15, "", (int)width,
+			"PATH");
+	for (size_t i = 0; i < count; i++) {
+		const struct keyspace *ks = keyspace_of(&a->main, rows[i].path);
+		show(&table, &rows[i], width, ks != NULL ? dialect_name(ks->dialect) : "zookeeper",
+			shows_tenures);
+	}
+	layout_table_end(&a->out, &table, "l1 r0 r0 l2 l0 l0", true);
 }
 
 int census_run(struct app *a, const struct call *c)
@@ -263,31 +321,35 @@ int census_run(struct app *a, const struct call *c)
 	struct path_list locks = { 0 };
 	struct census_reader reader = { .locks = &locks };
 	int hidden = OK;
-	size_t shown = 0;
 	int r = keyspaces_load(a, &a->main)
 			?: find_visible_locks(a, call_arg(c, 0, "/"), &locks, &hidden);
-	size_t width = path_column_width(&locks);
-	struct out table = layout_table_begin(&a->out);
+	struct row *rows = rt_calloc(locks.count + 1, sizeof *rows);
+	size_t count = 0;
 	for (size_t i = 0; r == OK && i < locks.count; i++) {
-		const char *path = locks.paths[i];
-		const struct keyspace *ks = keyspace_of(&a->main, path);
-		struct lock_summary s = { 0 };
-		r = census_next(a, &reader, &s);
+		struct row *row = &rows[count];
+		*row = (struct row){ .path = locks.paths[i] };
+		r = census_next(a, &reader, &row->lock);
+		if (r == OK && row->lock.holders + row->lock.waiters > 0) {
+			count++;
+			continue;
+		}
+		rt_free(row->lock.node);
 		if (r == NOT_ALLOWED) {
 			hidden = r;
 			r = OK;
-		} else if (r == OK && s.holders + s.waiters > 0) {
-			if (shown++ == 0 && !a->out.json)
-				out_fmt(&table,
-					"PROTOCOL\t   HOLD\t  WAIT\t  SINCE\t                %-*s\t  HOLDER\n",
-					(int)width, "PATH");
-			show(&table, path, width,
-				ks != NULL ? dialect_name(ks->dialect) : "zookeeper", &s);
 		}
 	}
-	layout_table_end(&a->out, &table, "l1 r0 r0 l2 l0 l0", true);
-	if (r == OK && hidden == OK && shown == 0 && !a->out.json)
+	history_prefetch_done(a);
+	for (size_t i = 0; r == OK && i < count; i += CENSUS_WINDOW) {
+		ask_history(a, rows + i, count - i < CENSUS_WINDOW ? count - i : CENSUS_WINDOW);
+		r = app_interrupted() ? app_stopped(a, INTERRUPTED) : OK;
+	}
+	show_all(a, rows, count, path_column_width(&locks));
+	if (r == OK && hidden == OK && count == 0 && !a->out.json)
 		out_str(&a->out, "no locks\n");
+	for (size_t i = 0; i < count; i++)
+		rt_free(rows[i].lock.node);
+	rt_free(rows);
 	census_reader_done(&reader);
 	history_prefetch_done(a);
 	path_list_done(&locks);

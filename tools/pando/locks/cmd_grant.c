@@ -4,6 +4,7 @@
 
 #include <pando/grant.h>
 
+#include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
@@ -75,7 +76,10 @@ static void show_leader(struct app *a, const pando_holder *leader)
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "leader", id);
-		js_put_i64(o, "fence", fence);
+		if (leader != NULL)
+			js_put_i64(o, "fence", fence);
+		else
+			js_put_str(o, "fence", NULL);
 		lock_guess_json(o, guess);
 		js_close(o, '}');
 	} else if (id != NULL) {
@@ -160,6 +164,7 @@ static int listen_to_keys(struct app *a, const char *path)
 		if (r == OK && (now.fence != shown.fence || strcmp(now.id, shown.id) != 0))
 			show_leader(a, now.holders > 0 ? &(pando_holder){ .id = now.id, .fence = now.fence } : NULL);
 		shown = now;
+		rt_free(now.node);
 		while (r == OK && !is_stale)
 			if ((r = app_turn(a, -1, -1)) != OK && r != INTERRUPTED)
 				app_stopped(a, r);
@@ -205,7 +210,7 @@ static int elect(struct app *a, const struct call *c)
 		OPT_ID, "id", "TEXT", "name shown by `holders` (host and process id)"              \
 	}
 
-#define KAZOO_HELP "use kazoo's node names instead of Curator's, to share the path with kazoo"
+#define KAZOO_HELP "keep the path for kazoo; on ZooKeeper, also use kazoo's node names"
 
 static const struct opt lock_opts[] = {
 	{ 'r', "read", NULL, "take the shared read lock" },

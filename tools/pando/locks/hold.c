@@ -415,6 +415,7 @@ static int confirm_holder(struct app *a, const char *path)
 {
 	struct lock_summary lock = { 0 };
 	int r = census_read_queue(a, path, &lock);
+	rt_free(lock.node);
 	if (r == OK && lock.holders == 0)
 		r = app_fail(a, REFUSED,
 			"%s: not acquired in time, but nobody holds it now; try again", path);

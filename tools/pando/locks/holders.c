@@ -6,6 +6,8 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/threaded.h"
+#include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/history/tenure.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -57,18 +59,26 @@ static void explain(struct app *a, const char *path, const struct lock_view *vie
 
 /* ---- Listing ---- */
 
-static void show_holder(
-	struct out *o, const struct pando_holder *h, bool held, enum lock_guess guess)
+static struct tenure tenure_of(const struct pando_holder *h)
 {
-	char since[32];
+	return (struct tenure){ h->node, h->fence, h->since, h->session };
+}
+
+static void show_holder(
+	struct app *a, const struct pando_holder *h, bool held, enum lock_guess guess)
+{
+	struct out *o = &a->out;
+	char since[32], name[100];
 	int slot = held ? pando_holder_slot(h) : -1;
-	text_time(since, h->since, o->json);
+	int64_t began_ms = held ? tenure_began_ms(a, tenure_of(h)) : 0;
+	text_time(since, began_ms != 0 && !o->json ? began_ms : h->since, o->json);
 	if (o->json) {
 		js_open(o, '{');
 		js_put_bool(o, "held", held);
 		js_put_str(o, "id", h->id);
 		js_put_i64(o, "fence", h->fence);
 		js_put_str(o, "since", since);
+		tenure_json(o, began_ms);
 		js_put_str(o, "node", h->node);
 		if (slot >= 0)
 			js_put_i64(o, "slot", slot);
@@ -77,13 +87,33 @@ static void show_holder(
 		js_end(o);
 		return;
 	}
+	if (h->id[0] == 0)
+		tenure_name(a, tenure_of(h), name, sizeof name);
 	out_in(o, held ? GREEN : DIM, held ? "holds  " : "waits  ");
 	out_fmt(o, "%s  %lld  ", since, (long long)h->fence);
-	out_name(o, contender_name(h->id));
+	out_name(o, h->id[0] != 0 ? contender_name(h->id) : name);
 	if (slot >= 0)
 		out_fmt(o, "  slot %d", slot);
 	out_fmt(o, "  %s\n", h->node);
 	layout_wrap(o, 2);
+}
+
+static void show_queue(struct app *a, const struct lock_view *view)
+{
+	const struct pando_holders *who = &view->who;
+	for (size_t first = 0; first < who->count; first += CENSUS_WINDOW) {
+		size_t end = who->count - first < CENSUS_WINDOW ? who->count
+								: first + CENSUS_WINDOW;
+		for (size_t i = first; i < end; i++) {
+			if (i < who->held)
+				tenure_prefetch_began(a, tenure_of(&who->holders[i]));
+			if (who->holders[i].id[0] == 0 && !a->out.json)
+				tenure_prefetch_name(a, tenure_of(&who->holders[i]));
+		}
+		for (size_t i = first; i < end; i++)
+			show_holder(a, &who->holders[i], i < who->held, view->guess);
+	}
+	history_prefetch_done(a);
 }
 
 int holders_run(struct app *a, const struct call *c)
@@ -100,8 +130,7 @@ int holders_run(struct app *a, const struct call *c)
 	if (has_keys) {
 		r = key_holders(a, path);
 	} else if (r == OK) {
-		for (size_t i = 0; i < view.who.count; i++)
-			show_holder(&a->out, &view.who.holders[i], i < view.who.held, view.guess);
+		show_queue(a, &view);
 		explain(a, path, &view);
 	}
 	lock_view_done(&view);

@@ -68,6 +68,8 @@ static int read_sample(
 			r = census_next(a, reader, &lock);
 		else
 			census_skip(reader);
+		rt_free(lock.node);
+		lock.node = NULL;
 	}
 	if (r == OK && ret->last_run != NULL) {
 		r = last_run_read(a, path, ret->last_run, true, &last);

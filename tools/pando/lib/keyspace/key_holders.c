@@ -7,6 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/history/tenure.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -150,6 +151,9 @@ int key_lock_summary(struct app *a, const char *path, struct walk *w, struct lea
 			struct moment since = joined_at(a, &lock, c);
 			ret->fence = since.zxid + lock.keyspace->offset;
 			ret->since_ms = since.time_ms;
+			ret->node = lock.is_queue ? rt_strdup(c->path) : NULL;
+			ret->czxid = c->stat.czxid;
+			ret->owner = c->stat.ephemeral_owner;
 			(void)snprintf(ret->id, sizeof ret->id, "%s",
 				c->value[0] != 0     ? c->value
 				: lease.name[0] != 0 ? lease.name
@@ -169,13 +173,20 @@ static void show(struct app *a, const struct key_lock *lock, size_t i, struct le
 	int64_t revision = since.zxid + lock->keyspace->offset;
 	struct out *o = &a->out;
 	char when[32];
-	text_time(when, since.time_ms, o->json);
+	int64_t began_ms =
+		!held ? 0
+		: lock->is_queue
+			? tenure_began_ms(a, (struct tenure){ c->path, c->stat.czxid, c->stat.ctime,
+						     c->stat.ephemeral_owner })
+			: since.time_ms;
+	text_time(when, began_ms != 0 && !o->json ? began_ms : since.time_ms, o->json);
 	if (o->json) {
 		js_open(o, '{');
 		js_put_bool(o, "held", held);
 		js_put_str(o, "id", c->value);
 		js_put_i64(o, "fence", revision);
 		js_put_str(o, "since", when);
+		tenure_json(o, began_ms);
 		js_put_str(o, "node", c->path);
 		lease_json(o, &lease);
 		js_close(o, '}');

@@ -41,7 +41,10 @@ struct lock_summary {
 	size_t holders, waiters;
 	/* These describe the first holder. */
 	char id[200];
-	int64_t fence, since_ms;
+	int64_t fence, since_ms; /* when it joined */
+	/* Its node, for rt_free. NULL if it has none, or if it did not queue, so that it has held since it joined. */
+	char *node;
+	int64_t czxid, owner;
 
 	enum lock_guess guess;
 };
