@@ -122,7 +122,7 @@ static bool is_secret(const struct rt_blob *block)
 	return cipher_is_secret((const char *)value.p, value.len);
 }
 
-static bool encrypts_value(const struct change *ch)
+bool key_restrictions_encrypts(const struct change *ch)
 {
 	const struct change_key *key = ch->node.key;
 	return ch->kind == CHANGE_DATA && key != NULL && key->before != NULL && key->after != NULL &&
@@ -139,7 +139,7 @@ void key_restrictions_note(struct key_restrictions *restrictions, const struct c
 		return;
 	}
 	/* An unknown ACL keeps the clear values for the super user, and lets live watchers pass. */
-	if (encrypts_value(ch))
+	if (key_restrictions_encrypts(ch))
 		add(restrictions,
 			(struct key_restriction){ RESTRICTION_LAST_ACL, revision, n->path, { 0 } });
 	bool has_own_acl = acl.p != NULL &&

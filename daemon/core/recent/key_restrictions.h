@@ -32,6 +32,8 @@ struct key_restrictions {
 	int64_t revision;   /* nothing about access has changed after it, in the list or the tree */
 };
 
+/* Whether the change replaces a key's clear value with a secret, which restricts the key's past. */
+bool key_restrictions_encrypts(const struct change *ch);
 /* Takes any change of a znode in that keyspace, or of the purges. revision: the keyspace's after it. */
 void key_restrictions_note(struct key_restrictions *restrictions, const struct change *ch,
 	struct rt_slice root, int64_t revision);

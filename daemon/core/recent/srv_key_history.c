@@ -290,7 +290,7 @@ static void node_changed(
 		append(h, space_of(h, n->keyspace - 1U), n, number);
 	/* A new keyspace's root comes before its CHANGE_KEYSPACE. */
 	if (n->keyspace != 0 && n->keyspace <= h->space_count &&
-		(n->readers != NULL || ch->kind == CHANGE_ACL))
+		(n->readers != NULL || ch->kind == CHANGE_ACL || key_restrictions_encrypts(ch)))
 		note_restrictions(h, n->keyspace - 1U, ch, state);
 	else if (state_change_is_policy(ch))
 		policy_changed(h, ch);

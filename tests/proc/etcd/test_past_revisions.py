@@ -108,6 +108,17 @@ def a_purge_takes_precedence(t):
         t.eq(keys.watch(b"/flag", b"", first, 1)[0][0], revision, "an idle watcher")
 
 
+def encrypting_hides_the_clear_value(t):
+    with start(t) as server:
+        keys = Keys(server)
+        first = keys.put_all({b"/password": b"SECRET", b"/other": b"old"})
+        keys.put_all({b"/password": b"{cipher}pando:1:key:text", b"/other": b"new"})
+        for _ in range(2):
+            t.eq(keys.range(b"/password", b"", first), COMPACTED, "the clear value")
+            t.ok("old" in str(keys.range(b"/other", b"", first)), "another key")
+            keys = restart(server)
+
+
 def old_values_expire_on_an_idle_server(t):
     with start(t) as server:
         revisions = [Keys(server).put(b"/k", value) for value in (b"SECRET", b"previous", b"current")]
@@ -195,7 +206,8 @@ def main():
     tests = [every_revision_is_as_it_was, an_idle_watcher_resumes_after_the_retention]
     if not t.options.etcd:
         tests += [a_purge_takes_precedence, excluded_keys_stay_off_the_disk, damage_is_a_gap, a_flipped_bit_is_reported,
-                  old_values_expire_on_an_idle_server, a_refilled_member_sends_watchers_on]
+                  encrypting_hides_the_clear_value, old_values_expire_on_an_idle_server,
+                  a_refilled_member_sends_watchers_on]
     for test in tests:
         t.run(test.__name__.replace("_", " "), test)
     t.finish()

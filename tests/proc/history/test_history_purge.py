@@ -94,7 +94,7 @@ def erases_values_and_keeps_authors(t, server):
     t.eq((traces(server, values), traces(server, others)), ((0, 0), (6, 6)), "after it, there and in a sibling")
 
     shown = expect(t, pando(server, "log", "-r", "-v", "/app/db"), 0)
-    t.eq((shown.count("digest:ann"), shown.count("(data purged)")), (8, 8), "every change, with its author")
+    t.eq((shown.count("digest:ann"), shown.count("(data purged")), (8, 8), "every change, with its author")
     expect(t, pando(server, "why", "/app/db/key"), 0, "does not exist", "digest:ann")
     expect(t, pando(server, *SUPER, "history", "status"), 0, "in /app/db", "purged")
     status, text = pando(server, "get", "--at", zxid, "/app/db")

@@ -47,6 +47,7 @@ config set application rate=1 host=a
 config set application rate=2
 config set mail port=25
 acl set /config/layers/mail ip:127.0.0.1:cdrwa
+acl set -R /config/history world:anyone:cdrwa
 keyspace create /spare
 team add shop
 user add --generate spare

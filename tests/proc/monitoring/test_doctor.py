@@ -62,7 +62,6 @@ CASES = [
 # The same, changed on all servers.
 CASES_OF_ALL = [
     ({"zk_pando_backup_age_ms": 48 * 3600000}, "backups", "warning", "48 hours"),
-    ({"zk_pando_backup_age_ms": 48 * 3600000, "zk_pando_backup_interval_ms": 168 * 3600000}, "backups", "ok", "old"),
     ({"zk_pando_entry_level": 2}, "versions", "warning", "feature version 2"),
     ({"unsafeNoFsync": "yes"}, "configuration", "failed", "not synced"),
     ({"skipACL": "yes"}, "security", "failed", "not checked"),
@@ -168,6 +167,10 @@ def replayed(t, e):
             return status, [f for f in findings if f["verdict"] != "ok"]
 
         t.eq(problems({}, {}, "--strict"), (0, []), "a well-run ensemble")
+        short_lived = {"zk_pando_tls_peer_certificate_expiry": int(time.time()) + DAY,
+                       "zk_pando_tls_peer_certificate_due": int(time.time()) + DAY // 2}
+        weekly = {"zk_pando_backup_age_ms": 48 * 3600000, "zk_pando_backup_interval_ms": 168 * 3600000}
+        t.eq(problems(short_lived, weekly, "--strict"), (0, []), "a certificate of a day, and weekly backups")
         for cases, everywhere in ((CASES, False), (CASES_OF_ALL, True)):
             for change, check, verdict, text in cases:
                 status, found = problems({}, change) if everywhere else problems(change, {})

@@ -153,7 +153,7 @@ TEST(test_lost_connection_with_zookeeper)
 	ck_told("RECONNECTED ");
 	peer_reply(p, peer_expect(p, WIRE_OP_GET_DATA).xid, 0, data_answer("x"));
 	peer_reply(p, peer_expect(p, WIRE_OP_SET_DATA).xid, 0, stat_answer());
-	ck_assert_int_eq(read.result, PANDO_OK);
+	ck_assert_int_eq(read.result, PANDO_CONNECTION_LOST); /* it could show the sent write */
 	ck_assert_int_eq(unsent.result, PANDO_OK);
 	ck_assert_int_eq(read.calls + sent.calls + unsent.calls, 3);
 	peer_free(p);
