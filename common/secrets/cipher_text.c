@@ -15,11 +15,6 @@ static bool starts_with(const char *text, size_t len, const char *prefix)
 	return len >= strlen(prefix) && memcmp(text, prefix, strlen(prefix)) == 0;
 }
 
-bool cipher_is_secret(const char *text, size_t len)
-{
-	return text != NULL && starts_with(text, len, CIPHER_PREFIX);
-}
-
 bool cipher_name_ok(const char *name, size_t len)
 {
 	bool good = len > 0 && len <= CIPHER_NAME_MAX && is_alphanumeric(name[0]);
@@ -27,27 +22,6 @@ bool cipher_name_ok(const char *name, size_t len)
 		good = is_alphanumeric(name[i]) || name[i] == '.' || name[i] == '_' ||
 		       name[i] == '-';
 	return good;
-}
-
-/* `middle` is the text that follows the root, such as "/layers/". */
-static bool has_root(const char *path, size_t len, const char *middle, size_t *ret_root_len)
-{
-	const char *name = len > 0 ? memrchr(path, '/', len) : NULL;
-	const char *parent = name != NULL ? memrchr(path, '/', (size_t)(name - path)) : NULL;
-	if (parent == NULL || !starts_with(parent, len - (size_t)(parent - path), middle))
-		return false;
-	*ret_root_len = (size_t)(parent - path);
-	return true;
-}
-
-bool cipher_path_is_layer(const char *path, size_t len, size_t *ret_root_len)
-{
-	return has_root(path, len, "/layers/", ret_root_len);
-}
-
-bool cipher_path_is_record(const char *path, size_t len, size_t *ret_root_len)
-{
-	return has_root(path, len, "/history/change-", ret_root_len);
 }
 
 bool cipher_text_parse(const char *text, const char *end, struct cipher_text *ret)

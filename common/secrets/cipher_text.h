@@ -8,6 +8,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 
 #define CIPHER_MARK "{cipher}" /* Spring's values have it too */
 #define CIPHER_PREFIX CIPHER_MARK "pando:"
@@ -32,13 +33,39 @@ struct cipher_text {
 };
 
 /* Whether the text claims to be one of pando's encrypted values. It may still be malformed. False for NULL. */
-bool cipher_is_secret(const char *text, size_t len);
+static inline bool cipher_is_secret(const char *text, size_t len)
+{
+	return text != NULL && len >= strlen(CIPHER_PREFIX) &&
+	       memcmp(text, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) == 0;
+}
+
 /* Whether these characters can name a key. */
 bool cipher_name_ok(const char *name, size_t len);
+
+/* Whether the path's last two names begin with `middle`, such as "/layers/". */
+static inline bool cipher_path_has_root(
+	const char *path, size_t len, const char *middle, size_t *ret_root_len)
+{
+	const char *name = len > 0 ? memrchr(path, '/', len) : NULL;
+	const char *parent = name != NULL ? memrchr(path, '/', (size_t)(name - path)) : NULL;
+	if (parent == NULL || len - (size_t)(parent - path) < strlen(middle) ||
+		memcmp(parent, middle, strlen(middle)) != 0)
+		return false;
+	*ret_root_len = (size_t)(parent - path);
+	return true;
+}
+
 /* Whether the path has the form ROOT/layers/NAME, and whether it has the form ROOT/history/change-N. If so,
  * *ret_root_len is set. */
-bool cipher_path_is_layer(const char *path, size_t len, size_t *ret_root_len);
-bool cipher_path_is_record(const char *path, size_t len, size_t *ret_root_len);
+static inline bool cipher_path_is_layer(const char *path, size_t len, size_t *ret_root_len)
+{
+	return cipher_path_has_root(path, len, "/layers/", ret_root_len);
+}
+
+static inline bool cipher_path_is_record(const char *path, size_t len, size_t *ret_root_len)
+{
+	return cipher_path_has_root(path, len, "/history/change-", ret_root_len);
+}
 
 /* Reads the value at the start of the text. False if there is none; ret->key is then empty unless it was legible. */
 bool cipher_text_parse(const char *text, const char *end, struct cipher_text *ret);

@@ -309,8 +309,8 @@ static void stop(struct run *r)
 static int socket_counter = -1; /* stays open, as every thread may read it until the end */
 static uint64_t measure_sockets(void) { return os_cgroup_socket_bytes(socket_counter); }
 
-/* A budget that is set lower stands for a container of that size, but not for one too small for any server. The cgroup's
- * sockets may then be those of other programs. */
+/* A budget that is set lower stands for a container of that size, but not for one too small for any server. The
+ * cgroup's sockets may then be those of other programs. */
 static void protect_process(struct pool *pool, const struct run_conf *conf)
 {
 	enum { CONTAINER_MIN_BYTES = 256 << 20 };

@@ -19,7 +19,8 @@ openssl ca -config ca.cnf -cert prod/ca.crt -keyfile prod/ca.key -gencrl -out pr
 
 
 def certificates_expire_soon(t, s):
-    s.must("pando cert issue prod app; pando setup prod --renew --lifetime 20d")
+    # They are dated an hour back, so these are in the last tenth of their life.
+    s.must("pando cert issue prod app; pando setup prod --renew --lifetime 390s")
     s.must("\n".join(s.finds("the certificate in use is not the one", "run `pando setup DIR`, and then DIR/install")))
     s.gone()
     s.finds("app.crt expires", "run `pando setup DIR --renew` and give it to its client")

@@ -217,9 +217,10 @@ static void done(struct pando *handle, const struct pando_reply *reply, void *ar
 			c->user->event = check_first_event(c->sim, reply->zxid);
 	} else if (o->op == USER_READ) {
 		check_read(o, reply);
-		if (c->user->missed)
+		if (c->user->missed && was_judged(reply->result)) {
 			c->user->event = check_first_event(c->sim, reply->zxid);
-		c->user->missed = false;
+			c->user->missed = false;
+		}
 	} else {
 		check_write(o, reply);
 	}

@@ -125,8 +125,8 @@ static bool is_secret(const struct rt_blob *block)
 bool key_restrictions_encrypts(const struct change *ch)
 {
 	const struct change_key *key = ch->node.key;
-	return ch->kind == CHANGE_DATA && key != NULL && key->before != NULL && key->after != NULL &&
-	       is_secret(key->after) && !is_secret(key->before);
+	return ch->kind == CHANGE_DATA && key != NULL && key->before != NULL &&
+	       key->after != NULL && is_secret(key->after) && !is_secret(key->before);
 }
 
 void key_restrictions_note(struct key_restrictions *restrictions, const struct change *ch,

@@ -1,3 +1,2 @@
 recent_sources = files('key_restrictions.c', 'key_page.c', 'srv_key_history.c', 'srv_ring.c')
-recent_lib = static_library('pando_recent', recent_sources, include_directories: root_inc, dependencies: state_dep,
-  link_with: secrets_lib)
+recent_lib = static_library('pando_recent', recent_sources, include_directories: root_inc, dependencies: state_dep)

@@ -11,7 +11,7 @@ server_sources = files(
   'keys/srv_keys_read.c', 'keys/srv_keys_renew.c', 'keys/srv_keys_scan.c', 'keys/srv_keys_watch.c',
   'history/srv_history.c', 'history/srv_history_access.c', 'history/srv_history_parts.c', 'history/srv_history_live.c',
 )
-server_lib = static_library('pando_server', server_sources, link_with: secrets_lib,
+server_lib = static_library('pando_server', server_sources,
   include_directories: root_inc, dependencies: [base_dep, wire_dep, disk_dep, keys_dep, errors_dep])
 server_dep = declare_dependency(link_with: [server_lib, recent_lib, state_lib],
   dependencies: [base_dep, wire_dep, disk_dep, keys_dep, errors_dep])

@@ -1,7 +1,5 @@
 #include "daemon/core/server/srv_copies.h"
 
-#include <stdlib.h>
-
 #include "common/secrets/cipher_text.h"
 
 /* A reply has about 1 MB of records, whose layers are about as large as their copies. */
@@ -69,12 +67,6 @@ static bool is_clear(struct rt_slice value)
 	return value.len > 0 && (value.len < len || memcmp(value.p, CIPHER_MARK, len) != 0);
 }
 
-static int key_order(const void *a, const void *b)
-{
-	const struct rt_slice *x = a, *y = b;
-	return x->len != y->len ? (x->len < y->len ? -1 : 1) : memcmp(x->p, y->p, x->len);
-}
-
 /* Whether a past text of a layer has a clear value for a key that is encrypted in the present one. */
 static bool reveals_secret(struct copies *k, struct rt_slice past, struct rt_slice present)
 {
@@ -87,13 +79,17 @@ static bool reveals_secret(struct copies *k, struct rt_slice past, struct rt_sli
 	while (take_line(&present, &line))
 		if (split_pair(line, &key, &value) && is_secret(value))
 			rt_buf_put(&secrets, &key, sizeof key);
+	const struct rt_slice *keys = (const void *)secrets.p;
 	size_t count = secrets.len / sizeof key;
-	if (count > 0)
-		qsort(secrets.p, count, sizeof key, key_order);
 	bool reveals = false;
-	while (count > 0 && !reveals && take_line(&past, &line))
-		reveals = split_pair(line, &key, &value) && is_clear(value) &&
-			  bsearch(&key, secrets.p, count, sizeof key, key_order) != NULL;
+	while (!reveals && take_line(&past, &line)) {
+		if (!split_pair(line, &key, &value) || !is_clear(value))
+			continue;
+		k->work_bytes += count;
+		reveals = k->work_bytes > WORK_BYTES_MAX;
+		for (size_t i = 0; !reveals && i < count; i++)
+			reveals = rt_slice_eq(keys[i], key);
+	}
 	rt_buf_done(&secrets);
 	return reveals;
 }
@@ -106,7 +102,8 @@ static bool is_heading(struct rt_slice line)
 }
 
 /* Takes the next layer's name and text from the rest of a record. */
-static bool take_section(struct rt_slice *rest, struct rt_slice *ret_name, struct rt_slice *ret_text)
+static bool take_section(
+	struct rt_slice *rest, struct rt_slice *ret_name, struct rt_slice *ret_text)
 {
 	struct rt_slice line;
 	do {

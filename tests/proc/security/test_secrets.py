@@ -553,7 +553,8 @@ def main():
         for case in (the_manual_describes_the_format, reading, input_forms, prompt, a_wrong_key, an_altered_value,
                      a_value_in_the_wrong_place, chroots, moving, rotation, rotation_of_large_secrets,
                      rotation_beside_writers, a_running_reader_follows_a_rotation, differences_show_labels,
-                     clear_copies_are_hidden, closing_a_layer_closes_its_copies, importing_a_repository, importing_from_spring):
+                     clear_copies_are_hidden, closing_a_layer_closes_its_copies, importing_a_repository,
+                     importing_from_spring):
             t.run(case.__name__, case, Rig(t, server, "/" + case.__name__))
     t.finish()
 

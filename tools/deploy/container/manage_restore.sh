@@ -304,7 +304,8 @@ step_restore() {
 	(($2 == 0)) || floor=(--after-zxid "$2")
 	stop_members
 	report=$(with_source "${volumes[$1]}" \
-		pandod --env --set logLevel=warn --restore "$source_path" --new-members "${floor[@]}" 2>&1) || die "$report"
+		pandod --env --set logLevel=warn --restore "$source_path" --new-members "${floor[@]}" 2>&1) ||
+		die "$report"
 	say "$(sed '/^start this server first/d' <<<"$report")"
 }
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "tools/pando/lib/setup/host_conf.h"
 
@@ -136,6 +137,9 @@ int setup_certs_renew(struct setup_dir *dir)
 struct setup_cert_advice setup_cert_advise(const struct setup_cert *cert)
 {
 	struct cert_expiry expiry = cert_expiry_of(cert->path);
+	/* No agent renews those of the directory's own CA, and a person needs more notice. */
+	expiry.is_near |= cert->is_renewable &&
+			  expiry.at_s <= (uint64_t)time(NULL) + 30 * CERT_DAY_S;
 	struct setup_cert_advice advice = { expiry, setup_cert_remedy(cert->kind),
 		expiry.is_over &&
 			(cert->kind == SETUP_CERT_HOST || cert->kind == SETUP_CERT_ADMIN) };

@@ -16,7 +16,8 @@ has_super_user() { [ -e "$dir/admin.key" ] && grep -q '^X509AuthenticationProvid
 
 # A tree without data or accounts is what an interrupted run leaves.
 is_untouched() {
-	[ "$({ via "${hosts%% *}" pando ls / && via "${hosts%% *}" pando user list || echo failed; } 2>/dev/null)" = zookeeper ]
+	contents=$({ via "${hosts%% *}" pando ls / && via "${hosts%% *}" pando user list; } 2>/dev/null) &&
+		[ "$contents" = zookeeper ]
 }
 
 step_initialize() {
