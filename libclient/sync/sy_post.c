@@ -58,6 +58,8 @@ int call_start(
 	}
 	cl_request_set(r, timeout_ms, done, arg);
 	bool guarded = cl_request_post(r)->guarded = pando_guard_is_held(c);
+	if (guarded) /* a recipe's, which must not fail for the writes of others */
+		cl_request_unorder(r);
 	if (c->cl == NULL || !(guarded || owns(c)))
 		return post_request(c, r);
 	GUARD_UNLESS(c, guarded);
