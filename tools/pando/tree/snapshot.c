@@ -88,6 +88,8 @@ static bool next_of_history(struct snapshot *s, const struct walk_node **ret)
 	rt_free(s->last);
 	s->last = rt_strdup(n->path);
 	s->node = walk_node_of_past(n);
+	if (tree_is_own(n->path))
+		s->node.class = NODE_OWN;
 	*ret = &s->node;
 	return true;
 }
