@@ -51,7 +51,7 @@ function checkUnchanged(nodes, zxid) {
 
 async function readLines(root, signal, onProgress) {
   const lines = [], saved = new Set(), seen = [];
-  const { zxid } = await request(urlOf('nodes', root), { query: { stat: true }, signal });
+  const { zxid } = await request(urlOf('nodes', root), { query: { tree: true, limit: 1 }, signal });
   let after, bytes = 0;
   do {
     const page = await getNode(root, { tree: true, limit: PAGE_NODES, after }, signal);
