@@ -2,8 +2,10 @@
 
 #include <string.h>
 
+#include "common/policy/accounts.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"
 
 /* A node of the live tree whose descendants are being read. */
@@ -21,7 +23,8 @@ struct snapshot {
 	struct pando_history *page;
 	size_t at;
 	struct walk_node node;
-	char *last; /* the path of the last node that came from the history */
+	struct path_set accounts; /* that are known to exist */
+	char *last;               /* the path of the last node that came from the history */
 
 	struct walk *walk; /* once the history has failed */
 	char *changed;
@@ -36,11 +39,13 @@ struct snapshot *snapshot_new(struct app *a, const char *path)
 		.query = { .path = path,
 			.scope = PANDO_SCOPE_SUBTREE,
 			.flags = PANDO_WITH_DATA | PANDO_WITH_ACL } };
+	rt_set_init(&s->accounts.set);
 	return s;
 }
 
 void snapshot_free(struct snapshot *s)
 {
+	path_set_clear(&s->accounts);
 	pando_history_free(s->page);
 	if (s->walk != NULL)
 		walk_free(s->walk);
@@ -71,6 +76,36 @@ static bool load_page(struct snapshot *s)
 	return r == OK && next != NULL;
 }
 
+/* Whether the live node shows that the account of this entry still exists. */
+static bool has_live_account(struct snapshot *s, const char *path, const struct pando_acl *entry)
+{
+	struct app *a = s->app;
+	struct ask *k = ask_new_quiet();
+	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	bool is_live = false;
+	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {
+		const struct pando_acl *one = &k->reply->acl[i];
+		is_live |= one->perms != 0 && strcmp(one->scheme, entry->scheme) == 0 &&
+			   strcmp(one->id, entry->id) == 0;
+	}
+	ask_free(k);
+	return is_live;
+}
+
+/* The history shows a deleted account's permissions as they were, and elsewhere its namesake would get them. */
+static bool has_only_live_accounts(struct snapshot *s, const struct pando_past_node *n)
+{
+	for (const struct pando_acl *one = n->acl; one != NULL && one->scheme != NULL; one++) {
+		if (one->perms == 0 || strcmp(one->scheme, ACCOUNT_SCHEME) != 0 ||
+			path_set_has(&s->accounts, one->id))
+			continue;
+		if (!has_live_account(s, n->path, one))
+			return false;
+		path_set_add(&s->accounts, one->id);
+	}
+	return true;
+}
+
 /* False as above. Sets *ret to NULL at the end. */
 static bool next_of_history(struct snapshot *s, const struct walk_node **ret)
 {
@@ -83,7 +118,7 @@ static bool next_of_history(struct snapshot *s, const struct walk_node **ret)
 			return false;
 	}
 	const struct pando_past_node *n = s->page->nodes[s->at++];
-	if (n->unreadable || n->unknown != 0)
+	if (n->unreadable || n->unknown != 0 || !has_only_live_accounts(s, n))
 		return false;
 	rt_free(s->last);
 	s->last = rt_strdup(n->path);
