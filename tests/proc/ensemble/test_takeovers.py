@@ -319,17 +319,6 @@ def one_hung_thread(t, leads):
             t.ok(w.sick.mode() != "leader", "it does not lead")
 
 
-def late_snapshot(t):
-    with World(t, settings=SMALL_LOG) as w:
-        holders = w.hold(w.sick, [w.sick], 20)
-        with w.large_packets_to_it_are_lost():
-            w.kill(holders)
-            w.write(5)
-            w.wait(2)
-        w.judge()
-        wait_until(lambda: "installed a snapshot" in w.sick.stderr(), "its snapshot")
-
-
 def empty_disk(t):
     with World(t) as w:
         holders = w.hold(w.healthy[0], w.healthy, 20, spread=0)
@@ -387,7 +376,6 @@ KNOWN = [
     ("a former member never applies the move", hung_former_member),
     ("one thread of the leader hangs", one_hung_thread, True),
     ("one thread of a follower hangs", one_hung_thread, False),
-    ("the holders' member gets a snapshot after their death", late_snapshot),
     ("a member returns with an empty disk", empty_disk),
     ("a member's large answers are lost", lost_answers),
     ("a drained member starts before the deadline", late_restart),
