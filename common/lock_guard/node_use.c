@@ -1,5 +1,7 @@
 #include "common/lock_guard/node_use.h"
 
+#include <ctype.h>
+
 #include "common/history/past.h"
 #include "common/locks/rc_places.h"
 
@@ -29,12 +31,18 @@ bool live_node_names_lease(const struct live_node *node, struct rt_buf *out)
 	return true;
 }
 
+/* kazoo's Semaphore names a lease by a UUID of version 4, without hyphens. */
+static bool is_kazoos_lease(const char *name)
+{
+	return strspn(name, "0123456789abcdef") == 32 && name[32] == '\0' && name[12] == '4';
+}
+
 enum node_class live_node_exact_class(const struct live_node *node, int64_t lease_czxid)
 {
 	enum node_class class = live_node_class(node);
 	const char *slash = strrchr(node->path, '/');
 	if (class == NODE_EPHEMERAL && slash != node->path &&
-		rc_contender_of(slash + 1, -1).foreign)
+		(rc_contender_of(slash + 1, -1).foreign || is_kazoos_lease(slash + 1)))
 		return NODE_CONTENDER;
 	if (class != NODE_LEASED || lease_czxid == LEASE_MISSING)
 		return class;
@@ -52,9 +60,24 @@ const char *live_node_objection(const struct live_node *node, enum node_class cl
 	return node_is_of_lock(class) ? node_class_text(class) : NULL;
 }
 
+/* block-0000000001 and release-0000000001 only end like a contender. */
+static bool is_longer_word(const char *name)
+{
+	const char *end = strrchr(name, '-');
+	size_t letters = 0;
+	while (end != NULL && end - letters > name && islower((unsigned char)*(end - letters - 1)))
+		letters++;
+	return strstr(name, "__") == NULL && letters > 4 &&
+	       strncmp(end - letters, "latch-", strlen("latch-")) != 0 &&
+	       strncmp(end - letters, "lease-", strlen("lease-")) != 0;
+}
+
 bool live_node_guards_subtree(const char *path, const char *top)
 {
-	return names_a_key(path) || (rc_place_of(path).mark != RC_OTHER && strcmp(path, top) != 0);
+	const char *name = strrchr(path, '/') + 1;
+	bool is_contender = rc_place_of(path).mark != RC_OTHER && !is_longer_word(name);
+	return names_a_key(path) ||
+	       ((is_contender || is_kazoos_lease(name)) && strcmp(path, top) != 0);
 }
 
 static bool contains(struct rt_slice text, struct rt_slice part)

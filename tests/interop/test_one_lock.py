@@ -13,6 +13,7 @@ import random
 import subprocess
 import sys
 import threading
+import uuid
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -307,8 +308,16 @@ def a_recursive_delete_spares_them(t, w):
                    lambda top: api.delete("/nodes%s?recursive" % top).status == 204):
         top = new_path()
         w.client.must("create", top)
-        w.client.must("create", top + "/member-", flags=3)
+        for name in "member-", "block-", "release-":
+            w.client.must("create", top + "/" + name, flags=3)
         t.ok(delete(top), "a list of members is no lock")
+    top = new_path()
+    w.client.must("create", top)
+    w.client.must("create", top + "/" + uuid.uuid4().hex, flags=1)
+    t.eq(api.delete("/nodes%s?recursive" % top).code, "in_use", "a lease of kazoo's Semaphore")
+    expect(t, pando(w.server, "delete", "-r", top), 5, "--force")
+    unless = {"if": [{"path": top, "exists": False}], "ops": [{"op": "delete", "path": top, "recursive": True}]}
+    t.eq(api.post("/txn", unless).status, 200, "a delete in a branch that does not run")
 
 
 def main():

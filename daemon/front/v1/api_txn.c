@@ -220,7 +220,9 @@ static void on_checked(struct call *call)
 static void on_respelled(struct call *call)
 {
 	int32_t op = txn_of(call)->ops[txn_call_of(call)->checked];
-	if (op == WIRE_OP_SET_DATA || op == WIRE_OP_DELETE || op == WIRE_OP_REMOVE_RECURSIVE)
+	bool is_checked = txn_of(call)->conditions == 0 || http_query(call->req, "protect") != NULL;
+	if (is_checked &&
+		(op == WIRE_OP_SET_DATA || op == WIRE_OP_DELETE || op == WIRE_OP_REMOVE_RECURSIVE))
 		call_protect_locks(call, op == WIRE_OP_REMOVE_RECURSIVE, on_checked);
 	else
 		on_checked(call);
@@ -249,9 +251,10 @@ static void check_next(struct call *call)
 
 static const char *const known[] = { "consistency", "short", "protect", NULL };
 
-static bool deletes_subtree(const struct api_txn *txn)
+/* Conditions say themselves when a subtree may go, and which branch will run is not known beforehand. */
+static bool always_deletes_subtree(const struct api_txn *txn)
 {
-	for (size_t i = txn->conditions; i < txn->conditions + txn->count; i++)
+	for (size_t i = 0; txn->conditions == 0 && i < txn->count; i++)
 		if (txn->ops[i] == WIRE_OP_REMOVE_RECURSIVE)
 			return true;
 	return false;
@@ -269,7 +272,7 @@ static void run_txn(struct call *call)
 		!call_take_consistency(call) ||
 		(t->txn.has_ephemeral && !call_take_session(call)) || !call_take_key(call, known))
 		return;
-	if (!is_short && !protects && !deletes_subtree(&t->txn)) {
+	if (!is_short && !protects && !always_deletes_subtree(&t->txn)) {
 		send_txn(call);
 		return;
 	}

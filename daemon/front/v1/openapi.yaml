@@ -816,7 +816,7 @@ components:
       schema: {type: boolean}
       description: |
         Fail with in_use if a node is part of a lock. This is checked just before the write. Unless it is false, a
-        recursive delete fails like that if its subtree has a lock that is in use.
+        recursive delete fails like that if its subtree has a lock that is in use, except in a transaction with `if`.
     version:
       name: version
       in: query
