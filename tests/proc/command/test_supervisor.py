@@ -282,6 +282,7 @@ def descendants_of_a_failure_are_stopped(t, server):
         with successor(server, "/failed", pids) as next_holder:
             holder.process.stdin.close()
             t.eq((holder.wait(), next_holder.rest()), (3, ["held"]), "the status, and nothing runs on")
+        holder.says(f"descendants are stopped: {pids[0]} (sleep)")
 
 
 def descendants_can_be_left(t, server):

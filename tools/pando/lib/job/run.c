@@ -135,7 +135,8 @@ static void stop_if_needed(struct run *r, bool exited)
 		job_stop(&r->job, 0);
 }
 
-static void name_descendants(struct run *r)
+/* fate completes a sentence whose subject is the command. */
+static void name_descendants(struct run *r, const char *fate)
 {
 	struct procs list = job_processes(&r->job);
 	char names[DESCENDANTS_NAMED * (sizeof list.items->name + 16) + 8] = "";
@@ -144,9 +145,8 @@ static void name_descendants(struct run *r)
 		len += (size_t)snprintf(names + len, sizeof names - len, "%s%d (%s)",
 			i > 0 ? ", " : ": ", (int)list.items[i].pid, list.items[i].name);
 	job_note(r->job.app,
-		"the command has exited, and the lock is held for as long as its descendants run%s%s; "
-		"to leave them running without it, use --no-wait-all",
-		names, list.count > DESCENDANTS_NAMED ? " and others" : "");
+		"the command has %s%s%s; to leave them running without the lock, use --no-wait-all",
+		fate, names, list.count > DESCENDANTS_NAMED ? " and others" : "");
 	procs_done(&list);
 }
 
@@ -164,9 +164,10 @@ static int follow_descendants(struct run *r, int limit_ms)
 	if (left_ms > 0)
 		return left_ms < limit_ms ? (int)left_ms : limit_ms;
 	r->has_named_descendants = true;
-	if (s->status == 0)
-		name_descendants(r);
-	else
+	name_descendants(r, s->status == 0
+				    ? "exited, and the lock is held for as long as its descendants run"
+				    : "failed, so its descendants are stopped");
+	if (s->status != 0)
 		job_stop(&r->job, 0);
 	return limit_ms;
 }
