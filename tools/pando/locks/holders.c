@@ -59,18 +59,23 @@ static void explain(struct app *a, const char *path, const struct lock_view *vie
 
 /* ---- Listing ---- */
 
+/* Each question reads the history of the whole queue, which thousands of readers would make quadratic. */
+enum { TENURES_MAX = 20 };
+
 static struct tenure tenure_of(const struct pando_holder *h)
 {
 	return (struct tenure){ h->node, h->fence, h->since, h->session };
 }
 
 static void show_holder(
-	struct app *a, const struct pando_holder *h, bool held, enum lock_guess guess)
+	struct app *a, const struct pando_holders *who, size_t at, enum lock_guess guess)
 {
+	const struct pando_holder *h = &who->holders[at];
+	bool held = at < who->held;
 	struct out *o = &a->out;
 	char since[32], name[100];
 	int slot = held ? pando_holder_slot(h) : -1;
-	int64_t began_ms = held ? tenure_began_ms(a, tenure_of(h)) : 0;
+	int64_t began_ms = held && at < TENURES_MAX ? tenure_began_ms(a, tenure_of(h)) : 0;
 	text_time(since, began_ms != 0 && !o->json ? began_ms : h->since, o->json);
 	if (o->json) {
 		js_open(o, '{');
@@ -105,13 +110,13 @@ static void show_queue(struct app *a, const struct lock_view *view)
 		size_t end = who->count - first < CENSUS_WINDOW ? who->count
 								: first + CENSUS_WINDOW;
 		for (size_t i = first; i < end; i++) {
-			if (i < who->held)
+			if (i < who->held && i < TENURES_MAX)
 				tenure_prefetch_began(a, tenure_of(&who->holders[i]));
 			if (who->holders[i].id[0] == 0 && !a->out.json)
 				tenure_prefetch_name(a, tenure_of(&who->holders[i]));
 		}
 		for (size_t i = first; i < end; i++)
-			show_holder(a, &who->holders[i], i < who->held, view->guess);
+			show_holder(a, who, i, view->guess);
 	}
 	history_prefetch_done(a);
 }
