@@ -86,6 +86,7 @@ def nodes_above_the_copy(t, server):
         new = Tool(t, target)
         tool.must("create", "-p", "/open/shut/leaf", "data")
         tool.must("acl", "set", "/open/shut", "world:anyone:r")
+        new.must("create", "-p", "/open/shut")
         status, _, err = new.run("import", server.hosts, "/open/shut/leaf")
         t.eq((status, err.count(b"warning")), (0, 1), "one parent differs: %r" % err)
         t.ok(b"/open/shut: " in err and b"ACL" in err, "the parent that is open here: %r" % err)

@@ -142,7 +142,7 @@ def nothing_has_a_secret(t):
             read_in_each_way(t, tool, private)
             tool.must("--auth", "digest:ann:pw", "backup", str(out / "plain-backup"))
             tool.must("--auth", "digest:ann:pw", "backup", "--compress", str(out / "backup"))
-            (out / "dump").write_text(tool.must("dump", "/"))
+            (out / "dump").write_text(tool.must("--auth", "digest:ann:pw", "dump", "/"))
             (out / "changes").write_bytes(tool.run("-o", "json", "log", "-rv", "/")[1])
             t.eq(server.terminate(), 0, "an orderly stop")
             (out / "stderr").write_text(server.stderr())
