@@ -84,6 +84,7 @@ pando_sources = files(
   'pando/history/authors.c',
   'pando/history/changesets.c',
   'pando/history/cmd_history.c',
+  'pando/history/heirs.c',
   'pando/history/listing.c',
   'pando/history/purge.c',
   'pando/history/restore.c',

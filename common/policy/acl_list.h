@@ -8,6 +8,9 @@
 #include <pando/types.h>
 #include <string.h>
 
+/* For a node that must be open to all. One that is created without an ACL gets its parent's. */
+static const struct pando_acl OPEN_TO_ALL[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
+
 static inline bool acl_same_identity(const struct pando_acl *a, const struct pando_acl *b)
 {
 	return strcmp(a->scheme, b->scheme) == 0 && strcmp(a->id, b->id) == 0;

@@ -1,6 +1,7 @@
 /* PANDO_HISTORY_NODES: a page of the tree as of a zxid. It merges the live nodes that the shard has sent with the old
  * versions of those that have changed since. */
 #include "daemon/history/history_int.h"
+#include "schema/runtime/rt_acl.h"
 
 #define UNKNOWN_MARKS                                                                              \
 	(WIRE_HISTORY_MARK_UNKNOWN | WIRE_HISTORY_MARK_UNKNOWN_CHILDREN |                          \
@@ -129,7 +130,6 @@ static bool undo(struct merge *m, const struct overlay_node *old, struct wire_hi
 static bool mark_unknown(
 	const struct merge *m, const struct overlay_node *old, struct wire_history_node *node)
 {
-	static const uint8_t open_acl[] = "\0\0\0\x1f\0\0\0\5world\0\0\0\6anyone";
 	struct wire_history_version *v = &node->version;
 	uint8_t marks = gap_marks(m, node->path);
 	if (marks == WIRE_HISTORY_MARK_UNKNOWN_SUBTREE) {
@@ -137,8 +137,7 @@ static bool mark_unknown(
 		 * learns from the parent's mark whether the name is one that was dropped. */
 		struct rt_slice parent = path_parent(node->path);
 		node->marks |= marks | gap_marks(m, parent);
-		*v = (struct wire_history_version){ true,
-			.acl = { open_acl, sizeof open_acl - 1, 1 } };
+		*v = (struct wire_history_version){ true, .acl = rt_open_acl() };
 		return gap_marks(m, parent) != marks && path_is_within(m->last, parent);
 	}
 	node->marks |= marks | (old != NULL ? old->marks : 0);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "libclient/core/cl_int.h"
+#include "schema/runtime/rt_acl.h"
 
 /* --- arguments */
 
@@ -51,8 +52,6 @@ int data_get(const struct cl_config *config, const void *data, size_t len, struc
 	return 0;
 }
 
-static const struct pando_acl open_acl[] = { { PANDO_ALL, "world", "anyone" }, { 0, NULL, NULL } };
-
 static struct wire_acl acl_entry(const struct pando_acl *a)
 {
 	return (struct wire_acl){ a->perms,
@@ -61,11 +60,12 @@ static struct wire_acl acl_entry(const struct pando_acl *a)
 
 int acl_get(struct temp *t, const struct pando_acl *acl, struct rt_vec *ret)
 {
-	if (acl == NULL)
-		acl = open_acl;
 	size_t bytes = 0;
 	int32_t count = 0;
 	t->p = NULL;
+	*ret = rt_open_acl();
+	if (acl == NULL)
+		return 0;
 	for (const struct pando_acl *a = acl; a->scheme != NULL; a++, count++) {
 		if (strnlen(a->scheme, 1 << 20) == 1 << 20 || count == 1 << 20)
 			return PANDO_INVALID;
@@ -212,7 +212,8 @@ int create_get(struct create_body *b, const struct cl_config *config, const char
 	int err = create_op(node, &b->op, &t->flags);
 	if (err == 0)
 		err = data_get(config, node->data, node->data_len, &t->data);
-	if (err == 0)
+	t->acl = rt_inherited_acl();
+	if (err == 0 && node->acl != NULL)
 		err = acl_get(&b->acl, node->acl, &t->acl);
 	if (err == 0)
 		err = path_get(&b->path, config, path, &t->path);

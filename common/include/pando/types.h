@@ -39,8 +39,9 @@ enum pando_result {
 	PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH = -124,
 	PANDO_QUOTA_EXCEEDED = -125,
 	PANDO_THROTTLED_OP = -127,
-	PANDO_OVER_LIMIT = -1003,  /* see "Bounds" in pando_multi_if(3) */
-	PANDO_HISTORY_OFF = -1080, /* for these five, see pando_history_changes(3) */
+	PANDO_OVER_LIMIT = -1003,   /* see "Bounds" in pando_multi_if(3) */
+	PANDO_UNUSABLE_ACL = -1004, /* see struct pando_node */
+	PANDO_HISTORY_OFF = -1080,  /* for these five, see pando_history_changes(3) */
 	PANDO_HISTORY_PRUNED = -1081,
 	PANDO_HISTORY_GAP = -1082,
 	PANDO_HISTORY_AHEAD = -1083,

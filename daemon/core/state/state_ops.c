@@ -3,6 +3,7 @@
 #include "daemon/core/state/keys/keyspace_hooks.h"
 #include "daemon/core/state/state_amend.h"
 #include "daemon/core/state/state_txn.h"
+#include "schema/runtime/rt_acl.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -248,6 +249,33 @@ static enum cost_limit ephemeral_limit(const struct op_context *c, struct rt_sli
 		       : COST_WITHIN_LIMITS;
 }
 
+/* A client of ZooKeeper's that repeats the open entry means the open ACL. */
+static bool asks_to_inherit(const struct op_context *c, struct rt_vec acl)
+{
+	const struct rt_vec marker = rt_inherited_acl();
+	return c->level >= DISK_INHERIT_LEVEL && acl.bytes == marker.bytes &&
+	       memcmp(acl.p, marker.p, marker.bytes) == 0 &&
+	       (c->session->ledger != NULL || c->caller->is_http);
+}
+
+static void take_parents_acl(struct state *s, const struct znode *parent, uint32_t *inout_acl)
+{
+	acl_ref(&s->acls, parent->acl);
+	acl_unref(s, *inout_acl);
+	*inout_acl = parent->acl;
+}
+
+/* Whether the parent's ACL would leave the creator with a node that it cannot repair, or a lock that it cannot release.
+ * Other ephemeral nodes go with their session, and other numbered ones are handed over, like a queue's items. */
+static bool is_unusable(const struct op_context *c, const struct write *w,
+	const struct create_mode *mode, const struct znode *parent)
+{
+	uint32_t needed = mode->ephemeral ? WIRE_PERM_DELETE
+					  : WIRE_PERM_WRITE | WIRE_PERM_DELETE | WIRE_PERM_ADMIN;
+	return mode->ephemeral == mode->sequential &&
+	       !access_decide(w->access, needed, state_acl(c->s, parent));
+}
+
 /* Everything that a create is judged by, in ZooKeeper's order; the ACL comes back interned and must be
  * released when this answers anything but OK later than INVALID_ACL. */
 static int create_judge(const struct op_context *c, const struct write *w, struct create_mode *mode,
@@ -261,7 +289,8 @@ static int create_judge(const struct op_context *c, const struct write *w, struc
 	int64_t slash = path_last_slash(q->path);
 	if (slash < 0 || memchr(q->path.p, '\0', q->path.len) != NULL)
 		return ZK_BAD_ARGUMENTS;
-	*ret_acl = acl_intern_request(c, q->acl);
+	bool inherits = asks_to_inherit(c, q->acl);
+	*ret_acl = acl_intern_request(c, inherits ? rt_open_acl() : q->acl);
 	if (*ret_acl == 0)
 		return ZK_INVALID_ACL;
 	*ret_parent = tree_find(s, (struct rt_slice){ q->path.p, slash > 0 ? (uint32_t)slash : 1 });
@@ -284,6 +313,10 @@ static int create_judge(const struct op_context *c, const struct write *w, struc
 		return ZK_NO_CHILDREN_FOR_EPHEMERALS;
 	if (c->level >= DISK_KEYSPACE_LEVEL && rt_slice_is(*ret_path, KEYSPACES_PATH))
 		return cost_refuse(c, COST_KEY_RESERVED);
+	if (inherits && is_unusable(c, w, mode, parent))
+		return ZK_UNUSABLE_ACL;
+	if (inherits)
+		take_parents_acl(s, parent, ret_acl);
 	enum cost_limit limit = mode->ephemeral ? ephemeral_limit(c, *ret_path) : COST_WITHIN_LIMITS;
 	if (limit != COST_WITHIN_LIMITS) {
 		c->fb->ephemerals_refused++;
@@ -321,11 +354,8 @@ uint32_t op_add_node(const struct op_context *c, const struct new_node *node)
 static void inherit_in_keyspace(const struct op_context *c, struct new_node *node)
 {
 	const struct znode *parent = tree_at(c->s, node->parent);
-	if (znode_part(parent) == PART_NONE || node->acl != ACL_OPEN || c->key_attributes != NULL)
-		return;
-	acl_ref(&c->s->acls, parent->acl);
-	acl_unref(c->s, node->acl);
-	node->acl = parent->acl;
+	if (znode_part(parent) != PART_NONE && node->acl == ACL_OPEN && c->key_attributes == NULL)
+		take_parents_acl(c->s, parent, &node->acl);
 }
 
 int op_create(const struct op_context *c, struct write *w)

@@ -7,6 +7,7 @@
 #include "common/text/base64.h"
 #include "common/text/duration.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_acl.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -41,11 +42,8 @@ struct rt_slice api_node_data(const struct api_node *node)
 
 struct rt_vec api_node_acl(const struct api_node *node)
 {
-	static const char open[] = "\0\0\0\x1f"
-				   "\0\0\0\5world"
-				   "\0\0\0\6anyone";
 	if (node->acl_count == 0)
-		return (struct rt_vec){ (const uint8_t *)open, sizeof open - 1, 1 };
+		return rt_inherited_acl();
 	return (struct rt_vec){ node->acl.p, (uint32_t)node->acl.len, node->acl_count };
 }
 

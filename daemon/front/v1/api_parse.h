@@ -63,12 +63,13 @@ void api_node_done(struct api_node *node);
 /* Its data as the protocol has them. */
 struct rt_slice api_node_data(const struct api_node *node);
 /* Its ACL, likewise. */
+/* If it names none, that of a new node's parent. */
 struct rt_vec api_node_acl(const struct api_node *node);
 /* Whether the node's flags and TTL can be combined. */
 bool api_node_is_valid(const struct api_node *node, struct rt_err *ret_err);
 /* Appends the request that creates it, and returns that request's opcode. */
 int32_t api_node_encode(struct rt_buf *out, struct rt_slice path, const struct api_node *node);
-/* The same with its missing parents, which are empty and open to all. */
+/* The same with its missing parents, which are empty and inherit their ACL. */
 int32_t api_node_encode_with_parents(
 	struct rt_buf *out, struct rt_slice path, const struct api_node *node);
 /* Reads {"data" or "data64", "acl"}; with acl_only, exactly {"acl"}. */

@@ -105,7 +105,7 @@ paths:
           description: The body is a NodeInput. Otherwise it is the data, whatever its Content-Type.
         - {name: acl, in: query, schema: {type: boolean}, description: "The body is an AclInput, and replaces the ACL."}
         - {name: create, in: query, schema: {type: boolean}, description: Fail if the node exists.}
-        - {name: parents, in: query, schema: {type: boolean}, description: "Create missing parents, open to all."}
+        - {name: parents, in: query, schema: {type: boolean}, description: "Create missing parents."}
         - {name: sequential, in: query, schema: {type: boolean}, description: Append a sequence number to the name.}
         - name: ephemeral
           in: query
@@ -594,7 +594,7 @@ paths:
         a DELETE, so the only certain way to give up is to end the session.
 
         It contends with pando_lock_new() and with Curator's InterProcessMutex and LeaderSelector; with a mode, with
-        their read-write locks. The nodes of contenders, and the parents that it creates, are open to all.
+        their read-write locks. The nodes of contenders, and the parents that it creates, inherit their ACL.
       parameters:
         - $ref: "#/components/parameters/session"
         - $ref: "#/components/parameters/patience"
@@ -1113,7 +1113,7 @@ components:
         version: {type: integer, default: -1}
         aversion: {type: integer, minimum: 0}
         sequence: {type: integer, minimum: 0}
-        parents: {type: boolean, description: "Of a create: create missing parents too, open to all."}
+        parents: {type: boolean, description: "Of a create: create missing parents too."}
         recursive: {type: boolean, description: "Of a delete: delete the subtree, of up to 10,000 nodes."}
         absent: {type: boolean, description: "Of a check: the node must not exist."}
     Condition:

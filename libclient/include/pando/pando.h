@@ -372,7 +372,9 @@ enum pando_create_flag {
 	PANDO_TEMPLATE = 8
 };
 
-/* A node to create. All zeros, or NULL, is an empty persistent node with an open ACL. */
+/* A node to create. All zeros, or NULL, is an empty persistent node. Without an `acl` it gets its parent's, or on
+ * ZooKeeper and below feature version 11 the open one. PANDO_UNUSABLE_ACL means that the parent's would not let you
+ * change or delete it; see pando-acl(1). */
 struct pando_node {
 	const void *data; /* NULL with data_len 0 is null */
 	size_t data_len;
@@ -405,7 +407,7 @@ int pando_delete_async(struct pando *c, const char *path, int version, int timeo
  * PANDO_UNIMPLEMENTED. */
 
 /* Atomically creates a node and its missing ancestors. `parents` gives each ancestor's data and ACL, and may have the
- * flag PANDO_CONTAINER; NULL makes them persistent and open to all. That ACL must allow the caller to create children.
+ * flag PANDO_CONTAINER; NULL is as for a node. That ACL must allow the caller to create children.
  * The chroot is never created: if it is missing, the result is PANDO_NO_NODE. The reply has the node's `path` and
  * `stat`. It can fail as pando_create does, or with PANDO_OVER_LIMIT. */
 int pando_create_with_parents(struct pando *c, const char *path, const struct pando_node *node,

@@ -40,7 +40,7 @@ struct pando_grant_options {
 	void *arg;
 	/* Names this contender to others; by default, the host name and the process id. */
 	const char *id;
-	const struct pando_acl *acl; /* the ACL of the nodes that it creates; NULL: open to all */
+	const struct pando_acl *acl; /* the ACL of the nodes that it creates; NULL: their parent's */
 	/* The holder may acquire the grant again, and must release it as many times. The count is shared by all
 	 * threads. pando_mutex(3) is re-entrant per thread. */
 	bool reentrant;

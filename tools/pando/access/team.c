@@ -1,5 +1,6 @@
 #include "tools/pando/access/team.h"
 
+#include "common/policy/acl_list.h"
 #include "common/text/path.h"
 #include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/cross_check.h"
@@ -148,8 +149,9 @@ static int create_znode(struct app *a, const char *prefix)
 		(void)snprintf(path, sizeof path, "%.*s", (int)len, prefix);
 		struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k,
-			pando_create_async(a->main.client, path, &(struct pando_node){ .data = "" },
-				0, ask_done, k),
+			pando_create_async(a->main.client, path,
+				&(struct pando_node){ .data = "", .acl = OPEN_TO_ALL }, 0, ask_done,
+				k),
 			path);
 		if (k->result != PANDO_OK)
 			r = k->result == PANDO_NODE_EXISTS ? OK : app_refused(a, k->result, path);

@@ -4,6 +4,7 @@
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/changesets.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/history/heirs.h"
 #include "tools/pando/history/restore.h"
 #include "tools/pando/history/reversal.h"
 #include "tools/pando/history/unrestored.h"
@@ -366,6 +367,8 @@ static void show_plan(const struct undo *u, struct out *o, size_t limit, bool is
 	}
 	restore_show_steps(o, &u->run.x.plan, limit, is_preview && o->terminal);
 	unrestored_show(u->run.app, o, &u->run.x);
+	if (u->options.extent != NULL)
+		heirs_show(u->run.app, o, &u->run.x.plan, u->extent.changeset.last_zxid);
 	show_elsewhere(u, o);
 	if (is_preview && !u->has_listed && u->listed_count > 1) {
 		out_in(o, BOLD, "if the mistake was earlier, use its id:\n");

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 
 static const char *const paths[BUILTIN_COUNT] = { "/", "/zookeeper", "/zookeeper/quota" };
@@ -26,8 +27,7 @@ void builtins_done(struct builtins *b)
 /* Under a chroot the node may not exist. That loses nothing if the source's is empty and open to all. */
 static int missing(struct app *a, const struct item *item)
 {
-	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
-	if (item->data_len == 0 && item_has_acl(item, open))
+	if (item->data_len == 0 && item_has_acl(item, OPEN_TO_ALL))
 		return OK;
 	return app_fail(a, NO_NODE,
 		"%s: does not exist under the destination's chroot, so its data and ACL were not "

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/tree/node.h"
@@ -177,7 +178,9 @@ static void put_text(char *ret, size_t size, const struct quota *q)
 /* A node that may be there already. */
 static int ensure(struct app *a, struct link *l, const char *path, const char *text)
 {
-	struct pando_node node = { .data = text, .data_len = text != NULL ? strlen(text) : 0 };
+	struct pando_node node = {
+		.data = text, .data_len = text != NULL ? strlen(text) : 0, .acl = OPEN_TO_ALL
+	};
 	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_create_async(l->client, path, &node, 0, ask_done, k), path);
 	if (k->result == PANDO_NODE_EXISTS)

@@ -3,6 +3,7 @@
  * and wherever a split one stops, every value is in at least one place. A copy needs no such condition if the history
  * can give it the source as of one zxid. */
 #include "tools/pando/tree/copy.h"
+#include "common/policy/acl_list.h"
 
 #include <stdlib.h>
 
@@ -317,7 +318,7 @@ static void add_copy(const struct copy *x, const struct source_node *n, struct p
 			i->inherits_acl ? NULL : i->acl, attributes);
 	else
 		pando_multi_create(m, n->to,
-			&(struct pando_node){ i->data, i->data_len, i->acl,
+			&(struct pando_node){ i->data, i->data_len, i->acl ?: OPEN_TO_ALL,
 				i->container ? PANDO_CONTAINER : 0, i->ttl_ms });
 	if (n->copy != COPY_SAME && has_versions(x, &n->stat) && can_amend(x, n->to))
 		pando_multi_amend(m, n->to, n->stat.version, n->stat.aversion, false);

@@ -4,7 +4,7 @@ import { Failure, attempt, getNode, isEphemeral, mapRequests, transact } from '.
 import { hasSecret } from './data.js';
 import { dialog, field, h, note, patch, problem } from './dom.js';
 import { parseDump } from './dump.js';
-import { aclsOf } from './export.js';
+import { OPEN_ACL, aclsOf } from './export.js';
 import { commandLine, plural, unmasked } from './format.js';
 import { childOf, fitsUrl, isWithin, nameOf, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
@@ -50,7 +50,7 @@ async function readSource(path, signal) {
   });
 }
 
-function creation({ path, data, data64, acl, container, ttl, stat }, keepsVersions) {
+function creation({ path, data, data64, acl = [OPEN_ACL], container, ttl, stat }, keepsVersions) {
   const { version = 0, aversion = 0 } = stat ?? {};
   const create = { op: 'create', path, data: data ?? (data64 === undefined ? null : undefined), data64, acl, container,
     ttl: ttl && `${ttl}ms` };

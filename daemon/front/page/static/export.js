@@ -8,7 +8,7 @@ import { nameOf, parentOf } from './paths.js';
 const NODES_MAX = 100000; // each takes a request for its ACL
 const BYTES_MAX = 256 << 20;
 const PAGE_NODES = 500;
-const OPEN_ACL = 'world:anyone:cdrwa';
+export const OPEN_ACL = 'world:anyone:cdrwa';
 const ENSEMBLES_OWN = new Set(['/zookeeper/config', '/zookeeper/access', '/zookeeper/accounts']);
 const QUOTA_USAGE = /^\/zookeeper\/quota\/.*\/zookeeper_stats$/s; // the server that loads it counts anew
 

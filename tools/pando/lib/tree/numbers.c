@@ -1,4 +1,5 @@
 /* Numbers of sequential nodes, in a tree that is copied. */
+#include "common/policy/acl_list.h"
 #include "tools/pando/lib/tree/numbers.h"
 
 #include <stdlib.h>
@@ -133,7 +134,7 @@ static int make_and_delete(
 	const char *name = (const char *)child.p;
 	struct pando_multi *m = pando_multi_new(l->client);
 	for (int64_t i = 0; i < count; i++) {
-		pando_multi_create(m, name, NULL);
+		pando_multi_create(m, name, &(struct pando_node){ .acl = OPEN_TO_ALL });
 		pando_multi_delete(m, name, PANDO_ANY_VERSION);
 	}
 	struct ask *k = ask_new_quiet();

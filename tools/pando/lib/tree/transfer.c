@@ -1,4 +1,5 @@
 /* Putting whole trees somewhere. */
+#include "common/policy/acl_list.h"
 #include "tools/pando/lib/tree/transfer.h"
 
 #include <string.h>
@@ -97,13 +98,12 @@ bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool 
 /* Unlike an ordinary write, this takes a value of any size that a key can have. */
 static int send_key(struct put_one *o, const struct item *i, enum stage stage)
 {
-	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
 	struct pando *c = o->put->link->client;
 	struct pando_multi *m = pando_multi_new(c);
 	const struct pando_key_attributes flags = { .flags = i->flags };
 	const struct pando_key_attributes *attributes = i->has_flags ? &flags : NULL;
 	if (stage == CREATE) {
-		pando_multi_create_key(m, o->path, i->data, i->data_len, i->inherits_acl ? NULL : i->acl ?: open,
+		pando_multi_create_key(m, o->path, i->data, i->data_len, i->inherits_acl ? NULL : i->acl ?: OPEN_TO_ALL,
 			attributes);
 	} else {
 		pando_multi_if(m, o->path, PANDO_FIELD_OWNER, PANDO_EQUAL, 0);
@@ -125,7 +125,7 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 	case CREATE: {
 		struct pando_node node = { .data = i->data,
 			.data_len = i->data_len,
-			.acl = i->acl,
+			.acl = i->inherits_acl ? NULL : i->acl ?: OPEN_TO_ALL,
 			.flags = i->container ? PANDO_CONTAINER : 0,
 			.ttl_ms = i->ttl_ms };
 		return pando_create_async(c, o->path, &node, 0, put_done, o);
@@ -168,8 +168,7 @@ bool item_has_secret(const struct item *item)
 
 bool item_has_acl(const struct item *item, const struct pando_acl *acl)
 {
-	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
-	const struct pando_acl *a = item->acl != NULL ? item->acl : open, *b = acl;
+	const struct pando_acl *a = item->acl != NULL ? item->acl : OPEN_TO_ALL, *b = acl;
 	if (item->inherits_acl)
 		return true;
 	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
