@@ -72,6 +72,8 @@ static bool feed_change_seen(struct srv *s, const struct feed_batch *batch, uint
 		if (!s->fed_part) {
 			access_change(s, ch);
 			listing_change(s, ch);
+			if (ch->kind == CHANGE_DELETED)
+				full_note_deleted(s, ch);
 		}
 		if (s->watch_count > 0 && srv_happened_of(batch, number, s->config.hash_seed, &h))
 			return watch_change(s, &h, NULL, s->fed_part);
@@ -138,6 +140,7 @@ static void request_result(struct srv *s, struct srv_conn *c, const struct resul
 	s->stats.put_off += r->err == ZK_LATER;
 	if (r->limit != COST_WITHIN_LIMITS)
 		(void)request_refuse_costly(s, c, r->limit);
+	full_note_result(s, c, r);
 	reply_write(s, c, r, one.xid);
 	if (conn_has_deferred(c))
 		defer_schedule(s, c);

@@ -246,6 +246,7 @@ struct srv_conn {
 	} memory;
 	struct { /* srv_full.c */
 		uint32_t reserve_used;
+		uint32_t last_number, last_cost; /* of the latest write that has used it */
 		bool was_refused;
 	} full;
 	struct { /* srv_renew.c */
@@ -379,6 +380,10 @@ struct srv {
 	uint64_t in_flight;
 	struct fair fair;
 	uint32_t reserve_used; /* see srv_full.c */
+	struct deleting { /* what the latest transaction has deleted so far, while the reserve is in use */
+		int64_t zxid, owner;
+		bool has_item;
+	} deleting;
 	uint64_t in_flight_bytes; /* the sum of the connections' writes_bytes */
 
 	struct rt_set watch_paths;
@@ -618,6 +623,8 @@ bool full_reserve_covers(
 	const struct srv *s, const struct srv_conn *c, const struct write_request *w);
 /* For each write without a number that is proposed, and each that is refused for lack of space. */
 void full_note_admitted(struct srv *s, struct srv_conn *c, const struct write_request *w);
+void full_note_result(struct srv *s, struct srv_conn *c, const struct result *r);
+void full_note_deleted(struct srv *s, const struct change *ch);
 void full_note_refused(const struct srv *s, struct srv_conn *c, const struct write_request *w);
 /* After s->given has changed. It may close connections. */
 void full_turn(struct srv *s, const struct srv_conditions *before);

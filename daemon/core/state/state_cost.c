@@ -187,11 +187,24 @@ static uint64_t parents_bytes(const struct wire_create_parents_request *q)
 	return bytes;
 }
 
+static bool creates_transient(const struct write *w)
+{
+	if (w->op == WIRE_OP_CREATE_CONTAINER)
+		return true;
+	int32_t mode = w->op == WIRE_OP_PANDO_CREATE_PARENTS ? w->q.parents.node.flags
+		       : op_creates(w->op)                   ? w->q.create.flags
+							     : WIRE_CREATE_MODE_PERSISTENT;
+	return mode == WIRE_CREATE_MODE_EPHEMERAL || mode == WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE ||
+	       mode == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL || mode == WIRE_CREATE_MODE_CONTAINER;
+}
+
 void txn_expand(struct txn_expansion *sum, const struct write *w)
 {
 	const struct op_def *def = op_def(w->op);
 	enum op_cost cost = def->cost;
 	sum->survey.grows |= def->grows;
+	sum->survey.creates_transient |= creates_transient(w);
+	sum->grows_for_good |= def->grows && !creates_transient(w);
 	sum->survey.names_quota |= def->has_path &&
 				   path_is_within(w->q.path, rt_slice_str(QUOTA_ROOT));
 	if (cost == OP_COST_PARENTS) {
@@ -214,15 +227,6 @@ void txn_expand(struct txn_expansion *sum, const struct write *w)
 		sum->answers += sum->data_bytes;
 	else if (cost == OP_COST_CHILDREN)
 		sum->answers += WIRE_TXN_BYTES_MAX;
-}
-
-static bool creates_transient(const struct write *w)
-{
-	if (w->op != WIRE_OP_CREATE && w->op != WIRE_OP_CREATE2)
-		return w->op == WIRE_OP_CREATE_CONTAINER;
-	int32_t mode = w->q.create.flags;
-	return mode == WIRE_CREATE_MODE_EPHEMERAL || mode == WIRE_CREATE_MODE_EPHEMERAL_TEMPLATE ||
-	       mode == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL || mode == WIRE_CREATE_MODE_CONTAINER;
 }
 
 struct write_survey state_write_survey(int32_t op, struct rt_slice body, struct rt_vec identities,
@@ -255,7 +259,7 @@ struct write_survey state_write_survey(int32_t op, struct rt_slice body, struct 
 			min_u64(sum.keys, KEYS_TXN_BYTES) + (uint64_t)sum.parts * LIMIT_PART_WEIGHT;
 	survey.in_flight = body.len + (sum.is_heavy ? most : min_u64(beyond, most));
 	survey.decodes = decodes;
-	survey.creates_transient = decodes && creates_transient(&w);
+	survey.creates_transient &= decodes && !sum.grows_for_good;
 	survey.multi_ops = decodes && op == WIRE_OP_MULTI ? sum.parts : 0;
 	survey.names_policy =
 		decodes && op_def(op)->has_path &&

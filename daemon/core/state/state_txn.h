@@ -54,11 +54,12 @@ struct txn_expansion {
 	uint32_t parts;             /* of a multi */
 	struct write_survey survey; /* so far, and without its weights */
 	uint64_t parents;           /* that they create */
-	uint64_t keys;    /* the paths of the keys that they put, and of their directories */
-	uint64_t answers; /* to their reads */
-	uint64_t deletes; /* LIMIT_TXN_NODE_WEIGHT for each node */
-	uint64_t copies;  /* of data, by a multi's setACL and raise */
-	uint64_t acls;    /* that auth entries expand to */
+	uint64_t keys;       /* the paths of the keys that they put, and of their directories */
+	uint64_t answers;    /* to their reads */
+	uint64_t deletes;    /* LIMIT_TXN_NODE_WEIGHT for each node */
+	uint64_t copies;     /* of data, by a multi's setACL and raise */
+	uint64_t acls;       /* that auth entries expand to */
+	bool grows_for_good; /* by more than survey.creates_transient allows */
 	bool is_heavy; /* it can go to the limits of keys.def, so it weighs the most that a write can */
 };
 

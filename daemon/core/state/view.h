@@ -184,7 +184,7 @@ struct write_survey {
 	enum cost_limit limit; /* that the request is over, whatever the tree holds */
 	bool decodes; /* if not, or if it is no write, apply would answer MARSHALLING_ERROR */
 	bool grows;   /* it can make the tree or its ACLs larger: what a server with a full disk refuses */
-	bool creates_transient; /* it is a single create of an ephemeral node or a container */
+	bool creates_transient; /* it adds ephemeral nodes or containers, and otherwise only their parents */
 	bool names_quota;  /* one of its paths is within QUOTA_ROOT */
 	bool names_policy; /* it is a single write of the policy or the accounts */
 	uint64_t key_value_bytes; /* of a multi: the data that a KEYS_ATTRIBUTES follows, so that it must be a key's */
