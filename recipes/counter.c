@@ -1,45 +1,47 @@
-/* Counting and swapping: read, and write what comes of it if nobody else has written meanwhile. */
+/* Counting and swapping: read, and write what comes of it if nobody else has written meanwhile.
+ *
+ * A client's updates of one path take turns, or each would undo the reads of all the others. One that is beaten by
+ * another client pauses. */
 #include "recipes/rc_int.h"
 
 #include <errno.h>
 #include <pando/counter.h>
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define TEXT_BYTES 24u
+#define PAUSE_FIRST_MS 10
+#define PAUSE_MAX_MS 1000
 
 /* One change of a node's data. */
 struct update {
 	struct rc_op op;
 	char *path;
+	/* A ring of the client's updates of that path. The one whose turn it is stands in a tsearch(3) tree. */
+	struct update *before, *after; /* NULL until it has begun */
+	bool has_turn;
+	bool creates; /* its latest write did */
 	/* What to write instead of old, which is NULL when there is no node; it has to stay valid until
 	 * it is sent. Else the result that the caller gets. */
 	int (*next)(struct update *u, const struct pando_reply *old, struct pando_node *ret);
 };
 
-static void update_set(struct pando *c, const struct pando_reply *reply, void *arg)
+static void update_written(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
-	struct rc_op *op = rc_op_answered(arg, reply);
-	if (op == NULL)
+	struct update *u = (struct update *)rc_op_answered(arg, reply);
+	if (u == NULL)
 		return;
-	if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE)
-		op->look(op);
-	else
-		rc_op_finish(op, reply->result);
-}
-
-static void update_made(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	(void)c;
-	struct rc_op *op = rc_op_answered(arg, reply);
-	if (op == NULL)
-		return;
-	if (reply->result == PANDO_NODE_EXISTS)
-		op->look(op);
-	else
-		rc_op_finish(op, reply->result);
+	if (reply->result == PANDO_NO_NODE && u->creates) {
+		rc_op_make_dir(&u->op, u->path, (size_t)(strrchr(u->path, '/') - u->path), true);
+	} else if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE ||
+		   reply->result == PANDO_NODE_EXISTS) {
+		rc_op_pause(&u->op);
+		rc_backoff_start(&u->op.retry, PAUSE_MAX_MS);
+	} else {
+		rc_op_finish(&u->op, reply->result);
+	}
 }
 
 static void update_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -49,6 +51,7 @@ static void update_seen(struct pando *c, const struct pando_reply *reply, void *
 		return;
 	bool there = reply->result == PANDO_OK;
 	struct pando_node node = { 0 };
+	u->creates = !there;
 	int rc = there || reply->result == PANDO_NO_NODE ? u->next(u, there ? reply : NULL, &node)
 							 : reply->result;
 	if (rc != PANDO_OK)
@@ -56,16 +59,66 @@ static void update_seen(struct pando *c, const struct pando_reply *reply, void *
 	else if (there)
 		rc_op_sent(
 			&u->op, pando_set_async(c, u->path, node.data, node.data_len,
-					reply->stat->version, rc_op_left(&u->op), update_set, u));
+					reply->stat->version, rc_op_left(&u->op), update_written, u));
 	else
 		rc_op_sent(&u->op,
-			pando_create_async(c, u->path, &node, rc_op_left(&u->op), update_made, u));
+			pando_create_async(c, u->path, &node, rc_op_left(&u->op), update_written, u));
+}
+
+static void update_read(struct pando *c, void *arg)
+{
+	struct update *u = arg;
+	rc_op_resume(&u->op);
+	rc_op_sent(&u->op, pando_get_async(c, u->path, NULL, rc_op_left(&u->op), update_seen, u));
+}
+
+static int by_path(const void *a, const void *b)
+{
+	return strcmp(((const struct update *)a)->path, ((const struct update *)b)->path);
+}
+
+/* False without memory. */
+static bool update_join(struct update *u)
+{
+	struct pando *c = u->op.client;
+	u->op.retry = (struct rc_backoff){ pando_timer_new(c, update_read, u), PAUSE_FIRST_MS / 2 };
+	struct update **first =
+		u->op.retry.timer != NULL ? tsearch(u, pando_guard_slot(c), by_path) : NULL;
+	if (first == NULL)
+		return false;
+	u->has_turn = *first == u;
+	u->after = *first;
+	u->before = u->has_turn ? u : u->after->before;
+	u->before->after = u->after->before = u;
+	return true;
 }
 
 static void update_look(struct rc_op *op)
 {
 	struct update *u = (struct update *)op;
-	rc_op_sent(op, pando_get_async(op->client, u->path, NULL, rc_op_left(op), update_seen, u));
+	if (u->after == NULL && !update_join(u))
+		rc_op_finish(op, PANDO_NO_MEMORY);
+	else if (u->has_turn)
+		update_read(op->client, u);
+	else
+		rc_op_pause(op);
+}
+
+/* A timer starts the next one, since a long row of immediate failures would overflow the stack. */
+static void update_ending(struct rc_op *op, int result)
+{
+	struct update *u = (struct update *)op, *next = u->after;
+	if (next == NULL)
+		return;
+	u->before->after = next;
+	next->before = u->before;
+	if (next == u) {
+		tdelete(u, pando_guard_slot(op->client), by_path);
+	} else if (u->has_turn) {
+		*(struct update **)tfind(u, pando_guard_slot(op->client), by_path) = next;
+		next->has_turn = true;
+		pando_timer_start(next->op.retry.timer, 0);
+	}
 }
 
 static void update_clean(struct rc_op *op) { free(((struct update *)op)->path); }
@@ -78,9 +131,13 @@ static int update_start(struct pando *c, struct update *u, const char *path, int
 		free(u);
 		return PANDO_NO_MEMORY;
 	}
-	u->op = (struct rc_op){
-		.client = c, .look = update_look, .clean = update_clean, .done = done, .arg = arg
-	};
+	u->op = (struct rc_op){ .client = c,
+		.look = update_look,
+		.ending = update_ending,
+		.clean = update_clean,
+		.pauses = true,
+		.done = done,
+		.arg = arg };
 	return rc_op_start_writing(&u->op, timeout_ms);
 }
 
@@ -100,15 +157,14 @@ struct adding {
 static bool number_read(enum pando_counter_form form, const void *data, size_t len, int64_t *ret)
 {
 	const unsigned char *b = data;
+	*ret = 0;
+	if (len == 0) /* for kazoo too */
+		return true;
 	if (form == PANDO_COUNTER_TEXT) {
 		char *end;
 		errno = 0;
-		long long n = len == 0 || len >= TEXT_BYTES ? 0 : strtoll(data, &end, 10);
-		if (len != 0 &&
-			(len >= TEXT_BYTES || end != (const char *)data + len || errno != 0))
-			return false;
-		*ret = n;
-		return true; /* nothing is 0, for kazoo too */
+		*ret = strtoll(data, &end, 10);
+		return errno == 0 && end + strspn(end, " \t\r\n") == (const char *)data + len;
 	}
 	size_t width = form == PANDO_COUNTER_LONG ? 8 : 4;
 	if (len != width)
@@ -149,7 +205,8 @@ static int add_next(struct update *u, const struct pando_reply *old, struct pand
 static void add_done(struct pando *c, int result, void *arg)
 {
 	const struct adding *a = arg;
-	a->done(c, result, a->sum, a->arg);
+	if (a->done != NULL)
+		a->done(c, result, a->sum, a->arg);
 }
 
 int pando_counter_add_async(struct pando *c, const char *path, enum pando_counter_form form,

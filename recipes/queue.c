@@ -22,7 +22,8 @@
  * Q6  the line is in a directory that every queue has, and where every consumer may create nodes. It is never
  *     created for the line's sake, and nobody joins while the queue is being deleted
  * Q7  directories that were refused or deleted are created by the next put, and by the take after one that failed
- *     for lack of them */
+ *     for lack of them. A call that misses one reports why it was refused. That answer comes first, since it was asked
+ *     for first. A server checks the ACL before it looks for the node, so the refusal alone means nothing */
 #include "recipes/rc_int.h"
 
 #include <pando/queue.h>
@@ -48,6 +49,7 @@ struct pando_queue {
 	char *id;
 	bool no_line;   /* this client may not join the line (Q4) */
 	bool lacks_dirs; /* Q7 */
+	_Atomic int dirs_result; /* the first refusal of the latest attempt to create them */
 	bool freed;
 	struct taking *taking;
 };
@@ -64,15 +66,39 @@ static void queue_destroy(struct rc_refs *refs)
 	free(q);
 }
 
-/* They stay: an empty queue is one too. */
-static int create_dirs(const struct pando_queue *q)
+static void dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	int rc = rc_make_path(q->client, q->entries, NULL, true);
-	const char *const others[] = { q->taken, q->takers, q->later };
-	for (size_t i = 0; rc == PANDO_OK && i < sizeof others / sizeof *others; i++)
-		rc = pando_create_async(q->client, others[i], NULL, PANDO_FOREVER, NULL, NULL);
+	struct pando_queue *q = arg;
+	int result = reply->result;
+	if (q->dirs_result == PANDO_OK && result != PANDO_NODE_EXISTS && result != PANDO_UNKNOWN &&
+		result != PANDO_CONNECTION_LOST && result != PANDO_SESSION_EXPIRED)
+		q->dirs_result = result;
+	rc_unref(&q->refs);
+}
+
+static void first_dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	((struct pando_queue *)arg)->dirs_result = PANDO_OK;
+	dir_created(c, reply, arg);
+}
+
+/* They stay: an empty queue is one too. */
+static int create_dirs(struct pando_queue *q)
+{
+	PANDO_GUARD(q->client);
+	const char *const dirs[] = { q->entries, q->taken, q->takers, q->later };
+	int rc = guard.result;
+	for (size_t i = 0; rc == PANDO_OK && i < sizeof dirs / sizeof *dirs; i++) {
+		rc = i == 0 ? rc_make_dir(q->client, dirs[i], NULL, true, first_dir_created, q)
+			    : pando_create_async(q->client, dirs[i], NULL, PANDO_FOREVER, dir_created, q);
+		if (rc == PANDO_OK)
+			rc_ref(&q->refs);
+	}
 	return rc;
 }
+
+/* Q7 */
+static int missing_result(const struct pando_queue *q) { return q->dirs_result ?: PANDO_NO_NODE; }
 
 struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 {
@@ -117,9 +143,11 @@ static int put_path(const struct pando_queue *q, int priority, int64_t delay_ms,
 }
 
 /* A sequential name is taken only if its number was given out before. */
-static int put_result(int result)
+static int put_result(const struct pando_queue *q, int result)
 {
-	return result == PANDO_NODE_EXISTS ? PANDO_SEQUENCE_EXHAUSTED : result;
+	return result == PANDO_NODE_EXISTS ? PANDO_SEQUENCE_EXHAUSTED
+	       : result == PANDO_NO_NODE   ? missing_result(q)
+					   : result;
 }
 
 struct putting {
@@ -131,10 +159,10 @@ struct putting {
 static void put_answered(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct putting *p = arg;
+	const struct pando_reply refusal = { .result = put_result(p->queue, reply->result),
+		.zxid = reply->zxid };
 	if (reply->result == PANDO_NO_NODE)
 		create_dirs(p->queue); /* Q7. Sent again, the item might follow later ones. */
-	const struct pando_reply refusal = { .result = put_result(reply->result),
-		.zxid = reply->zxid };
 	if (p->done != NULL)
 		p->done(c, refusal.result == reply->result ? reply : &refusal, p->arg);
 	rc_unref(&p->queue->refs);
@@ -186,7 +214,7 @@ int pando_queue_put(struct pando_queue *q, const void *data, size_t data_len, in
 	if (rc == PANDO_NO_NODE && create_dirs(q) == PANDO_OK) /* Q7 */
 		rc = pando_create(c, path, &node, rc_time_left(c, until_ms), NULL);
 	free(path);
-	return put_result(rc);
+	return put_result(q, rc);
 }
 
 /* --- items ------------------------------------------------------------------------------------ */
@@ -455,14 +483,26 @@ static void session_changed(struct pando *c, enum pando_state state, void *arg)
 
 /* --- claiming an entry ------------------------------------------------------------------------ */
 
+static bool is_refusal(int result)
+{
+	return result != PANDO_OK && result != PANDO_NO_NODE && result != PANDO_NODE_EXISTS &&
+	       result != PANDO_UNKNOWN;
+}
+
 static struct taking *taking_answered(void *arg, const struct pando_reply *reply)
 {
 	struct taking *t = (struct taking *)rc_op_answered(arg, reply);
-	if (t == NULL || reply->result == PANDO_OK || reply->result == PANDO_NO_NODE ||
-		reply->result == PANDO_NODE_EXISTS || reply->result == PANDO_UNKNOWN)
+	if (t == NULL || !is_refusal(reply->result))
 		return t;
 	rc_op_finish(&t->op, reply->result);
 	return NULL;
+}
+
+/* Q7 */
+static void lack_dirs(struct taking *t)
+{
+	t->queue->lacks_dirs = true;
+	rc_op_finish(&t->op, missing_result(t->queue));
 }
 
 static void try_next(struct taking *t);
@@ -536,7 +576,7 @@ static void item_taken(struct pando *c, const struct pando_reply *reply, void *a
 		read_item(t);
 	} else if (reply->result == PANDO_NO_NODE &&
 		   (reply->parts_count == 0 || reply->parts[0].result == PANDO_OK)) {
-		rc_op_finish(&t->op, reply->result); /* somebody has deleted the queue */
+		lack_dirs(t);
 	} else { /* another was quicker */
 		item_free(t->item);
 		t->item = NULL;
@@ -596,6 +636,10 @@ static bool note_missing(
 {
 	if (page->result != PANDO_NO_NODE)
 		return true;
+	if (dir == t->queue->entries && t->queue->dirs_result != PANDO_OK) {
+		lack_dirs(t);
+		return false;
+	}
 	t->dir_missing = true;
 	return rc_op_sent(
 		&t->op, pando_exists_async(t->op.client, dir, watch, PANDO_FOREVER, dir_seen, t));
@@ -606,12 +650,16 @@ static bool note_missing(
 static void moved(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
-	struct taking *t = taking_answered(arg, reply);
+	struct taking *t = (struct taking *)rc_op_answered(arg, reply);
 	if (t == NULL)
 		return;
 	int created = reply->parts_count > 1 ? reply->parts[1].result : PANDO_OK;
-	if (created == PANDO_NO_NODE)
-		rc_op_finish(&t->op, created);
+	if (is_refusal(reply->result) && t->scan.free_count > 0)
+		try_next(t); /* which may make the space for it */
+	else if (is_refusal(reply->result))
+		rc_op_finish(&t->op, reply->result);
+	else if (created == PANDO_NO_NODE)
+		lack_dirs(t);
 	else if (created == PANDO_NODE_EXISTS && t->scan.free_count == 0)
 		rc_op_retry(
 			&t->op); /* no number is left, until the entry with the last one is done */
@@ -793,7 +841,6 @@ static void taking_ending(struct rc_op *op, int result)
 	pando_listener_free(t->session);
 	leave_line(t);
 	t->queue->taking = NULL;
-	t->queue->lacks_dirs = result == PANDO_NO_NODE;
 	if (result == PANDO_OK || t->item == NULL)
 		return;
 	/* It ended in the middle of claiming the entry, which another consumer may have won. */
@@ -853,7 +900,7 @@ int pando_queue_take_async(struct pando_queue *q, int timeout_ms, pando_item_fn 
 	if (q->taking != NULL)
 		return PANDO_WRONG_TIME;
 	if (q->lacks_dirs)
-		create_dirs(q); /* Q7 */
+		q->lacks_dirs = create_dirs(q) != PANDO_OK; /* Q7 */
 	struct taking *t = calloc(1, sizeof *t);
 	if (t == NULL)
 		return PANDO_NO_MEMORY;

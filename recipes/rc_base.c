@@ -102,15 +102,14 @@ static void path_part_created(struct pando *c, const struct pando_reply *reply, 
 	free(creation);
 }
 
-/* creation may be NULL. */
 static int create_part(struct pando *c, const char *path, const struct pando_node *node,
 	bool with_parents, struct path_creation *creation)
 {
-	pando_done_fn *done = creation != NULL ? path_part_created : NULL;
+	pando_done_fn *done = path_part_created;
 	int rc = with_parents ? pando_create_with_parents_async(
 					c, path, node, node, PANDO_FOREVER, done, creation)
 			      : pando_create_async(c, path, node, PANDO_FOREVER, done, creation);
-	if (rc == PANDO_OK && creation != NULL)
+	if (rc == PANDO_OK)
 		creation->pending++;
 	return rc;
 }
@@ -136,11 +135,6 @@ static int create_path(struct pando *c, const char *path, const struct pando_acl
 		free(part);
 	}
 	return rc;
-}
-
-int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays)
-{
-	return create_path(c, path, acl, stays, NULL);
 }
 
 int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, bool stays,

@@ -37,13 +37,10 @@ int64_t rc_wall_ms(void);
 
 /* Whether one request can create that path with all its ancestors. */
 bool rc_can_create_parents(struct pando *c, const char *path);
-/* Asks for path and all nodes above it to be made: to stay, or to go when they have become empty
- * (where the server knows such nodes). Nothing needs to be waited for: what is asked for later
- * comes later. The result of the asynchronous calls. */
-int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays);
-/* The same for who would otherwise retry for ever. At home only. It counts as one request, whose reply has only a
- * result: PANDO_OK if the directory may exist now, else why it was refused. A directory that kazoo shares has to stay,
- * because each of kazoo's recipes creates its path only once. */
+/* Asks for path and all nodes above it to be made: to stay, or to go when they have become empty (where the server
+ * knows such nodes). What is asked for later comes later. At home only. It counts as one request, whose reply has only
+ * a result: PANDO_OK if the directory may exist now, else why it was refused. A directory that kazoo shares has to
+ * stay, because each of kazoo's recipes creates its path only once. */
 int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, bool stays,
 	pando_done_fn *done, void *arg);
 
@@ -99,6 +96,12 @@ void rc_op_finish(struct rc_op *op, int result);
 void rc_op_finish_soon(struct rc_op *op, int result);
 /* Calls look after a backoff, or finishes op if there is no memory. Not for rc_op_start_writing. */
 void rc_op_retry(struct rc_op *op);
+/* For rc_op_start_writing: between these two it has no write on its way, so it can end at its deadline. */
+void rc_op_pause(struct rc_op *op);
+void rc_op_resume(struct rc_op *op);
+/* For rc_op_start_writing: creates the first `len` bytes of path as rc_make_dir does, and then calls look or ends with
+ * the refusal. No bytes stand for a missing chroot. */
+void rc_op_make_dir(struct rc_op *op, const char *path, size_t len, bool stays);
 /* For answers: NULL when there is nothing to look at; a session that ended and a connection that
  * broke are seen to. */
 struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 static void op_destroy(struct rc_refs *refs)
@@ -90,6 +91,38 @@ struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply)
 	else
 		return op;
 	return NULL;
+}
+
+void rc_op_pause(struct rc_op *op)
+{
+	if (op->until_ms != 0)
+		pando_timer_start(op->timer, rc_op_left(op));
+}
+
+void rc_op_resume(struct rc_op *op)
+{
+	if (!op->over && op->stage != RC_OP_DECIDED)
+		pando_timer_stop(op->timer);
+}
+
+static void op_dir_made(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	rc_op_resume(arg);
+	struct rc_op *op = rc_op_answered(arg, reply);
+	if (op != NULL && reply->result == PANDO_OK)
+		op->look(op);
+	else if (op != NULL)
+		rc_op_finish(op, reply->result);
+}
+
+void rc_op_make_dir(struct rc_op *op, const char *path, size_t len, bool stays)
+{
+	char *dir = strndup(path, len);
+	rc_op_pause(op);
+	rc_op_sent(op, len == 0      ? PANDO_NO_NODE
+		       : dir == NULL ? PANDO_NO_MEMORY
+				     : rc_make_dir(op->client, dir, NULL, stays, op_dir_made, op));
+	free(dir);
 }
 
 static void op_event(struct pando *c, const struct pando_event *event, void *arg)

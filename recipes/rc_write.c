@@ -8,7 +8,6 @@ struct writing {
 	struct rc_op op;
 	char *path;
 	const char *obstacle; /* follows the data; NULL once it is known not to exist */
-	bool above;           /* the nodes above it have been asked for, or it has none */
 	size_t len;           /* 0 if the node is only to be kept */
 	char data[];
 };
@@ -30,7 +29,6 @@ static int writing_start(struct pando *c, const char *path, const void *data, si
 	w->op = (struct rc_op){
 		.client = c, .look = look, .clean = writing_clean, .done = done, .arg = arg
 	};
-	w->above = strrchr(path, '/') == path;
 	w->len = len;
 	if (len > 0)
 		memcpy(w->data, data, len);
@@ -74,28 +72,11 @@ int rc_delete_async(
 	return writing_start(c, path, NULL, 0, NULL, delete_look, timeout_ms, done, arg);
 }
 
-/* Asks for the nodes above, once: if that was no use, trying again would be none either. */
-static int make_above(struct writing *w)
-{
-	w->above = true;
-	char *last = strrchr(w->path, '/');
-	*last = 0;
-	int rc = rc_make_path(w->op.client, w->path, NULL, false);
-	*last = '/';
-	return rc;
-}
-
 /* ZooKeeper does not show which nodes are containers. But those that recipes create as parents have no data, and have
  * had a child. There, a node that is to be kept gets this data, so that it is recognised once it has children. */
 #define KEPT_TEXT "barrier"
 
 static bool hides_containers(struct pando *c) { return !(pando_features(c) & PANDO_EXACTLY_ONCE); }
-
-static void start_over(struct writing *w)
-{
-	w->above = strrchr(w->path, '/') == w->path;
-	w->op.look(&w->op);
-}
 
 static void on_persisted(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -104,7 +85,7 @@ static void on_persisted(struct pando *c, const struct pando_reply *reply, void 
 		return;
 	int rc = reply->result;
 	if (rc == PANDO_NO_NODE || rc == PANDO_BAD_VERSION)
-		start_over(w);
+		w->op.look(&w->op);
 	else
 		rc_op_finish(&w->op,
 			rc == PANDO_NO_AUTH || rc == PANDO_UNIMPLEMENTED ? PANDO_NODE_EXISTS : rc);
@@ -134,7 +115,7 @@ static void on_existing(struct pando *c, const struct pando_reply *reply, void *
 	if (w == NULL)
 		return;
 	if (reply->result == PANDO_NO_NODE)
-		start_over(w);
+		w->op.look(&w->op);
 	else if (reply->result != PANDO_OK)
 		rc_op_finish(&w->op, reply->result);
 	else if (reply->stat->container && (pando_features(c) & PANDO_AMEND))
@@ -149,14 +130,9 @@ static void put_answered(struct pando *c, const struct pando_reply *reply, void 
 	if (w == NULL)
 		return;
 	int rc = reply->result;
-	if (rc == PANDO_NO_NODE && !w->above) {
-		rc = make_above(w);
-		if (rc == PANDO_OK) {
-			w->op.look(&w->op);
-			return;
-		}
-	}
-	if (rc == PANDO_NODE_EXISTS && w->len > 0)
+	if (rc == PANDO_NO_NODE)
+		rc_op_make_dir(&w->op, w->path, (size_t)(strrchr(w->path, '/') - w->path), false);
+	else if (rc == PANDO_NODE_EXISTS && w->len > 0)
 		set_look(&w->op);
 	else if (rc == PANDO_NODE_EXISTS)
 		rc_op_sent(&w->op,

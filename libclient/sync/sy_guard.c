@@ -95,6 +95,8 @@ unsigned pando_guard_withdraw(struct pando *c, const void *arg, bool writes, uns
 	return c->cl != NULL ? cl_withdraw(c->cl, arg, writes, limit) : 0;
 }
 
+void **pando_guard_slot(struct pando *c) { return &c->recipes_slot; }
+
 int pando_guard_fence(struct pando_multi *m, const char *node, int64_t session_id)
 {
 	return cl_multi_fence(m, node, session_id);

@@ -56,6 +56,9 @@ int pando_guard_fence(struct pando_multi *m, const char *node, int64_t session_i
 /* Makes running the multi fail with that result, and returns it. */
 int pando_guard_refuse_multi(struct pando_multi *m, int result);
 
+/* A place in the client for the recipes' own use, at first NULL. They leave nothing in it that must be freed. */
+void **pando_guard_slot(struct pando *c);
+
 /* Passes a message to the program's log. It suspends the guard. */
 void pando_guard_log(struct pando *c, enum pando_log_level level, const char *message);
 

@@ -37,6 +37,7 @@ struct pando {
 	struct lp lp;
 	enum tls_choice tls_choice;
 	struct cl *cl; /* NULL before the start */
+	void *recipes_slot;
 	bool threaded;
 	bool gone;  /* closed in a callback: freed when that returns */
 	int busy;   /* calls of the machine that may call back */

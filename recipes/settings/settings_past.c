@@ -58,7 +58,7 @@ static bool add_check(struct pando_multi *m, const char *root, const struct laye
 struct work {
 	struct rc_op op;
 	char *root;
-	enum { LIST_CHANGES, READ_CHANGES, LIST_LAYERS, READ_LAYERS, READ_ACLS, WRITE } phase;
+	enum { LIST_CHANGES, READ_CHANGES, LIST_LAYERS, READ_LAYERS, READ_DIR_ACL, READ_ACLS, WRITE } phase;
 	int64_t *changes; /* their numbers, the oldest first; up to newest */
 	size_t count, next;
 	int64_t newest;
@@ -82,7 +82,7 @@ struct work {
 	struct pando_settings_edit *edits;
 	size_t edits_count;
 	char **expected; /* by edit, the value that its key must have; NULL: no conditions */
-	bool made; /* the nodes that all changes need have been asked for */
+	unsigned dirs_made; /* of the two that all changes need */
 	char *who, *why;
 	char *saved; /* a record of direct edits that goes before the change; NULL: none */
 	size_t saved_len;
@@ -249,9 +249,41 @@ static int acl_read(struct work *w, const struct pando_reply *reply)
 	return good ? PANDO_OK : PANDO_NO_MEMORY;
 }
 
+static bool creates_layer(const struct work *w)
+{
+	for (const struct layer *l = w->now; l != NULL; l = l->next)
+		if (l->touched && l->version < 0)
+			return true;
+	return false;
+}
+
+/* A new layer inherits this ACL. One that is withheld counts as naming the caller alone. */
+static int dir_acl_read(struct work *w, const struct pando_reply *reply)
+{
+	static const struct pando_acl withheld[] = { { PANDO_ALL, "digest", ":x" }, { 0 } };
+	if (reply->result != PANDO_OK && reply->result != PANDO_NO_AUTH)
+		return reply->result;
+	seek_acl(w, w->now);
+	return common_acl_add(&w->acl, reply->result == PANDO_OK ? reply->acl : withheld)
+		       ? PANDO_OK
+		       : PANDO_NO_MEMORY;
+}
+
 /* --- asking ----------------------------------------------------------------------------------- */
 
 static void work_step(struct work *w, int rc);
+
+/* Creates the next of the root's directories, and starts over. */
+static void make_root(struct work *w)
+{
+	char *path = rc_join(w->root, w->dirs_made++ == 0 ? "layers" : "history");
+	int rc = path == NULL ? PANDO_NO_MEMORY : w->dirs_made > 2 ? PANDO_NO_NODE : work_begin(w);
+	if (rc == PANDO_OK)
+		rc_op_make_dir(&w->op, path, strlen(path), true);
+	else
+		rc_op_finish(&w->op, rc);
+	free(path);
+}
 
 static void work_read(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -265,7 +297,11 @@ static void work_read(struct pando *c, const struct pando_reply *reply, void *ar
 	bool missing = reply->result == PANDO_NO_NODE;
 	if (reply->result == PANDO_NO_AUTH && w->phase == READ_CHANGES && w->past != NULL)
 		missing = true; /* a listing has the changes that the caller may read */
-	if (reply->result != PANDO_OK && !missing)
+	if (w->phase == READ_DIR_ACL && missing)
+		make_root(w);
+	else if (w->phase == READ_DIR_ACL)
+		work_step(w, dir_acl_read(w, reply));
+	else if (reply->result != PANDO_OK && !missing)
 		work_step(w, reply->result);
 	else if (missing && w->phase == READ_CHANGES)
 		work_step(w, change_pruned(w));
@@ -279,18 +315,6 @@ static void work_read(struct pando *c, const struct pando_reply *reply, void *ar
 		work_step(w, layers_listed(w, reply));
 	else
 		work_step(w, layer_read(w, reply));
-}
-
-static int make_root(struct pando *c, const char *root)
-{
-	static const char *const parts[] = { "layers", "history" };
-	int rc = PANDO_OK;
-	for (size_t i = 0; i < 2 && rc == PANDO_OK; i++) {
-		char *path = rc_join(root, parts[i]);
-		rc = path == NULL ? PANDO_NO_MEMORY : rc_make_path(c, path, NULL, true);
-		free(path);
-	}
-	return rc;
 }
 
 /* The change has been made, whatever became of the pruning; the next change tries that again. */
@@ -310,10 +334,12 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 		if (reply->parts[i].result == PANDO_NODE_EXISTS)
 			rc = PANDO_SEQUENCE_EXHAUSTED; /* another attempt would get the same number */
 	bool beaten = rc == PANDO_BAD_VERSION || rc == PANDO_NODE_EXISTS;
-	if (rc == PANDO_NO_NODE && w->edits_count > 0 && !w->made) {
-		w->made = beaten = true;
-		rc = make_root(c, w->root);
-	} else if (rc == PANDO_INVALID_ACL && !w->has_no_login) {
+	if (rc == PANDO_NO_NODE && w->edits_count > 0) {
+		w->dirs_made += w->dirs_made == 0; /* the layers' directory has been seen */
+		make_root(w);
+		return;
+	}
+	if (rc == PANDO_INVALID_ACL && !w->has_no_login) {
 		w->has_no_login = beaten = true;
 		rc = PANDO_OK;
 	} else if (beaten) {
@@ -330,7 +356,7 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 		rc_op_finish(&w->op, rc);
 }
 
-/* Sets *ret to NULL for an open ACL, or else to a list for free(). False: no memory. */
+/* Sets *ret to NULL if the layers are open, or else to a list for free(). False: no memory. */
 static bool list_acl(const struct work *w, const struct common_acl *acl, struct pando_acl **ret)
 {
 	*ret = acl->entries != NULL ? common_acl_list(acl, !w->has_no_login) : NULL;
@@ -378,7 +404,7 @@ static bool work_send(struct work *w, char *path)
 	int rc = PANDO_NO_MEMORY;
 	if (path != NULL && (w->phase == LIST_CHANGES || w->phase == LIST_LAYERS))
 		rc = pando_children_async(op->client, path, NULL, rc_op_left(op), work_read, w);
-	else if (path != NULL && w->phase == READ_ACLS)
+	else if (path != NULL && (w->phase == READ_DIR_ACL || w->phase == READ_ACLS))
 		rc = pando_get_acl_async(op->client, path, rc_op_left(op), work_read, w);
 	else if (path != NULL)
 		rc = pando_get_async(op->client, path, NULL, rc_op_left(op), work_read, w);
@@ -431,6 +457,7 @@ static void work_step(struct work *w, int rc)
 		   (past_read || (w->phase == READ_LAYERS && w->reading == NULL))) {
 		rc = w->ready == NULL ? PANDO_OK : w->ready(w);
 		seek_acl(w, w->now);
+		w->phase = creates_layer(w) ? READ_DIR_ACL : w->phase;
 		if (!w->writes) {
 			rc_op_finish(&w->op, rc);
 			return;

@@ -605,8 +605,7 @@ static void test_counter(void)
 		PANDO_OK);
 	count_wait_kind(&k, 1, 1);
 	CHECK_IS(pando_value_swap(a, "/value", "", 0, "e", 1, 0), PANDO_OK);
-	/* where it cannot be made nobody tries for ever */
-	CHECK_IS(pando_counter_add(a, "/no/count", PANDO_COUNTER_TEXT, 1, 0, NULL), PANDO_NO_NODE);
+	CHECK_IS(pando_counter_add(a, "/new/count", PANDO_COUNTER_TEXT, 1, 0, NULL), PANDO_OK);
 	pando_close(a);
 	pando_close(b);
 }

@@ -19,7 +19,8 @@ enum pando_counter_form {
 };
 
 /* Atomically adds `by` to the number in a node and returns the new value in ret_sum, unless that is NULL. A missing
- * node is created, starting from 0. It returns PANDO_OK, an error from the server, or:
+ * node is created with its parents, and like an empty one starts from 0. One client's updates of a path take turns, in
+ * order. It returns PANDO_OK, an error from the server, or:
  *   PANDO_BAD_ANSWER: The node does not hold a number in that encoding.
  *   PANDO_INVALID: The sum would overflow the encoding. Nothing was changed.
  *   PANDO_TIMED_OUT: Nothing was added.
