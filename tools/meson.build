@@ -75,6 +75,7 @@ pando_sources = files(
   'pando/config/config_import.c',
   'pando/config/git_branch.c',
   'pando/config/import_secrets.c',
+  'pando/config/layer_checks.c',
   'pando/config/key_usage.c',
   'pando/config/keyring_file.c',
   'pando/config/reencrypt.c',

@@ -396,7 +396,7 @@ static bool put_key(struct expansion *e, const char *key, unsigned depth)
 	spend(&e->budget, e->table->is_spring ? e->table->count : 0); /* it may have many layers */
 	key = spring_referent(e->table, key);
 	const char *value = table_get(e->table, key, &layer);
-	if (value == NULL)
+	if (value == NULL || (!e->table->is_spring && spring_is_shadowed(e->table, key)))
 		return false;
 	if (e->table->secrets != NULL && cipher_is_secret(value, strnlen(value, sizeof CIPHER_PREFIX)))
 		put_secret(e, key, value, layer);

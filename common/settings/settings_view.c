@@ -98,7 +98,7 @@ static bool fill(const struct layer_view *view, struct pairs *read, struct table
 		table->layers[table->count] = read[at];
 		read[at] = (struct pairs){ 0 };
 	}
-	return !table->is_spring || view->is_reply || spring_merge(table);
+	return view->is_reply || (table->is_spring ? spring_merge : ordinary_merge)(table);
 }
 
 enum view_verdict view_take(struct layer_view *view, struct pairs *read, struct table *ret)

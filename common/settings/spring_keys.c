@@ -34,37 +34,46 @@ static bool is_canonical(const char *name)
 
 /* Claims map each normalized key to its first spelling, and the name of each list to "". Only [0] shows a list:
  * errors[404] is in a mapping, whose keys may come from several layers. */
+static bool claim_name(struct pairs *claims, char *name, const char *key)
+{
+	if (pairs_get(claims, name) == NULL && !pairs_set(claims, name, key))
+		return false;
+	char *first = strstr(name, "[0]");
+	if (first != NULL)
+		*first = '\0';
+	return pairs_get(claims, name) != NULL || pairs_set(claims, name, "");
+}
+
 static bool claim(struct pairs *claims, const struct table *table, const struct pairs *layer)
 {
 	char name[NAME_BYTES];
-	for (size_t i = 0; i < layer->count; i++) {
-		if (!normalize(layer->v[i].key, name) || spring_is_shadowed(table, layer->v[i].key))
-			continue;
-		if (pairs_get(claims, name) == NULL && !pairs_set(claims, name, layer->v[i].key))
+	for (size_t i = 0; i < layer->count; i++)
+		if (normalize(layer->v[i].key, name) &&
+			!spring_is_shadowed(table, layer->v[i].key) &&
+			!claim_name(claims, name, layer->v[i].key))
 			return false;
-		char *first = strstr(name, "[0]");
-		if (first != NULL)
-			*first = '\0';
-		if (pairs_get(claims, name) == NULL && !pairs_set(claims, name, ""))
-			return false;
-	}
 	return true;
+}
+
+static bool is_name_claimed(char *name, const struct pairs *claims)
+{
+	char *at = name;
+	for (unsigned i = 0; i < INDEXES_MAX && (at = strchr(at, '[')) != NULL; i++) {
+		size_t digits = strspn(at + 1, "0123456789");
+		*at = '\0';
+		bool is_item = digits > 0 && at[1 + digits] == ']' &&
+			       pairs_get(claims, name) != NULL;
+		*at++ = '[';
+		if (is_item)
+			return true;
+	}
+	return pairs_get(claims, name) != NULL;
 }
 
 static bool is_claimed(const char *key, const void *claims)
 {
 	char name[NAME_BYTES];
-	if (!normalize(key, name))
-		return false;
-	char *at = name;
-	for (unsigned i = 0; i < INDEXES_MAX && (at = strchr(at, '[')) != NULL; i++) {
-		size_t digits = strspn(at + 1, "0123456789");
-		*at = '\0';
-		if (digits > 0 && at[1 + digits] == ']' && pairs_get(claims, name) != NULL)
-			return true;
-		*at++ = '[';
-	}
-	return pairs_get(claims, name) != NULL;
+	return normalize(key, name) && is_name_claimed(name, claims);
 }
 
 /* A key that is overridden under its own name stays, for `config explain`. */
@@ -120,10 +129,44 @@ const char *spring_referent(const struct table *table, const char *name)
 	return is_canonical(name) ? spring_spelling(table, name) : name;
 }
 
-/* ---- Ordinary roots ----
- *
- * The client ranks every source with a profile above those without, and so `application,prod` above `mail`. That does
- * no harm if a source lacks all that a nearer one overrides.
+/* ---- Ordinary roots ---- */
+
+static bool has_items(const struct table *table)
+{
+	for (size_t i = 0; i < table->count; i++)
+		for (size_t k = 0; k < table->layers[i].count; k++)
+			if (strchr(table->layers[i].v[k].key, '[') != NULL)
+				return true;
+	return false;
+}
+
+static bool copy_name(const char *key, char ret[NAME_BYTES])
+{
+	return memccpy(ret, key, '\0', NAME_BYTES) != NULL;
+}
+
+bool ordinary_merge(struct table *table)
+{
+	struct pairs claims = { 0 };
+	char name[NAME_BYTES];
+	bool good = true;
+	for (size_t i = 0, count = has_items(table) ? table->count : 0; i < count; i++) {
+		const struct pair *first = table->layers[i].v;
+		size_t size = table->layers[i].count, layer;
+		for (size_t k = 0; good && k < size; k++)
+			if (copy_name(first[k].key, name) && is_name_claimed(name, &claims) &&
+				table_get(table, name, &layer) != NULL && layer == i)
+				good = pairs_set(&table->shadowed, name, "");
+		for (size_t k = 0; good && i + 1 < count && k < size; k++)
+			if (copy_name(first[k].key, name) && !spring_is_shadowed(table, name))
+				good = claim_name(&claims, name, "");
+	}
+	pairs_done(&claims);
+	return good;
+}
+
+/* Spring's client ranks every source with a profile above those without, and so `application,prod` above `mail`. That
+ * does no harm if a source lacks all that a nearer one overrides.
  *
  * It also keeps its first reply, for the profile `default`, when other profiles turn out to be active. That profile's
  * sources therefore get a condition, on which the client drops them, and the others must be complete without them. */

@@ -16,6 +16,9 @@ const char *spring_spelling(const struct table *table, const char *key);
  * ${PORT} is not the key port. */
 const char *spring_referent(const struct table *table, const char *name);
 
+/* On an ordinary root, too, a list comes whole from one layer: this marks the items of farther layers as shadowed.
+ * Keys have only one spelling there. False without memory. */
+bool ordinary_merge(struct table *table);
 /* Makes the layers of an ordinary root into sources that give the table's values however Spring's client ranks them.
  * False without memory. */
 bool spring_separate(const struct layer_view *view, struct table *table);

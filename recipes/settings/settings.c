@@ -3,6 +3,7 @@
 #include <pando/settings.h>
 #include <errno.h>
 #include <locale.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -330,6 +331,21 @@ char *pando_settings_text(struct pando_settings *s, const char *key)
 	return text;
 }
 
+/* As pando_settings_text, without the spaces around the value. */
+static char *trimmed_text(struct pando_settings *s, const char *key)
+{
+	static const char spaces[] = " \t\r\n";
+	char *text = pando_settings_text(s, key);
+	if (text == NULL)
+		return NULL;
+	size_t size = strlen(text), first = strspn(text, spaces), end = size;
+	while (end > first && strchr(spaces, text[end - 1]) != NULL)
+		end--;
+	memmove(text, text + first, end - first);
+	memset(text + end - first, 0, size - (end - first));
+	return text;
+}
+
 static bool truth(const char *text, bool *ret)
 {
 	static const char *const yes[] = { "true", "yes", "on", "1" };
@@ -344,9 +360,9 @@ static bool truth(const char *text, bool *ret)
 
 int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t otherwise)
 {
-	char *text = pando_settings_text(s, key), *end = text;
-	int64_t n = text == NULL ? 0 : strtoll(text, &end, 0);
-	if (end == text || *end != 0)
+	char *text = trimmed_text(s, key), *end = text;
+	int64_t n = text == NULL ? 0 : strtoll(text, &end, strpbrk(text, "xX") != NULL ? 16 : 10);
+	if (end == text || *end != 0 || errno == ERANGE)
 		n = otherwise;
 	wiped_free(text);
 	return n;
@@ -354,12 +370,12 @@ int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t
 
 double pando_settings_real(struct pando_settings *s, const char *key, double otherwise)
 {
-	char *text = pando_settings_text(s, key), *end = text;
+	char *text = trimmed_text(s, key), *end = text;
 	locale_t plain = newlocale(LC_ALL_MASK, "C", NULL); /* the program's may have a decimal comma */
 	double n = text == NULL || plain == NULL ? 0 : strtod_l(text, &end, plain);
 	if (plain != NULL)
 		freelocale(plain);
-	if (end == text || *end != 0)
+	if (end == text || *end != 0 || (errno == ERANGE && isinf(n)))
 		n = otherwise;
 	wiped_free(text);
 	return n;
@@ -367,7 +383,7 @@ double pando_settings_real(struct pando_settings *s, const char *key, double oth
 
 bool pando_settings_truth(struct pando_settings *s, const char *key, bool otherwise)
 {
-	char *text = pando_settings_text(s, key);
+	char *text = trimmed_text(s, key);
 	bool value = otherwise;
 	if (text != NULL && !truth(text, &value))
 		value = otherwise;

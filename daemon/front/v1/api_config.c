@@ -299,9 +299,12 @@ static void answer_table(struct config_call *config)
 	struct table *table = &config->table;
 	if (config->as == AS_SPRING && !table->is_spring)
 		MUST(spring_separate(&config->view, table));
-	for (size_t i = 1; config->as != AS_SPRING && i < table->count; i++)
+	for (size_t i = 1; config->as != AS_SPRING && i < table->count; i++) {
+		if (!table->is_spring)
+			pairs_subtract(&table->layers[i], &table->shadowed);
 		for (size_t nearer = 0; nearer < i; nearer++)
 			pairs_subtract(&table->layers[i], &table->layers[nearer]);
+	}
 	if (decrypt_covers(config->call.api->secrets.roots, root_of(config)))
 		answer_with_secrets(config);
 	else

@@ -57,8 +57,9 @@ int pando_settings_on_failure(struct pando_settings *s, pando_failure_fn *fn, vo
  *     encryption key. */
 char *pando_settings_text(struct pando_settings *s, const char *key);
 /* Return the value as an integer, a floating-point number or a boolean (true, yes, on, 1; false, no, off, 0). They
- * return `otherwise` if the key is missing or its value is not of that type. `errno` is then `EBADMSG` if, and only if,
- * a secret could not be decrypted. */
+ * ignore spaces around it. An integer is decimal, or hexadecimal after 0x. They return `otherwise` if the key is
+ * missing, or its value is not of that type or too large. `errno` is then `EBADMSG` if, and only if, a secret could not
+ * be decrypted. */
 int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t otherwise);
 double pando_settings_real(struct pando_settings *s, const char *key, double otherwise);
 bool pando_settings_truth(struct pando_settings *s, const char *key, bool otherwise);

@@ -17,6 +17,7 @@
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
+#include "tools/pando/config/layer_checks.h"
 #include "tools/pando/config/spring_import.h"
 #include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/secrets/secrets.h"
@@ -89,8 +90,8 @@ static int view_open(struct app *a, const struct call *c, const char *keyring, p
 	size_t len = given == NULL ? 0 : strlen(given), count = 0;
 	char *text = rt_alloc(len + 1);
 	memcpy(text, given == NULL ? "" : given, len + 1);
-	char *at = strtok(text, ",");
-	for (; at != NULL && count < PROFILES_MAX; at = strtok(NULL, ","))
+	char *at = strtok(text, ", ");
+	for (; at != NULL && count < PROFILES_MAX; at = strtok(NULL, ", "))
 		profiles[count++] = at;
 	char *label = spring_label_of(call_value(c, 'l'));
 	const struct pando_settings_scope scope = {
@@ -217,7 +218,7 @@ static void gather_key(const struct pando_setting *s, void *arg)
 {
 	struct table *table = arg;
 	/* A reference may need a key that is overridden only under another spelling. */
-	if (!s->used && table_get(table, s->key, NULL) != NULL)
+	if (!s->used && (!table->is_spring || table_get(table, s->key, NULL) != NULL))
 		return;
 	name_list_add(&table->names, "%s", s->layer);
 	MUST(table->names.error == 0);
@@ -384,7 +385,12 @@ static int change_layer(struct app *a, const struct call *c, struct pando *t,
 	struct pando_settings_edit *edits, size_t count)
 {
 	const char *layer = edits[1].layer;
-	bool marks = edits[1].value != NULL && is_spring_root(a, t, root_of(c));
+	bool sets = edits[1].value != NULL, marks = sets && is_spring_root(a, t, root_of(c));
+	int r = sets ? layer_check_edits(a, &edits[1], count, marks) : OK;
+	if (r != OK) {
+		pando_close(t);
+		return r;
+	}
 	if (marks && (strchr(layer, ',') != NULL ||
 			     strcmp(strchrnul(layer, '@'), "@" SPRING_DEFAULT_BRANCH) == 0)) {
 		pando_close(t);
@@ -396,6 +402,8 @@ static int change_layer(struct app *a, const struct call *c, struct pando *t,
 	edits[0] = (struct pando_settings_edit){ layer, SPRING_MARK, SPRING_RULES };
 	int rc = pando_settings_change(t, root_of(c), edits + !marks, count + marks, who_of(c),
 		call_value(c, 'm'), (int)a->timeout_ms, &number);
+	if (rc == PANDO_OK && sets && !marks)
+		layer_warn_of_hidden_items(a, t, root_of(c), &edits[1], count);
 	return changed(a, c, t, rc, number);
 }
 

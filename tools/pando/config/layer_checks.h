@@ -1,0 +1,17 @@
+/* What `config set` notices about edits that would not do what was meant. All edits are of one layer. */
+#ifndef PANDO_TOOL_LAYER_CHECKS_H
+#define PANDO_TOOL_LAYER_CHECKS_H
+
+#include <pando/settings.h>
+
+#include "tools/pando/cli/app.h"
+
+/* OK, or USAGE after a message if no program would read the layer or a key. */
+int layer_check_edits(
+	struct app *a, const struct pando_settings_edit *edits, size_t count, bool is_spring_root);
+
+/* After edits on an ordinary root: warns if they begin a list that hides items of farther layers. */
+void layer_warn_of_hidden_items(struct app *a, struct pando *client, const char *root,
+	const struct pando_settings_edit *edits, size_t count);
+
+#endif
