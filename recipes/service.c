@@ -36,6 +36,24 @@ static void put_port(FILE *out, int port)
 		fputs("null", out);
 }
 
+static void put_part(FILE *out, const char *value, bool is_variable, const char *after)
+{
+	fprintf(out, "{\"value\":\"%s\",\"variable\":%s}%s", value, is_variable ? "true" : "false",
+		after);
+}
+
+/* Curator and Spring build an instance's URI from this. */
+static void put_uri_spec(FILE *out, const struct pando_service *s)
+{
+	bool needs_brackets = service_needs_brackets(s->address);
+	fputs("{\"parts\":[", out);
+	put_part(out, "scheme", true, ",");
+	put_part(out, needs_brackets ? "://[" : "://", false, ",");
+	put_part(out, "address", true, ",");
+	put_part(out, needs_brackets ? "]:" : ":", false, ",");
+	put_part(out, s->tls_port > 0 ? "ssl-port" : "port", true, "]}");
+}
+
 /* For free; NULL: no memory. */
 static char *service_write(const struct pando_service *s, size_t *ret_len)
 {
@@ -54,9 +72,13 @@ static char *service_write(const struct pando_service *s, size_t *ret_len)
 	fputs(",\"sslPort\":", out);
 	put_port(out, s->tls_port);
 	fputs(",\"payload\":", out);
-	put_text(out, s->payload);
-	fprintf(out, ",\"registrationTimeUTC\":%lld,\"serviceType\":\"DYNAMIC\",\"uriSpec\":null",
+	if (service_payload_is_typed(s->payload))
+		fputs(s->payload, out);
+	else
+		put_text(out, s->payload);
+	fprintf(out, ",\"registrationTimeUTC\":%lld,\"serviceType\":\"DYNAMIC\",\"uriSpec\":",
 		(long long)s->since);
+	put_uri_spec(out, s);
 	fprintf(out, ",\"enabled\":%s}", s->disabled ? "false" : "true");
 	if (fclose(out) == 0)
 		return text;
@@ -64,13 +86,46 @@ static char *service_write(const struct pando_service *s, size_t *ret_len)
 	return NULL;
 }
 
+static bool is_node_name(const char *name)
+{
+	return name != NULL && name[0] != 0 && strchr(name, '/') == NULL && strcmp(name, ".") != 0 &&
+	       strcmp(name, "..") != 0;
+}
+
 /* As rc_new_arguments_ok. */
 static bool service_arguments_ok(struct pando *c, const char *base, const char *name)
 {
-	if (name != NULL && name[0] != 0 && strchr(name, '/') == NULL)
+	if (is_node_name(name))
 		return rc_new_arguments_ok(c, base);
 	pando_set_last_error(PANDO_INVALID, "the service needs a name, without a /");
 	return false;
+}
+
+/* Why nobody could find or reach the instance; or NULL. */
+static const char *flaw_of(const struct pando_service *s)
+{
+	const char *colon = s->address != NULL ? strrchr(s->address, ':') : NULL;
+	if (strpbrk(s->name, " \t\r\n") != NULL)
+		return "the service's name must be one word";
+	if (s->id != NULL && !is_node_name(s->id))
+		return "the id must be a node's name, without a /";
+	if (s->port < 0 || s->port > 65535 || s->tls_port < 0 || s->tls_port > 65535)
+		return "the port must be from 0 to 65535";
+	if (s->address != NULL &&
+		(s->address[0] == 0 || strpbrk(s->address, " \t\r\n") != NULL ||
+			strstr(s->address, "://") != NULL ||
+			(colon != NULL && !service_needs_brackets(s->address) &&
+				colon[1 + strspn(colon + 1, "0123456789")] == 0)))
+		return "the address must be a host's name or IP address, without a scheme or a port";
+	return NULL;
+}
+
+static bool is_readable(const char *text)
+{
+	struct service_record record;
+	bool good = service_record_read(text, &record);
+	service_record_done(&record);
+	return good;
 }
 
 struct pando_member *pando_service_register(struct pando *c, const char *base,
@@ -80,8 +135,8 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 	char id[RC_UUID_TEXT], host[65] = "";
 	if (!service_arguments_ok(c, base, s.name))
 		return NULL;
-	if (s.port < 0 || s.port > 65535)
-		return rc_new_error(PANDO_INVALID, "the port must be from 0 to 65535");
+	if (flaw_of(&s) != NULL)
+		return rc_new_error(PANDO_INVALID, flaw_of(&s));
 	if (s.id == NULL) {
 		if (!rc_uuid(id))
 			return rc_new_error(PANDO_SYSTEM, "the system provides no random bytes");
@@ -95,7 +150,9 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 	size_t len;
 	char *path = NULL, *text = service_write(&s, &len);
 	struct pando_member *m = NULL;
-	if (text != NULL && asprintf(&path, "%s/%s/%s", base, s.name, s.id) >= 0) {
+	if (text != NULL && !is_readable(text)) {
+		rc_new_error(PANDO_INVALID, "the name, id, address and payload must be UTF-8");
+	} else if (text != NULL && asprintf(&path, "%s/%s/%s", base, s.name, s.id) >= 0) {
 		m = pando_member_new(c, path, text, len, fn, arg);
 		free(path);
 	} else {

@@ -26,10 +26,10 @@ INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2
 	python3-etcd3gw runsc "${MANUAL_PACKAGES[@]}")
 HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 	containerd runc containernetworking-plugins conntrack)
-APPS_PACKAGES=(postgresql strace clickhouse-server maven python3-pip)
+APPS_PACKAGES=(nginx-light postgresql strace clickhouse-server maven python3-pip)
 # The services that those packages start. The tests only need their programs.
 declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
-	[haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql [containerd]=containerd
+	[nginx-light]=nginx [haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql [containerd]=containerd
 	[clickhouse-server]=clickhouse-server)
 
 # Where there is no apt, these stand for the packages of a build: pkg-config's modules, and programs.

@@ -1,83 +1,186 @@
-/* The JSON is a flat object, except that the payload may be any value. The library links no JSON parser, so this
- * looks only for the few names that matter. */
+/* The library links no JSON parser. This one checks the whole text against RFC 8259, and keeps only the few members
+ * that matter. Every function that reads takes the position of a token, and returns the one after it, or NULL if the
+ * text is invalid there. */
 #include "common/services/service_record.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#define DEPTH_MAX 256
+#define DIGITS "0123456789"
+
 static const char *skip_space(const char *at) { return at + strspn(at, " \t\r\n"); }
 
-/* After a string that begins at `at`; NULL when it has no end. */
-static const char *string_end(const char *at)
+static bool is_surrogate(unsigned long code) { return code >= 0xd800 && code <= 0xdfff; }
+
+static const char *read_hex(const char *at, unsigned long *ret)
 {
-	for (at++; *at != 0 && *at != '"'; at++)
-		if (*at == '\\' && at[1] != 0)
-			at++;
-	return *at == '"' ? at + 1 : NULL;
+	if (at[0] != '\\' || at[1] != 'u' || strnlen(at, 6) < 6)
+		return NULL;
+	const char digits[] = { at[2], at[3], at[4], at[5], '\0' };
+	*ret = strtoul(digits, NULL, 16);
+	return strspn(digits, DIGITS "abcdefABCDEF") == 4 ? at + 6 : NULL;
 }
 
-/* After any value; NULL when it has no end. */
-static const char *value_end(const char *at)
+static const char *read_escape(const char *at, unsigned long *ret)
 {
-	if (*at == '"')
-		return string_end(at);
-	for (int depth = 0; at != NULL && *at != 0;) {
-		if (*at == '"') {
-			at = string_end(at);
-			continue;
-		}
-		if (depth == 0 && (*at == ',' || *at == '}' || *at == ']'))
-			return at;
-		depth += (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
-		at++;
-		if (depth == 0 && (at[-1] == '}' || at[-1] == ']'))
-			return at;
+	static const char names[] = "nrtbf\"\\/", codes[] = "\n\r\t\b\f\"\\/";
+	const char *known = at[1] != '\0' ? strchr(names, at[1]) : NULL;
+	if (known != NULL) {
+		*ret = (unsigned char)codes[known - names];
+		return at + 2;
 	}
-	return NULL;
+	unsigned long low = 0;
+	at = read_hex(at, ret);
+	if (at == NULL || !is_surrogate(*ret))
+		return at;
+	if (*ret >= 0xdc00 || (at = read_hex(at, &low)) == NULL || low < 0xdc00 || low > 0xdfff)
+		return NULL;
+	*ret = 0x10000 + ((*ret - 0xd800) << 10) + (low - 0xdc00);
+	return at;
 }
 
-static char *put_utf8(char *to, unsigned code)
+/* One character of a string. */
+static const char *read_character(const char *at, unsigned long *ret)
 {
-	if (code < 0x80) {
-		*to++ = (char)code;
-	} else if (code < 0x800) {
-		*to++ = (char)(0xc0 | code >> 6);
-		*to++ = (char)(0x80 | (code & 0x3f));
-	} else {
-		*to++ = (char)(0xe0 | code >> 12);
-		*to++ = (char)(0x80 | (code >> 6 & 0x3f));
-		*to++ = (char)(0x80 | (code & 0x3f));
+	static const unsigned long least[] = { 0x20, 0x80, 0x800, 0x10000 };
+	unsigned char first = (unsigned char)*at;
+	if (first == '\\')
+		return read_escape(at, ret);
+	unsigned more = (unsigned)((first >= 0xc0) + (first >= 0xe0) + (first >= 0xf0));
+	if ((first & 0xc0) == 0x80 || first > 0xf4)
+		return NULL;
+	*ret = more == 0 ? first : first & (0x3fU >> more);
+	for (unsigned i = 1; i <= more; i++) {
+		if (((unsigned char)at[i] & 0xc0) != 0x80)
+			return NULL;
+		*ret = *ret << 6 | ((unsigned char)at[i] & 0x3f);
 	}
+	return *ret < least[more] || *ret > 0x10ffff || is_surrogate(*ret) ? NULL : at + more + 1;
+}
+
+static char *put_utf8(char *to, unsigned long code)
+{
+	static const unsigned char marks[] = { 0, 0xc0, 0xe0, 0xf0 };
+	unsigned more = (unsigned)((code >= 0x80) + (code >= 0x800) + (code >= 0x10000));
+	*to++ = (char)(marks[more] | code >> 6 * more);
+	while (more-- > 0)
+		*to++ = (char)(0x80 | (code >> 6 * more & 0x3f));
 	return to;
 }
 
-/* A value as text, for free: a string without its quotes, anything else as it stands, null as NULL. */
+/* `to` is NULL, or has as much room as the string with its quotes. */
+static const char *read_string(const char *at, char *to)
+{
+	if (*at++ != '"')
+		return NULL;
+	for (unsigned long code = 0; *at != '"';) {
+		if ((at = read_character(at, &code)) == NULL)
+			return NULL;
+		to = to != NULL ? put_utf8(to, code) : NULL;
+	}
+	if (to != NULL)
+		*to = '\0';
+	return at + 1;
+}
+
+static const char *read_digits(const char *at)
+{
+	size_t count = strspn(at, DIGITS);
+	return count > 0 ? at + count : NULL;
+}
+
+static const char *read_scalar(const char *at)
+{
+	static const char *const words[] = { "true", "false", "null" };
+	if (*at == '"')
+		return read_string(at, NULL);
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+		if (strncmp(at, words[i], strlen(words[i])) == 0)
+			return at + strlen(words[i]);
+	at += *at == '-';
+	at = *at == '0' ? at + 1 : read_digits(at);
+	if (at != NULL && *at == '.')
+		at = read_digits(at + 1);
+	if (at != NULL && (*at == 'e' || *at == 'E'))
+		at = read_digits(at + 1 + (at[1] == '+' || at[1] == '-'));
+	return at;
+}
+
+/* A valid value as text, for free: a string without its quotes, anything else as it stands, null as NULL. */
 static char *value_text(const char *from, const char *end)
 {
-	size_t len = (size_t)(end - from);
-	if (len == 4 && memcmp(from, "null", 4) == 0)
-		return NULL;
-	if (*from != '"')
-		return strndup(from, len);
-	char *text = malloc(len), *to = text;
-	for (const char *at = from + 1; text != NULL && at < end - 1; at++) {
-		static const char names[] = "nrtbf", codes[] = "\n\r\t\b\f";
-		const char *known;
-		unsigned code;
-		if (*at != '\\')
-			*to++ = *at;
-		else if (*++at == 'u' && end - at > 5 &&
-			 sscanf((char[]){ at[1], at[2], at[3], at[4], 0 }, "%4x", &code) == 1)
-			to = put_utf8(to, code), at += 4;
-		else if ((known = strchr(names, *at)) != NULL && *at != 0)
-			*to++ = codes[known - names];
-		else
-			*to++ = *at;
-	}
-	if (text != NULL)
-		*to = 0;
+	char *text = *from == 'n' ? NULL : strndup(from, (size_t)(end - from));
+	if (text != NULL && *from == '"')
+		read_string(from, text);
 	return text;
+}
+
+/* Takes over the value. */
+typedef void member_fn(void *arg, const char *name, char *value);
+
+/* `fn` may be NULL. It gets the members if the value is an object. */
+/* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX bounds it */
+static const char *read_value(const char *at, unsigned depth, member_fn *fn, void *arg)
+{
+	if (*at != '{' && *at != '[')
+		return read_scalar(at);
+	const char close = *at == '{' ? '}' : ']';
+	if (*skip_space(at + 1) == close)
+		return skip_space(at + 1) + 1;
+	do {
+		const char *name = skip_space(at + 1), *name_end = NULL, *value = name;
+		if (close == '}') {
+			if ((name_end = read_string(name, NULL)) == NULL ||
+				*skip_space(name_end) != ':')
+				return NULL;
+			value = skip_space(skip_space(name_end) + 1);
+		}
+		if (depth == DEPTH_MAX || (at = read_value(value, depth + 1, NULL, NULL)) == NULL)
+			return NULL;
+		char *text = fn != NULL && name_end != NULL ? value_text(name, name_end) : NULL;
+		if (text != NULL)
+			fn(arg, text, value_text(value, at));
+		free(text);
+		at = skip_space(at);
+	} while (*at == ',');
+	return *at == close ? at + 1 : NULL;
+}
+
+static bool read_object(const char *text, member_fn *fn, void *arg)
+{
+	const char *at = text != NULL ? skip_space(text) : "";
+	return *at == '{' && (at = read_value(at, 0, fn, arg)) != NULL && *skip_space(at) == '\0';
+}
+
+static void take_field(void *record, const char *name, char *value)
+{
+	static const char *const texts[] = { "name", "id", "address", "payload" };
+	struct service_record *s = record;
+	char **fields[] = { &s->name, &s->id, &s->address, &s->payload };
+	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+		if (strcmp(name, texts[i]) == 0) {
+			free(*fields[i]);
+			*fields[i] = value;
+			return;
+		}
+	long long number = value != NULL ? strtoll(value, NULL, 10) : 0;
+	int port = number > 0 && number <= UINT16_MAX ? (int)number : 0;
+	if (strcmp(name, "port") == 0)
+		s->port = port;
+	else if (strcmp(name, "sslPort") == 0)
+		s->tls_port = port;
+	else if (strcmp(name, "registrationTimeUTC") == 0)
+		s->since = number;
+	else if (strcmp(name, "enabled") == 0)
+		s->disabled = value != NULL && strcmp(value, "false") == 0;
+	free(value);
+}
+
+bool service_record_read(const char *text, struct service_record *ret)
+{
+	*ret = (struct service_record){ 0 };
+	return read_object(text, take_field, ret) && ret->name != NULL && ret->id != NULL;
 }
 
 void service_record_done(struct service_record *s)
@@ -88,47 +191,19 @@ void service_record_done(struct service_record *s)
 	free(s->payload);
 }
 
-static void take_field(struct service_record *s, const char *name, char *value)
+bool service_needs_brackets(const char *address)
 {
-	static const char *const texts[] = { "name", "id", "address", "payload" };
-	char **fields[] = { &s->name, &s->id, &s->address, &s->payload };
-	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
-		if (strcmp(name, texts[i]) == 0) {
-			free(*fields[i]);
-			*fields[i] = value;
-			return;
-		}
-	if (value != NULL && strcmp(name, "port") == 0)
-		s->port = (int)strtol(value, NULL, 10);
-	else if (value != NULL && strcmp(name, "sslPort") == 0)
-		s->tls_port = (int)strtol(value, NULL, 10);
-	else if (value != NULL && strcmp(name, "registrationTimeUTC") == 0)
-		s->since = strtoll(value, NULL, 10);
-	else if (value != NULL && strcmp(name, "enabled") == 0)
-		s->disabled = strcmp(value, "false") == 0;
+	return address[0] != '[' && strchr(address, ':') != strrchr(address, ':');
+}
+
+static void note_class(void *has_class, const char *name, char *value)
+{
+	*(bool *)has_class |= strcmp(name, "@class") == 0;
 	free(value);
 }
 
-bool service_record_read(const char *text, struct service_record *ret)
+bool service_payload_is_typed(const char *payload)
 {
-	*ret = (struct service_record){ 0 };
-	const char *at = text == NULL ? "" : skip_space(text);
-	if (*at != '{')
-		return false;
-	for (at = skip_space(at + 1); *at == '"'; at = skip_space(at + 1)) {
-		const char *name_end = string_end(at);
-		const char *colon = name_end == NULL ? NULL : skip_space(name_end);
-		if (colon == NULL || *colon != ':')
-			return false;
-		const char *value = skip_space(colon + 1), *end = value_end(value);
-		char *name = end == NULL ? NULL : value_text(at, name_end);
-		if (name == NULL)
-			return false;
-		take_field(ret, name, value_text(value, end));
-		free(name);
-		at = skip_space(end);
-		if (*at != ',')
-			break;
-	}
-	return *at == '}' && ret->name != NULL && ret->id != NULL;
+	bool has_class = false;
+	return read_object(payload, note_class, &has_class) && has_class;
 }

@@ -17,4 +17,11 @@ struct service_record {
 bool service_record_read(const char *text, struct service_record *ret);
 void service_record_done(struct service_record *s);
 
+/* Whether the address is IPv6 and lacks the brackets that must enclose it before a port. */
+bool service_needs_brackets(const char *address);
+
+/* Whether the payload, which may be NULL, is a JSON object that names its Java class. Curator needs that to read it as
+ * anything but a string. */
+bool service_payload_is_typed(const char *payload);
+
 #endif

@@ -5,7 +5,8 @@ foreach name : ['consul_programs', 'patroni', 'spark', 'vault']
   test(name, debian_python, args: [files('test_@0@.py'.format(name)), bad_disk], env: proc_env,
     depends: [pandod_exe, faulty_disk], suite: 'apps', timeout: 1200)
 endforeach
-foreach name : ['config_clients', 'control_plane', 'etcd_snapshot', 'guard', 'helm', 'kubeadm', 'kubernetes']
+foreach name : ['config_clients', 'control_plane', 'discovery', 'etcd_snapshot', 'guard', 'helm', 'kubeadm',
+  'kubernetes']
   test(name, debian_python, args: files('test_@0@.py'.format(name)), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: 'apps', timeout: 1800, is_parallel: name != 'control_plane')
 endforeach

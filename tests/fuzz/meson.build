@@ -31,6 +31,7 @@ fuzz_targets = {
   'cipher': [[], [settings_dep, rt_dep]],
   'consul': [[], [consul_dep, state_dep]],
   'jaas': [[], [auth_dep]],
+  'service': [[], [services_dep, jansson_dep, rt_dep]],
   'principal': [[], [auth_dep]],
   'zookeeper': [[], [zookeeper_data_dep]],
 }

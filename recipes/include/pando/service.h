@@ -14,11 +14,11 @@ extern "C" {
 /* An instance of a service. */
 struct pando_service {
 	const char *name;    /* the service's name: one word, without a slash */
-	const char *id;      /* the instance's id; NULL when registering: a random one */
+	const char *id;      /* the instance's id, without a slash; NULL when registering: a random one */
 	const char *address; /* NULL when registering: the machine's name */
 	int port;
 	int tls_port;        /* 0 for none */
-	const char *payload; /* any text, or NULL */
+	const char *payload; /* any text in UTF-8, or NULL; see pando_service(3) for Spring */
 	int64_t since;       /* when it was registered, in milliseconds since 1970; set by the library */
 	bool disabled;       /* registered, but not to be used */
 };
