@@ -85,6 +85,8 @@ static int watch(struct app *a, const struct call *c)
 	const char *text = call_value(c, 'n');
 	if (text != NULL && !text_number(text, 1, INT64_MAX, &count))
 		return app_fail(a, USAGE, "-n %s: expected a number of events", text);
+	if (call_has(c, OPT_COALESCE) && c->rest_n == 0)
+		return app_fail(a, USAGE, "--coalesce needs a command, after --");
 	if (call_has(c, OPT_FROM))
 		return watch_history(a, c, count);
 	struct stream s = { .end = &s.first };
@@ -110,6 +112,10 @@ static int watch(struct app *a, const struct call *c)
 		s.first = n->next;
 		if (s.first == NULL)
 			s.end = &s.first;
+		if (call_has(c, OPT_COALESCE) && s.first != NULL && n->type != PANDO_EVENT_ENDED) {
+			rt_free(n);
+			continue;
+		}
 		r = c->rest_n > 0 ? event_run(a, c->rest, event_name(n->type), n->path, n->zxid)
 				  : show(a, c, n);
 		if (r == OK && n->type == PANDO_EVENT_ENDED)
@@ -129,6 +135,7 @@ static int watch(struct app *a, const struct call *c)
 }
 
 static const struct opt watch_opts[] = {
+	{ OPT_COALESCE, "coalesce", NULL, "run the command once for all events that are waiting" },
 	{ OPT_FROM, "from", POINT, "begin after this point, with old and new values" },
 	{ 'n', "count", "N", "exit after N events" },
 	{ 'r', "recursive", NULL, "watch all descendants too" },

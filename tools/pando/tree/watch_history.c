@@ -72,7 +72,7 @@ int watch_history(struct app *a, const struct call *c, int64_t count)
 		.strict = true,
 		.follow = true,
 	};
-	const struct pando_change *change;
+	const struct pando_change *change, *due = NULL;
 	char hint[HINT_SIZE];
 	set_hint(a, hint, from);
 	while (r == OK && count > 0 && (r = history_next(a, &scan, &change)) == OK) {
@@ -80,11 +80,15 @@ int watch_history(struct app *a, const struct call *c, int64_t count)
 			r = app_stopped(a, INTERRUPTED);
 			break;
 		}
-		if (is_watched(c, change)) {
-			r = report(a, c, change);
+		bool page_done = scan.at == scan.page->change_count;
+		due = is_watched(c, change) ? change : due;
+		if (call_has(c, OPT_COALESCE) && !page_done)
+			continue;
+		if (due != NULL) {
+			r = report(a, c, due);
 			count--;
 		}
-		bool page_done = scan.at == scan.page->change_count;
+		due = NULL;
 		set_hint(a, hint, (page_done ? scan.page->next.zxid : change->zxid) - 1);
 	}
 	a->hint = NULL;

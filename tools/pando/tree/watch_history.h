@@ -4,6 +4,8 @@
 
 #include "tools/pando/lib/history/history_query.h"
 
+enum { OPT_COALESCE = OPT_HISTORY_NEXT };
+
 /* watch --from; ends after `count` changes. */
 int watch_history(struct app *a, const struct call *c, int64_t count);
 
