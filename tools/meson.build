@@ -170,6 +170,7 @@ pando_sources = files(
   'pando/locks/limit_check.c',
   'pando/locks/lock_metrics.c',
   'pando/locks/lock_view.c',
+  'pando/locks/queue_work.c',
   'pando/locks/release.c',
   'pando/main.c',
   'pando/setup/cmd_setup.c',

@@ -1,10 +1,6 @@
 /* barrier, queue, service: what programs do together. */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include <pando/barrier.h>
 #include <pando/queue.h>
@@ -12,14 +8,17 @@
 
 #include "common/services/service_record.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/config_file/config_file.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
+#include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/walk.h"
+#include "tools/pando/locks/queue_work.h"
 #include "tools/pando/locks/release.h"
 
-enum { OPT_PRIORITY = OPT_LONG, OPT_DELAY, OPT_ID, OPT_ADDRESS, OPT_PAYLOAD, OPT_TLS_PORT };
+enum { OPT_PRIORITY = OPT_LONG, OPT_DELAY, OPT_ID, OPT_ADDRESS, OPT_PAYLOAD, OPT_TLS_PORT, OPT_REQUEUE };
 
 /* Milliseconds of an option that is a time, or what *ret_ms was; false after a message. */
 static bool time_of(struct app *a, const struct call *c, int option, int *ret_ms)
@@ -181,7 +180,7 @@ static int barrier_join(struct app *a, const struct call *c)
 		own = run_program(a, c->rest, NULL, 0, NULL);
 	if (r == OK && !app_told_to_end()) {
 		r = outcome_wait(
-			a, &out, pando_double_barrier_leave_async(b, wait_ms, on_result, &out));
+			a, &out, pando_double_barrier_leave_async(b, PANDO_FOREVER, on_result, &out));
 		r = r ?: report_round(a, path, out.result, pando_double_barrier_unfinished(b));
 	}
 	pando_double_barrier_free(b);
@@ -231,85 +230,22 @@ static int queue_put(struct app *a, const struct call *c)
 	return r;
 }
 
-/* The command reads the item from its standard input. */
-static int run_on(struct app *a, const struct call *c, const struct pando_item *item)
-{
-	int in = memfd_create("item", MFD_CLOEXEC), own = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0), r;
-	if (in < 0 || write(in, item->data, item->data_len) != (ssize_t)item->data_len ||
-		lseek(in, 0, SEEK_SET) != 0 || dup2(in, STDIN_FILENO) < 0) {
-		r = app_fail(a, FAILED, "cannot pass the item to the command: %s", strerror(errno));
-	} else {
-		size_t len = strlen(item->node) + 12;
-		char *node = rt_alloc(len);
-		snprintf(node, len, "PANDO_NODE=%s", item->node);
-		r = run_program(a, c->rest, (const char *const[]){ node }, 1, NULL);
-		rt_free(node);
-	}
-	if (own >= 0) {
-		dup2(own, STDIN_FILENO);
-		close(own);
-	}
-	if (in >= 0)
-		close(in);
-	return r;
-}
-
-static void show_item(struct out *o, const struct pando_item *item)
-{
-	if (!o->json && !o->terminal && !text_printable(item->data, item->data_len)) {
-		out_bytes(o, item->data, item->data_len); /* for a program, as `get` prints it */
-		return;
-	}
-	if (!o->json) {
-		out_data(o, item->data, item->data_len);
-		return;
-	}
-	js_open(o, '{');
-	js_put_i64(o, "priority", item->priority);
-	js_put_str(o, "node", item->node);
-	js_data(o, "data", item->data, item->data_len);
-	js_close(o, '}');
-	js_end(o);
-}
-
-static int work(struct app *a, const struct call *c, struct pando_item *item)
-{
-	int r = c->rest_n > 0 ? run_on(a, c, item) : OK;
-	if (r != OK) {
-		pando_item_back(item); /* another may do better */
-		return r;
-	}
-	if (c->rest_n == 0)
-		show_item(&a->out, item);
-	if (out_flush(&a->out) != 0) { /* nobody has got it */
-		pando_item_back(item);
-		return app_fail(a, FAILED,
-			"cannot write the output: %s; the item was returned to the queue",
-			strerror(a->out.error));
-	}
-	struct ask *k = ask_new_quiet();
-	r = ask_wait(a, k, pando_item_done_async(item, ask_done, k), c->args[0]);
-	if (k->result == PANDO_NO_NODE || k->result == PANDO_SESSION_EXPIRED)
-		r = app_fail(a, NO_SERVER,
-			"%s: the session expired before the item was completed, so it will be delivered again",
-			c->args[0]);
-	else if (k->result != PANDO_OK)
-		r = app_refused(a, k->result, c->args[0]);
-	ask_free(k);
-	return r;
-}
-
 /* When this ends early, o is told its result by pando_queue_free at the latest. */
-static int take_one(
-	struct app *a, const struct call *c, struct pando_queue *q, int wait_ms, struct outcome *o)
+static int take_one(struct queue_worker *w, struct pando_queue *q, int wait_ms, struct outcome *o)
 {
+	struct app *a = w->app;
 	*o = (struct outcome){ 0 };
 	int r = outcome_wait(a, o, pando_queue_take_async(q, wait_ms, on_item, o));
+	if (r == OK && o->result == PANDO_QUOTA_EXCEEDED)
+		return app_fail(a, REFUSED,
+			"%s: hard quota exceeded, and taking an item needs two nodes too; "
+			"put the quota on %s/entries instead, where it stops only producers",
+			w->path, w->path);
 	return r != OK                 ? r
-	       : o->result == PANDO_OK ? work(a, c, o->item)
+	       : o->result == PANDO_OK ? queue_work(w, o->item)
 	       : o->result == PANDO_TIMED_OUT
-		       ? app_fail(a, NO_NODE, "%s: timed out waiting for an item", c->args[0])
-		       : app_refused(a, o->result, c->args[0]);
+		       ? app_fail(a, NO_NODE, "%s: timed out waiting for an item", w->path)
+		       : app_refused(a, o->result, w->path);
 }
 
 static int queue_take(struct app *a, const struct call *c)
@@ -321,16 +257,24 @@ static int queue_take(struct app *a, const struct call *c)
 		return app_fail(a, USAGE, "-n %s: expected a number of items", text);
 	if (!time_of(a, c, 'w', &wait_ms))
 		return USAGE;
+	struct queue_worker w = { .app = a,
+		.path = c->args[0],
+		.command = c->rest_n > 0 ? c->rest : NULL,
+		.requeues = call_has(c, OPT_REQUEUE) };
+	if (w.requeues && w.command == NULL)
+		return app_fail(a, USAGE, "--requeue needs a command, after --");
+	if (w.command != NULL && run_check_proc(a) != OK)
+		return FAILED;
 	struct pando_queue *q = pando_queue_new(a->main.client, c->args[0]);
 	if (q == NULL)
 		return app_fail(a, USAGE, NO_QUEUE, c->args[0]);
 	struct outcome o;
 	int r = OK;
 	for (; r == OK && count > 0; count--)
-		r = app_told_to_end() ? INTERRUPTED : take_one(a, c, q, wait_ms, &o);
+		r = app_told_to_end() ? INTERRUPTED : take_one(&w, q, wait_ms, &o);
 	pando_queue_free(q);
 	release_confirm(a, c->args[0], c->rest_n > 0 ? RELEASE_HOLDER_MS : RELEASE_WAITER_MS);
-	return r;
+	return r ?: w.failure;
 }
 
 /* --- services --------------------------------------------------------------------------------- */
@@ -338,6 +282,7 @@ static int queue_take(struct app *a, const struct call *c)
 struct registration {
 	struct app *app;
 	const char *path;
+	struct pando_member *member; /* NULL once it is withdrawn */
 	bool there, was_there;
 	int result; /* why it cannot be */
 };
@@ -355,17 +300,49 @@ static void on_member(struct pando_member *m, enum pando_member_event event, int
 		r->result = result;
 }
 
-/* Until it is there, and for as long as this runs; or while the command does. */
-static int stay(struct app *a, const struct call *c, const struct registration *reg)
+/* Clients must stop choosing an instance before it stops serving them. */
+static void withdraw(void *arg)
 {
-	int r = OK;
+	struct registration *reg = arg;
+	if (reg->member == NULL)
+		return;
+	pando_member_free(reg->member);
+	reg->member = NULL;
+	release_confirm(reg->app, reg->path, RELEASE_WAITER_MS);
+}
+
+/* OK, or a status after a message. */
+static int warn_of_same_id(struct app *a, const struct call *c)
+{
+	char *path;
+	struct pando_stat stat;
+	int result;
+	MUST(asprintf(&path, "%s/%s/%s", c->args[0], c->args[1], call_value(c, OPT_ID)) >= 0);
+	int r = tree_stat(a, &a->main, path, &result, &stat);
+	if (r == OK && result == PANDO_OK && stat.ephemeral_owner == 0)
+		app_warn(a, "%s exists and is persistent; waiting until somebody deletes it", path);
+	else if (r == OK && result == PANDO_OK && stat.ephemeral_owner != pando_session_id(a->main.client))
+		app_warn(a,
+			"%s is registered by session 0x%llx; waiting until that ends; if it is another "
+			"instance, and not an earlier run, choose another --id",
+			path, (unsigned long long)stat.ephemeral_owner);
+	free(path);
+	return r;
+}
+
+/* Until it is there, and for as long as this runs; or while the command does. */
+static int stay(struct app *a, const struct call *c, struct registration *reg)
+{
+	int r = call_has(c, OPT_ID) ? warn_of_same_id(a, c) : OK;
+	if (r != OK)
+		return r;
 	while (r == OK && reg->result == PANDO_OK && !(reg->there && c->rest_n > 0))
 		r = app_turn(a, -1, -1);
 	if (reg->result != PANDO_OK && r != NOT_ALLOWED)
 		return app_refused(a, reg->result, c->args[0]);
 	if (r == INTERRUPTED && c->rest_n == 0)
 		return OK; /* that is how it ends: whether it was there already, nobody can know for certain */
-	return r != OK ? app_stopped(a, r) : run_service(a, c->rest);
+	return r != OK ? app_stopped(a, r) : run_service(a, c->rest, withdraw, reg);
 }
 
 static int service_register(struct app *a, const struct call *c)
@@ -376,7 +353,7 @@ static int service_register(struct app *a, const struct call *c)
 	if (!text_number(c->args[2], 0, 65535, &port) ||
 		(tls != NULL && !text_number(tls, 1, 65535, &tls_port)))
 		return app_fail(a, USAGE, "expected a port number up to 65535");
-	struct pando_member *m = pando_service_register(a->main.client, c->args[0],
+	struct pando_member *m = reg.member = pando_service_register(a->main.client, c->args[0],
 		&(struct pando_service){ .name = c->args[1],
 			.id = call_value(c, OPT_ID),
 			.address = call_value(c, OPT_ADDRESS),
@@ -391,12 +368,13 @@ static int service_register(struct app *a, const struct call *c)
 		return app_fail(a, USAGE,
 			"services cannot be registered directly under /; use a path such as /services");
 	if (m == NULL)
-		return app_fail(a, FAILED, "cannot create the registration: %s",
-			call_has(c, OPT_ID) ? "invalid --id"
-					    : "no random bytes for its id; give one with --id");
+		return app_fail(a, pando_last_error() == PANDO_INVALID ? USAGE : FAILED,
+			"cannot register: %s", pando_last_error_text());
 	int r = stay(a, c, &reg);
-	pando_member_free(m);
-	release_confirm(a, c->args[0], RELEASE_HOLDER_MS);
+	if (reg.member != NULL) {
+		pando_member_free(reg.member);
+		release_confirm(a, c->args[0], RELEASE_HOLDER_MS);
+	}
 	return r;
 }
 
@@ -404,9 +382,10 @@ static void show_service(struct out *o, const struct service_record *s)
 {
 	if (!o->json) {
 		out_shown(o, s->name, strlen(s->name));
-		out_char(o, ' ');
-		out_name(o, s->address == NULL ? "" : s->address);
-		out_fmt(o, ":%d ", s->port > 0 ? s->port : s->tls_port);
+		bool needs_brackets = service_needs_brackets(s->address ?: "");
+		out_str(o, needs_brackets ? " [" : " ");
+		out_name(o, s->address ?: "");
+		out_fmt(o, "%s:%d ", needs_brackets ? "]" : "", s->port > 0 ? s->port : s->tls_port);
 		out_shown(o, s->id, strlen(s->id));
 		out_char(o, '\n');
 		return;
@@ -446,7 +425,9 @@ static int service_list(struct app *a, const struct call *c)
 			r = n->result == PANDO_OK ? OK : app_refused(a, n->result, n->path);
 		else if (n->result != PANDO_OK)
 			app_warn(a, "%s is left out: %s", n->path, pando_text(n->result));
-		else if (service_record_read(n->data, &s) && !s.disabled)
+		else if (!service_record_read(n->data, &s))
+			app_warn(a, "%s is left out: it is not a JSON object with a name and an id", n->path);
+		else if (!s.disabled)
 			show_service(&a->out, &s);
 		service_record_done(&s);
 	}
@@ -472,6 +453,7 @@ static const struct opt put_opts[] = {
 static const struct opt take_opts[] = {
 	{ 'n', "count", "N", "number of items to take (1)" },
 	{ 'w', "wait", "TIME", "give up if no item arrives within this time" },
+	{ OPT_REQUEUE, "requeue", NULL, "move an item whose command fails behind others, and go on" },
 	{ 0 },
 };
 static const struct opt register_opts[] = {

@@ -35,7 +35,9 @@ struct run {
 	sigset_t asked;
 	bool ctrl_c;      /* the job got a SIGINT, and decides for itself */
 	bool interrupted; /* only pando got a SIGINT */
-	bool needs_login, login_refused;
+	bool login_refused;
+	void (*withdraw)(void *arg); /* NULL unless it is a service */
+	void *withdraw_arg;
 };
 
 /* ---- signals ---- */
@@ -57,6 +59,8 @@ static void handle_signal(struct run *r, int sig)
 		r->interrupted = r->interrupted || sig == SIGINT;
 		if (sig != SIGINT || r->job.app->shell == NULL)
 			app_request_stop(sig);
+		if (r->withdraw != NULL)
+			r->withdraw(r->withdraw_arg);
 		job_stop(&r->job, sig == SIGTERM ? flags : 0);
 	} else if (!app_ignored_at_start(SIGINT)) {
 		r->ctrl_c = true;
@@ -215,7 +219,7 @@ static void report_survivor(struct run *r)
 static void turn(struct run *r, int wait_ms)
 {
 	app_calm();
-	if (app_turn(r->job.app, wait_ms, r->wake_fd) == NOT_ALLOWED && r->needs_login &&
+	if (app_turn(r->job.app, wait_ms, r->wake_fd) == NOT_ALLOWED && r->withdraw != NULL &&
 		!r->login_refused) {
 		r->login_refused = true;
 		app_stopped(r->job.app, NOT_ALLOWED);
@@ -300,22 +304,21 @@ int run_check_proc(struct app *a)
 		"stopped; mount this namespace's own /proc");
 }
 
-static int run_with(struct app *a, char *const *argv, const char *const *env, size_t count,
-	struct run_guard *guard, bool needs_login)
+static int run_with(
+	struct app *a, char *const *argv, const char *const *env, size_t count, struct run r)
 {
+	struct run_guard *guard = r.guard;
 	out_flush(&a->out);
 	out_flush(&a->err);
 	struct job_shared *s =
 		mmap(NULL, sizeof *s, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (s == MAP_FAILED)
 		return cannot_start(a, argv[0], errno);
-	struct run r = { .guard = guard,
-		.needs_login = needs_login,
-		.job = { .app = a,
-			.shared = s,
-			.guarded = guard != NULL,
-			.grace_ms = guard != NULL ? guard->grace_ms : JOB_NEVER,
-			.group = getpgrp() } };
+	r.job = (struct job){ .app = a,
+		.shared = s,
+		.guarded = guard != NULL,
+		.grace_ms = guard != NULL ? guard->grace_ms : JOB_NEVER,
+		.group = getpgrp() };
 	r.wake_fd =
 		job_signals_begin(s->received[JOB_PANDO], guard != NULL ? &guard->forwarded : NULL);
 	int status = r.wake_fd < 0 ? cannot_start(a, argv[0], errno)
@@ -329,7 +332,11 @@ static int run_with(struct app *a, char *const *argv, const char *const *env, si
 int run_program(struct app *a, char *const *argv, const char *const *env, size_t count,
 	struct run_guard *guard)
 {
-	return run_with(a, argv, env, count, guard, false);
+	return run_with(a, argv, env, count, (struct run){ .guard = guard });
 }
 
-int run_service(struct app *a, char *const *argv) { return run_with(a, argv, NULL, 0, NULL, true); }
+int run_service(struct app *a, char *const *argv, void (*withdraw)(void *arg), void *arg)
+{
+	return run_with(
+		a, argv, NULL, 0, (struct run){ .withdraw = withdraw, .withdraw_arg = arg });
+}

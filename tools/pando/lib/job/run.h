@@ -45,7 +45,7 @@ int run_program(struct app *a, char *const *argv, const char *const *env, size_t
 int run_check_proc(struct app *a);
 
 /* The same without a guard, for a program that is of no use unless pando can log in. When servers refuse that, it gets
- * SIGTERM, and the result is NOT_ALLOWED. */
-int run_service(struct app *a, char *const *argv);
+ * SIGTERM, and the result is NOT_ALLOWED. `withdraw` is called before the program is stopped for a signal. */
+int run_service(struct app *a, char *const *argv, void (*withdraw)(void *arg), void *arg);
 
 #endif
