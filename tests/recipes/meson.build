@@ -64,6 +64,18 @@ test('recipes-takeover', debian_python, args: [files('test_takeover.py'), recipe
 
 recipes_member_exe = executable('recipes_member', 'member.c', dependencies: recipes_dep, build_by_default: false)
 
+# Every recipe under every misfortune.
+recipes_cycle_exe = executable('recipes_cycle', 'cycle.c', dependencies: [recipes_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
+recipes_matrix = [files('test_matrix.py'), recipes_cycle_exe]
+recipes_tool_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}
+test('recipes-matrix', debian_python, args: recipes_matrix, env: recipes_tool_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'recipes'], timeout: 600)
+test('recipes-matrix-zookeeper', debian_python, args: recipes_matrix + '--zookeeper', env: recipes_tool_env,
+  depends: pando_exe, suite: ['fast', 'recipes', 'interop'], timeout: 600)
+test('recipes-daily', debian_python, args: [files('test_daily_use.py'), recipes_cycle_exe], env: recipes_tool_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'recipes'], timeout: 600)
+
 # A cache reads nothing twice.
 test('recipes-requests', debian_python, args: [files('test_requests.py'), recipes_member_exe],
   env: recipes_env, depends: pandod_exe, suite: ['fast', 'recipes', 'big'], timeout: 600)
@@ -72,10 +84,9 @@ test('recipes-requests', debian_python, args: [files('test_requests.py'), recipe
 recipes_line_exe = executable('recipes_line', 'line.c', dependencies: [recipes_dep, threads_dep],
   include_directories: root_inc, build_by_default: false)
 recipes_line = [files('test_line.py'), recipes_line_exe]
-recipes_line_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}
-test('recipes-line', debian_python, args: recipes_line, env: recipes_line_env, depends: [pandod_exe, pando_exe],
+test('recipes-line', debian_python, args: recipes_line, env: recipes_tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'recipes', 'big', 'slow'], timeout: 900)
-test('recipes-line-zookeeper', debian_python, args: recipes_line + '--zookeeper', env: recipes_line_env,
+test('recipes-line-zookeeper', debian_python, args: recipes_line + '--zookeeper', env: recipes_tool_env,
   depends: pando_exe, suite: ['long', 'recipes', 'interop'], timeout: 900)
 
 # Twenty processes, of which some are killed and stopped.

@@ -1,0 +1,197 @@
+#!/usr/bin/env python3
+"""test_matrix.py CYCLE: every recipe, in C and in the shell, against every misfortune of its path, access and space.
+
+A misfortune prepares a directory, and names the one result that all recipes must give in it. Where kazoo has the
+recipe, it is the control. trouble.c has the misfortunes of a session.
+"""
+
+import itertools
+import os
+import re
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import PATIENCE, expect, pando  # noqa: E402
+from kazoo import exceptions  # noqa: E402
+from kazoo.client import KazooClient  # noqa: E402
+from kazoo.security import make_digest_acl_credential  # noqa: E402
+from zkwire import ALL, CREATE, NOAUTH, READ, acl_world  # noqa: E402
+
+ANN, BOB = "ann:secret", "bob:secret"
+NUMBERS = itertools.count()
+STATUSES = {0: "OK", 3: "NO_NODE", 7: "NO_AUTH", 10: "QUOTA_EXCEEDED"}
+REQUESTS_MAX = 60  # for one cycle, with its session and login
+IN_C = "lock", "leader", "semaphore", "barrier", "double-barrier", "queue", "counter", "service", "settings"
+IN_THE_SHELL = {
+    "lock": ["lock % -- true"],
+    "leader": ["elect % -- true"],
+    "semaphore": ["semaphore % 2 -- true"],
+    "barrier": ["barrier set %", "barrier lift %", "barrier wait %"],
+    "double-barrier": ["barrier join % 1"],
+    "queue": ["queue put % job", "queue take % -- true"],
+    "service": ["service register % web 80 -- true"],
+    "settings": ["config set --root % application password=hush"],
+}
+IN_KAZOO = {
+    "lock": lambda zk, path: zk.Lock(path).acquire(),
+    "barrier": lambda zk, path: (zk.Barrier(path).create(), zk.Barrier(path).remove()),
+    "queue": lambda zk, path: zk.LockingQueue(path).put(b"job"),
+    "counter": lambda zk, path: zk.Counter(path) + 1,
+}
+
+
+def only(*logins):
+    return [(ALL, "digest", make_digest_acl_credential(*login.split(":"))) for login in logins]
+
+
+def in_c(cell, recipe, path, login):
+    words = [cell.t.options.cycle, cell.hosts, recipe, path, *filter(None, [login])]
+    return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=True).stdout.strip()
+
+
+def in_the_shell(cell, recipe, path, login):
+    for line in IN_THE_SHELL[recipe]:
+        words = [path if word == "%" else word for word in line.split()]
+        status, text = pando("-s", cell.hosts, *(["--auth", "digest:" + login] if login else []), *words)
+        if status != 0:
+            return "UNUSABLE_ACL" if "parent's ACL" in text else STATUSES.get(status, text)
+    return "OK"
+
+
+def in_kazoo(cell, recipe, path, login):
+    zk = KazooClient(cell.hosts, auth_data=[("digest", login)] if login else None)
+    zk.start(PATIENCE)
+    try:
+        IN_KAZOO[recipe](zk, path)
+        return "OK"
+    except exceptions.NoAuthError:
+        return "NO_AUTH"
+    finally:
+        zk.stop()
+        zk.close()
+
+
+class Cell:
+    """One recipe in one form, with a directory of its own."""
+
+    def __init__(self, t, server, admin, form, recipe):
+        self.t, self.server, self.admin, self.form, self.recipe = t, server, admin, form, recipe
+        self.hosts, self.top = server.hosts, "/cell%d" % next(NUMBERS)
+
+    def gives(self, result, login=None, path=None):
+        before = received(self.server)
+        name = "%s %s" % (self.recipe, self.form.__name__)
+        self.t.eq(self.form(self, self.recipe, path or self.top + "/it", login), result, name)
+        self.t.ok(received(self.server) - before <= REQUESTS_MAX, "the requests of " + name)
+
+    def below(self, path):
+        children = [path + "/" + name for name in self.admin.call("children", path).value or ()]
+        return children + [each for child in children for each in self.below(child)]
+
+
+def received(server):
+    return int(re.search(r"Received: (\d+)", server.word("srvr"))[1])
+
+
+def missing_parents(cell):
+    cell.gives("OK", path=cell.top + "/a/b/it")
+
+
+def a_chroot(cell):
+    cell.admin.must("create", cell.top)
+    cell.hosts += cell.top
+    cell.gives("OK", path="/it")
+
+
+def a_missing_chroot(cell):
+    cell.hosts += cell.top
+    cell.gives("NO_NODE", path="/it")
+    cell.gives("NO_NODE", path="/a/it")
+
+
+def a_path_made_by_hand(cell):
+    cell.admin.must("create", cell.top)
+    cell.admin.must("create", cell.top + "/it", b"" if cell.form is in_kazoo else None)
+    cell.gives("OK")
+
+
+def deleted_between_uses(cell):
+    cell.gives("OK")
+    for path in reversed([cell.top, *cell.below(cell.top)]):
+        cell.admin.call("delete", path)
+    cell.gives("OK")
+
+
+def a_closed_parent(cell):
+    cell.admin.must("create", cell.top, acl=only(ANN, BOB))
+    cell.gives("NO_AUTH")
+    cell.gives("OK", ANN)
+    if cell.form is not in_kazoo:  # whose lock is still held
+        cell.gives("OK", BOB)
+    if cell.form is not in_kazoo and not cell.t.real:
+        with cell.server.client() as stranger:
+            cell.t.eq([path for path in cell.below(cell.top) if stranger.err("get", path) != NOAUTH], [],
+                      "what a stranger reads of " + cell.recipe)
+
+
+def a_read_only_parent(cell):
+    cell.admin.must("create", cell.top, acl=acl_world(READ))
+    cell.gives("NO_AUTH")
+
+
+def a_parent_that_only_lets_one_create(cell):
+    cell.t.only_pandod("on ZooKeeper, new nodes are open")
+    cell.admin.must("create", cell.top, acl=acl_world(CREATE | READ))
+    cell.gives("UNUSABLE_ACL")
+    cell.t.eq(cell.below(cell.top), [], "nothing is left that nobody could remove")
+
+
+def a_reached_quota(cell):
+    cell.admin.must("create", cell.top)
+    expect(cell.t, pando(cell.server, "quota", "set", "--hard-nodes", 1, cell.top), 0)
+    cell.gives("QUOTA_EXCEEDED")
+
+
+CONTROLLED = missing_parents, a_chroot, a_path_made_by_hand, a_closed_parent, a_read_only_parent
+OTHERS = a_missing_chroot, deleted_between_uses, a_parent_that_only_lets_one_create, a_reached_quota
+
+
+def column(t, server, misfortune):
+    forms = (in_c, IN_C), (in_the_shell, IN_THE_SHELL), (in_kazoo, IN_KAZOO if misfortune in CONTROLLED else ())
+    with server.client() as admin:
+        admin.must("auth", "digest", ANN.encode())
+        for form, recipes in forms:
+            for recipe in recipes:
+                misfortune(Cell(t, server, admin, form, recipe))
+
+
+def many_adds(t, server):
+    def run(clients):
+        path, before = "/adds%d" % clients, received(server)
+        adders = [subprocess.Popen([t.options.cycle, server.hosts, "many-adds", path], stdout=subprocess.PIPE)
+                  for _ in range(clients)]
+        t.eq({adder.communicate(timeout=PATIENCE)[0] for adder in adders}, {b"OK\n"}, "their results")
+        with server.client() as c:
+            t.eq(int(c.must("get", path)[0]), 300 * clients, "the sum")
+        return (received(server) - before) / (300 * clients)
+
+    t.ok(run(1) < 2.1, "one client takes two requests for an add")
+    t.ok(run(10) < 8, "ten clients take few more")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
+    runner = pandotest.Runner(options, server_class)
+    with runner.server({"enforceQuota": "true", "maxClientCnxns": 0}) as server:
+        for misfortune in CONTROLLED + OTHERS:
+            runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
+        runner.run("many adds", many_adds, server)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
