@@ -58,7 +58,8 @@ static void visit_rows(const struct metric *rows, size_t count, struct metric_in
 	if (rows->source == METRIC_OF_ROLE) {
 		for (size_t i = 0; i < in.report->tenant_count; i++) {
 			in.tenant = &in.report->tenants[i];
-			visit_one(rows, &in, visit, arg);
+			if (!in.report->hidden_roles.has[i])
+				visit_one(rows, &in, visit, arg);
 		}
 		return;
 	}

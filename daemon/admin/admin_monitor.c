@@ -35,6 +35,7 @@ struct waiter {
 	struct rt_list link;
 	struct http_request *req;
 	struct query query;
+	struct hidden_roles hidden_roles; /* known once its report is made */
 };
 
 struct monitor {
@@ -187,6 +188,37 @@ static void gather_next(struct monitor *m)
 static void on_pause_over(evutil_socket_t fd, short what, void *m) { gather_next(m); }
 static void on_patience_over(evutil_socket_t fd, short what, void *m) { fail_all(m); }
 
+static void find_hidden_roles(struct monitor *m, const struct admin_report *report)
+{
+	rt_list_each (&m->served, link, next) {
+		struct waiter *waiter = rt_list_entry(link, struct waiter, link);
+		struct rt_buf encoded;
+		waiter->hidden_roles = viewer_hidden_roles(
+			report, identities_of(http_caller(waiter->req), &encoded));
+		rt_buf_done(&encoded);
+	}
+}
+
+/* Answers the first of the served callers, and all that see the same roles. */
+static void answer_alike(
+	struct monitor *m, struct admin_report *report, struct rt_slice captured, bool complete)
+{
+	struct rt_list alike;
+	rt_list_init(&alike);
+	report->hidden_roles = rt_list_entry(m->served.next, struct waiter, link)->hidden_roles;
+	rt_list_each (&m->served, link, next) {
+		if (memcmp(&rt_list_entry(link, struct waiter, link)->hidden_roles,
+			    &report->hidden_roles, sizeof report->hidden_roles) == 0) {
+			rt_list_remove(link);
+			rt_list_append(&alike, link);
+		}
+	}
+	struct shared_reply *reply = render(m, &m->query, report, captured, complete);
+	for (struct http_request *req; (req = take_request(&alike)) != NULL;)
+		shared_reply_send(reply, req);
+	shared_reply_release(reply);
+}
+
 static void answer_served(struct monitor *m)
 {
 	const struct command *command = m->query.command;
@@ -204,6 +236,7 @@ static void answer_served(struct monitor *m)
 	report.viewer = &viewer;
 	if (command != NULL && command->capture != NULL)
 		command->capture(&report, m->query.page, &captured);
+	find_hidden_roles(m, &report);
 	report.tree = admin_tree_of(&report);
 	report.state = NULL;
 	report.viewer = NULL;
@@ -212,11 +245,8 @@ static void answer_served(struct monitor *m)
 	bool complete = !captured.overflow;
 	for (uint32_t i = 0; i < report.shard_count; i++)
 		complete = complete && !report.lines[i].overflow;
-	struct shared_reply *reply =
-		render(m, &m->query, &report, rt_slice_of(captured.p, captured.len), complete);
-	for (struct http_request *req; (req = take_request(&m->served)) != NULL;)
-		shared_reply_send(reply, req);
-	shared_reply_release(reply);
+	while (!rt_list_empty(&m->served))
+		answer_alike(m, &report, rt_slice_of(captured.p, captured.len), complete);
 	rt_buf_done(&captured);
 }
 

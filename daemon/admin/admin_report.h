@@ -58,6 +58,11 @@ struct admin_tree {
 	uint64_t accounts_required;
 };
 
+/* The roles with limits that a reply leaves out, by their places in the report's `tenants`. */
+struct hidden_roles {
+	bool has[POLICY_LIMITED_ROLES_MAX];
+};
+
 struct admin_report {
 	const struct viewer *viewer; /* for dump; valid as long as `state` */
 	const struct run_conf *conf;
@@ -82,6 +87,7 @@ struct admin_report {
 	uint32_t shard_count;
 	const struct tenant_usage *tenants; /* the roles with limits */
 	size_t tenant_count;
+	struct hidden_roles hidden_roles;
 	uint64_t key_history_bytes;
 	/* The watch history's size, and the zxid that it starts after. */
 	uint64_t watch_history_bytes;

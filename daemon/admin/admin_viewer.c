@@ -34,3 +34,28 @@ bool viewer_sees(const struct viewer *viewer, const struct state *state, struct 
 			return false;
 	return true;
 }
+
+static bool has_limited_role(const struct access_caller *who, struct rt_slice role)
+{
+	uint32_t count;
+	const struct policy_limits *limits = policy_limits(who->policy, &count);
+	for (uint32_t i = 0; i < count; i++)
+		if (policy_limits_apply(&limits[i], &who->roles) &&
+			rt_slice_eq(limits[i].role, role))
+			return true;
+	return false;
+}
+
+struct hidden_roles viewer_hidden_roles(const struct admin_report *r, struct rt_vec identities)
+{
+	struct hidden_roles hidden = { 0 };
+	const struct policy *policy = state_policy(r->state);
+	ASSERT(r->tenant_count <= POLICY_LIMITED_ROLES_MAX);
+	if (r->tenant_count == 0 || access_to_monitor(policy, identities) != POLICY_REFUSED)
+		return hidden;
+	struct access_caller who = caller_of(identities);
+	caller_assign_roles(&who, policy);
+	for (size_t i = 0; i < r->tenant_count; i++)
+		hidden.has[i] = !has_limited_role(&who, rt_slice_str(r->tenants[i].role));
+	return hidden;
+}

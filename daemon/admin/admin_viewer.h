@@ -1,10 +1,9 @@
-/* What the commands that list sessions and ephemeral nodes show to a caller. */
+/* Which sessions, ephemeral nodes and roles monitoring shows to a caller. */
 #ifndef PANDO_ADMIN_VIEWER_H
 #define PANDO_ADMIN_VIEWER_H
 
 #include "common/policy/access.h"
-#include "daemon/conf/conf.h"
-#include "daemon/core/node/node.h"
+#include "daemon/admin/admin_report.h"
 
 struct viewer {
 	/* The super user, or a caller whom the administrator has admitted by a whitelist or by the monitor right. */
@@ -19,5 +18,8 @@ struct viewer viewer_of(const struct run_conf *conf, const struct state *state,
 
 /* Whether the viewer could have found the node by listing the tree from its root. */
 bool viewer_sees(const struct viewer *viewer, const struct state *state, struct rt_slice path);
+
+/* Where roles are enforced, a caller without the monitor right sees only its own. The report must have its state. */
+struct hidden_roles viewer_hidden_roles(const struct admin_report *r, struct rt_vec identities);
 
 #endif

@@ -211,6 +211,7 @@ void words_finish(struct run_io *io, struct io_gather *g)
 		viewer_of(report.conf, report.state, caller.identities, caller.lacks_login);
 	bool lacks_session = words_list_clients(word) && !viewer.sees_all && !caller.has_session;
 	report.viewer = &viewer;
+	report.hidden_roles = viewer_hidden_roles(&report, caller.identities);
 	if (hidden || lacks_session)
 		report.shard_count = 0;
 	if (hidden && reveals == WORD_REVEALS_ALL)

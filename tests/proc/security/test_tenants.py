@@ -79,6 +79,34 @@ def monitoring(t, server):
         t.eq(len([reply for reply in client.log if reply.xid > 0]), 54, "every request is answered")
 
 
+def who_sees_a_role(t, server):
+    policy = ROLES.replace("grant all rm /", "grant all r /") + """limit shop sessions 5
+limit payroll sessions 7
+grant payroll r /payroll
+bind payroll ip:127.0.0.2
+grant metrics m /
+bind metrics ip:127.0.0.3
+"""
+    tool = Tool(t, server)
+
+    def named(text):
+        return [role for role in ("payroll", "shop") if role in text]
+
+    def over_http(source):
+        port = web.Port(server.api.port, source=source)
+        return [named(port.get(path).body.decode()) for path in ("/metrics", "/metrics?format=json", "/commands/mntr")]
+    tool.must(*ROOT, "access", "load", "-", data=policy.encode())
+    wanted = {"127.0.0.1": [], "127.0.0.2": ["payroll"], "127.0.0.3": ["payroll", "shop"]}
+    wait_until(lambda: over_http("127.0.0.3")[0], "the roles")
+    t.eq(httpapi.together(*[lambda source=source: over_http(source) for source in wanted]),
+         [[roles] * 3 for roles in wanted.values()], "callers that ask at the same time")
+    t.eq([named(server.word(word)) for word in ("mntr", "diag")], [[], []], "four-letter commands")
+    for login, roles in (ROOT, ["payroll", "shop"]), (("--auth", "digest:" + ANN), ["shop"]), ((), []):
+        t.eq(named(tool.run(*login, "top", "-n", "1")[1].decode()), roles, "top with %s" % (login,))
+    tool.must(*ROOT, "access", "mode", "dry-run")
+    t.eq(named(server.word("mntr")), ["payroll", "shop"], "without enforcement")
+
+
 def http_callers(t, server):
     ann = server.api.as_caller(ANN)
     load(t, server, "sessions 1", "watches 1", "requests 2")
@@ -145,7 +173,7 @@ def main():
         with httpapi.serve(t, SETTINGS) as server:
             case(t, server)
 
-    for case in (commands, monitoring, http_callers):
+    for case in (commands, monitoring, who_sees_a_role, http_callers):
         runner.run(case.__name__, alone, case)
     if importlib.util.find_spec("kazoo"):
         runner.run("kazoo keeps its session", alone, kazoo_keeps_its_session)

@@ -7,6 +7,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "common/policy/policy.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/admin/health.h"
@@ -34,6 +35,11 @@ static int look(struct app *a, struct look *ret)
 {
 	*ret = (struct look){ .at_ms = app_now() };
 	int r = four_ask_figures(a, "mntr", NULL, &ret->mntr, &ret->n);
+	bool hides_roles = false;
+	for (int i = 0; i < ret->n; i++)
+		hides_roles |= four_number(&ret->mntr[i], "zk_pando_access_mode") == POLICY_ENFORCE;
+	if (r == OK && hides_roles)
+		r = four_repeat_with_login(a, "mntr", ret->mntr);
 	return r == OK ? four_ask(a, "cons", ret->mntr, &ret->cons, &ret->cons_n) : r;
 }
 

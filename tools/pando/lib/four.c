@@ -347,6 +347,28 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
 }
 
+int four_repeat_with_login(struct app *a, const char *word, struct four *servers)
+{
+	struct four *again;
+	struct tls_config *tls = NULL;
+	int n = rows_like(servers, &again), r = tls_options_load(a, &tls);
+	for (int i = 0; i < n; i++) {
+		again[i].fd = -1;
+		again[i].lacks_right = servers[i].answer.len > 0;
+		rt_buf_init(&again[i].answer, ANSWER_MAX);
+	}
+	r = r ?: ask_with_login(a, again, n, tls, word);
+	for (int i = 0; i < n; i++) {
+		if (again[i].answer.len == 0 || four_not_serving(&again[i]))
+			continue;
+		struct rt_buf first = servers[i].answer;
+		servers[i].answer = again[i].answer;
+		again[i].answer = first;
+	}
+	four_done(again, n);
+	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
+}
+
 int four_find(struct app *a, struct four **ret_servers, int *ret_n)
 {
 	int n = *ret_n = rows_of_list(a->servers, ret_servers), ipv6 = 0;

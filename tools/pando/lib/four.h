@@ -43,6 +43,9 @@ int four_find(struct app *a, struct four **ret_servers, int *ret_n);
  * whose reply, if there is one, takes the place of the first. */
 int four_ask_figures(struct app *a, const char *word, const struct four *before,
 	struct four **ret_servers, int *ret_n);
+/* For a word whose answer depends on who asks: replaces each answer with the one that the user's login gets, if there
+ * is a login and the server takes it. */
+int four_repeat_with_login(struct app *a, const char *word, struct four *servers);
 /* Whether the whole reply is ZooKeeper's sentence for a server without a quorum. */
 bool four_not_serving(const struct four *f);
 void four_done(struct four *servers, int n);
