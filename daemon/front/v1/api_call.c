@@ -366,6 +366,10 @@ static void hand_over(struct call *call, struct reply *reply)
 
 /* By enum wire_outcome. */
 static const struct http_error key_errors[] = {
+	[WIRE_OUTCOME_REPLAYED] = { .status = 409,
+		.code = "already_applied",
+		.message = "the request with this Idempotency-Key has succeeded before",
+		.remedy = "do not repeat it; read the nodes to see its result" },
 	[WIRE_OUTCOME_KEY_REUSED] = { .status = 422,
 		.code = "key_reused",
 		.message = "this Idempotency-Key was used for a different request",
@@ -395,8 +399,11 @@ static bool take_outcome(struct call *call, struct reply *reply)
 	case WIRE_OUTCOME_APPLIED:
 		return true;
 	case WIRE_OUTCOME_REPLAYED:
-		if (call->refuse == NULL)
-			http_set_header(call->req, "Idempotency-Replayed", "true");
+		if (call->flags & CALL_NO_REPLAY) {
+			call_fail(call, key_errors[WIRE_OUTCOME_REPLAYED]);
+			return false;
+		}
+		http_set_header(call->req, "Idempotency-Replayed", "true");
 		return true;
 	case WIRE_OUTCOME_NO_SESSION:
 		call_fail_with(call, ZK_SESSION_EXPIRED);
@@ -410,16 +417,13 @@ static bool take_outcome(struct call *call, struct reply *reply)
 
 static void on_key_tried(struct call *call, struct reply *reply)
 {
-	struct http_error applied = key_errors[WIRE_OUTCOME_ANSWER_NOT_KEPT];
-	applied.message = "the request with this Idempotency-Key has succeeded before, "
-			  "and its nodes have changed since";
-	if (reply->err == ZK_OK)
-		call_fail(call, applied);
-	else
-		call->refuse(call);
+	call_step_fn *refuse = call->refuse;
+	call->refuse = NULL;
+	call->if_mzxid = -1;
+	refuse(call);
 }
 
-/* Only a write looks up an idempotency key. This one is bound to fail, so a success is that of the earlier request. */
+/* Only a write looks up an idempotency key. This one is bound to fail, so it can only find the earlier request. */
 void call_refuse_unless_applied(struct call *call, call_step_fn *refuse)
 {
 	if (!call->has_key) {
@@ -431,7 +435,7 @@ void call_refuse_unless_applied(struct call *call, call_step_fn *refuse)
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, set_data_request, rt_slice_str(call->path), rt_slice_str(""),
 		(int32_t)WIRE_VERSION_BY_MZXID);
-	call_write(call, WIRE_OP_SET_DATA, CALL_FINAL, on_key_tried);
+	call_write(call, WIRE_OP_SET_DATA, CALL_FINAL | CALL_NO_REPLAY, on_key_tried);
 }
 
 static void take_write_reply(struct call *call, struct reply *reply)

@@ -124,8 +124,9 @@ static void put_guard(void *arg, const char *path, enum pando_field field, int64
 	guards->count++;
 }
 
-/* False if the server would not accept the transaction. */
-static bool put_txn(struct call *call, const struct past_txn *txn)
+/* False if the server would not accept the transaction. A key would be spent by an empty else branch, and the next
+ * plan could not use it, so a transaction with the key gets a branch that fails. */
+static bool put_txn(struct call *call, const struct past_txn *txn, bool with_key)
 {
 	struct rt_buf *body = call_body(call);
 	struct guards guards = { .count = 0 };
@@ -148,6 +149,10 @@ static bool put_txn(struct call *call, const struct past_txn *txn)
 		put_record(body, &txn->records[i]);
 	if (txn->counter != NULL)
 		put_counter(body, txn->counter);
+	if (with_key) {
+		api_put_multi_op(body, WIRE_OP_CHECK);
+		API_PUT(body, check_version_request, rt_slice_str(txn->steps->path), INT32_MIN);
+	}
 	api_put_multi_end(body);
 	return call_body_fits(call);
 }
@@ -167,13 +172,17 @@ static void on_written(struct call *call, struct reply *reply)
 	struct past_restore *x = &restore_of(call)->x;
 	x->result = reply->err;
 	if (reply->err == ZK_OK) {
+		size_t part;
 		struct wire_multi_header header;
 		struct wire_if_response choice;
 		API_DECODE(reply, multi_header, &header);
 		API_DECODE(reply, if_response, &choice);
-		x->result = choice.err == ZK_OK && choice.first_false >= 0 ? ZK_BAD_VERSION
-									   : choice.err;
-		x->failed_step = choice.err != ZK_OK ? failed_step(&x->txn, reply->body) : NULL;
+		bool ran_else =
+			choice.first_false >= 0 &&
+			(choice.err == ZK_OK || api_multi_error(reply->body, &part) != ZK_OK);
+		x->result = ran_else ? ZK_BAD_VERSION : choice.err;
+		x->failed_step =
+			!ran_else && choice.err != ZK_OK ? failed_step(&x->txn, reply->body) : NULL;
 	}
 	if (x->result == ZK_OK && x->txn.step_count > 0)
 		x->zxid = reply->zxid;
@@ -352,6 +361,17 @@ static void answer_with_steps(struct call *call, json_t *summary)
 	}
 }
 
+static bool is_too_large(struct call *call, const struct past_restore *x)
+{
+	if (!x->options.atomic || x->plan.write_count == 0)
+		return false;
+	struct past_txn whole = past_txn_at(&x->plan, 0, x->options.transaction_bytes, 0);
+	bool fits = put_txn(call, &whole, true);
+	rt_buf_done(&call->body);
+	rt_buf_init(&call->body, SIZE_MAX);
+	return !fits;
+}
+
 static void answer_plan(struct call *call)
 {
 	const struct past_restore *x = &restore_of(call)->x;
@@ -380,8 +400,10 @@ static void answer_plan(struct call *call)
 		os_json_set(object, "warning", os_json_text(rt_slice_str(risk)));
 		rt_free(risk);
 	}
-	if (x->options.dry_run)
+	if (x->options.dry_run) {
 		history_json_set_authors(object, &x->authors);
+		os_json_set(object, "tooLarge", json_boolean(is_too_large(call, x)));
+	}
 	answer_with_steps(call, object);
 }
 
@@ -417,8 +439,9 @@ static void fail_moved(struct call *call, const struct past_verdict *verdict)
 	rt_free(risk);
 }
 
-static void answer(struct call *call, const struct past_restore *x)
+static void answer(struct call *call)
 {
+	const struct past_restore *x = &restore_of(call)->x;
 	switch (x->outcome) {
 	case PAST_RESTORED:
 		answer_plan(call);
@@ -478,12 +501,36 @@ static void answer(struct call *call, const struct past_restore *x)
 /* An undo of several transactions must not stop halfway because a browser tab was closed. */
 static void ignore_close(struct call *call) {}
 
-/* False if the need is met without a request. */
+/* False if the transaction is too large. The Idempotency-Key goes with the one that completes the plan. */
+static bool ask_write(struct call *call, struct past_restore *x)
+{
+	bool with_key = call->has_key && x->done < x->plan.write_count &&
+			x->txn.steps == x->plan.steps + x->done &&
+			x->done + x->txn.step_count == x->plan.write_count;
+	if (!put_txn(call, &x->txn, with_key)) {
+		x->result = PANDO_TOO_LARGE;
+		return false;
+	}
+	if (x->txn.step_count < x->plan.write_count && !x->options.atomic) {
+		call->on_close = ignore_close;
+		call->outage_remedy = RESUME_REMEDY;
+	}
+	if (past_restore_begins_split(x))
+		call->verb = PAST_SPLIT_UNDO;
+	call_write(call, WIRE_OP_MULTI, with_key ? CALL_FINAL | CALL_NO_REPLAY : 0, on_written);
+	return true;
+}
+
+/* False if the need is met without a request. A repeat finds another tree than its first attempt did. So the key is
+ * looked up before an answer for which nothing was written, and before writes that do not carry it. */
 static bool ask(struct call *call, struct past_restore *x)
 {
 	switch (x->need) {
 	case PAST_NEED_NOTHING:
-		answer(call, x);
+		if (x->transactions == 0)
+			call_refuse_unless_applied(call, answer);
+		else
+			answer(call);
 		break;
 	case PAST_NEED_PRESENT:
 		history_drop_pages(call);
@@ -500,20 +547,12 @@ static bool ask(struct call *call, struct past_restore *x)
 		ask_parent(call);
 		break;
 	case PAST_NEED_REVIEW:
-		return false;
-	case PAST_NEED_WRITE:
-		if (!put_txn(call, &x->txn)) {
-			x->result = PANDO_TOO_LARGE;
+		if (!call->has_key || !past_restore_begins_split(x))
 			return false;
-		}
-		if (x->txn.step_count < x->plan.write_count && !x->options.atomic) {
-			call->on_close = ignore_close;
-			call->outage_remedy = RESUME_REMEDY;
-		}
-		if (past_restore_begins_split(x))
-			call->verb = PAST_SPLIT_UNDO;
-		call_write(call, WIRE_OP_MULTI, 0, on_written);
+		call_refuse_unless_applied(call, proceed);
 		break;
+	case PAST_NEED_WRITE:
+		return ask_write(call, x);
 	}
 	return true;
 }
@@ -578,7 +617,8 @@ static struct restore_call *restore_new(
 		.undo_bytes_max = API_PAGE_BYTES };
 	bool is_valid = call_flag(call, "dry-run", &s->options.dry_run) &&
 			call_flag(call, "data", &s->with_data) &&
-			call_flag(call, "skip-conflicts", &s->options.skips_conflicts);
+			call_flag(call, "skip-conflicts", &s->options.skips_conflicts) &&
+			(s->options.dry_run || call_take_key(call, known));
 	return is_valid ? s : NULL;
 }
 

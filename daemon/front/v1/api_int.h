@@ -63,6 +63,8 @@ enum call_flag {
 	CALL_SESSION = 1, /* on behalf of call.token's session */
 	CALL_FINAL = 2,   /* the write that the request stands for: its key and if_mzxid apply */
 	CALL_BORROW = 4,  /* large data are lent, so the reply needs call_decode_node */
+	CALL_NO_REPLAY =
+		8, /* a key that has succeeded gives already_applied, and not its first reply */
 };
 
 struct call {

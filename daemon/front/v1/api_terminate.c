@@ -53,9 +53,9 @@ void api_terminate_session(struct http_request *req, void *arg)
 	static const char *const known[] = { "now", NULL };
 	struct terminate_call *t = call_new(arg, req, sizeof *t, known);
 	if (t == NULL || !call_take_session_id(&t->call, &t->request.session_id) ||
-		!call_flag(&t->call, "now", &t->request.now))
+		!call_flag(&t->call, "now", &t->request.now) || !call_take_key(&t->call, known))
 		return;
 	struct rt_buf *body = call_body(&t->call);
 	API_PUT(body, terminate_request, t->request.session_id, t->request.now);
-	call_write(&t->call, WIRE_OP_PANDO_TERMINATE_SESSION, 0, on_terminated);
+	call_write(&t->call, WIRE_OP_PANDO_TERMINATE_SESSION, CALL_FINAL, on_terminated);
 }

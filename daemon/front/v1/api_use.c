@@ -191,6 +191,7 @@ void call_answer_use(struct call *call)
 	for (size_t i = 0; i < call->keyspaces->count; i++)
 		os_json_append(roots, os_json_text(call->keyspaces->all[i].root.path));
 	os_json_set(tail, "keyspaces", roots);
+	os_json_set(tail, "keyspacesHidden", json_boolean(call->keyspaces->is_hidden));
 	os_json_set(tail, "more", json_boolean(use->is_cut));
 	os_json_set(tail, "hidden", json_boolean(use->has_hidden));
 	call_list_answer(call, tail);

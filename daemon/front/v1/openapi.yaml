@@ -417,6 +417,7 @@ paths:
           in: query
           schema: {$ref: "#/components/schemas/Point"}
           description: Fail with `changed` if a node of the subtree, other than an ephemeral one, was written later.
+        - $ref: "#/components/parameters/Idempotency-Key"
       responses:
         "200":
           description: The steps.
@@ -481,6 +482,7 @@ paths:
           in: query
           schema: {type: boolean}
           description: Leave the nodes that others have changed since. Otherwise they fail the undo with `changed`.
+        - $ref: "#/components/parameters/Idempotency-Key"
       responses:
         "200":
           description: The steps.
@@ -576,6 +578,7 @@ paths:
           in: query
           schema: {type: boolean}
           description: End it without waiting. Each of its locks can then have two holders.
+        - $ref: "#/components/parameters/Idempotency-Key"
       responses:
         "200": {$ref: "#/components/responses/Terminated"}
         "202": {$ref: "#/components/responses/Terminated"}
@@ -846,7 +849,8 @@ components:
         too_many_keys, so one address can sustain about 300 such writes a second.
 
         A retry gets already_applied if the first attempt succeeded but its reply was not kept, or if `short` or
-        `protect` would now refuse it. A reply of over 1 KiB is kept only while its address uses less than 5 MiB.
+        `protect` would now refuse it. A reply of over 1 KiB is kept only while its address uses less than 5 MiB, and
+        that of a restore or an undo never.
     session:
       {name: Pando-Session, in: header, required: true, schema: {type: string}, description: A session's token.}
     optionalSession:
@@ -935,6 +939,8 @@ components:
         text/plain; charset=utf-8: {}
     Terminated:
       description: The session has ended (200), or will expire after its timeout (202).
+      headers:
+        Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
       content:
         application/json:
           schema:
@@ -1050,6 +1056,7 @@ components:
               ephemeralOwner: {$ref: "#/components/schemas/SessionId"}
               lock: {type: string, description: The path of the lock that the node is part of.}
         keyspaces: {type: array, items: {type: string}, description: The roots of all keyspaces.}
+        keyspacesHidden: {type: boolean, description: "The caller may not read their list, so it is empty."}
         more: {type: boolean, description: "The search ended early, after 10,000 nodes at most."}
         hidden: {type: boolean, description: The caller may not read some nodes.}
     Children:
@@ -1348,6 +1355,7 @@ components:
         needsForce: {type: boolean}
         writes: {type: integer, description: The steps after so many only tell what is left alone.}
         transactions: {type: integer}
+        tooLarge: {type: boolean, description: "Of a dry run: the steps would fail with too_large."}
         zxid: {type: integer, description: Of the last transaction; absent if none was made.}
         conflicts: {type: integer, description: Steps that need skip-conflicts.}
         id: {type: string, description: Of an undo.}

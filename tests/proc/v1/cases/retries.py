@@ -1,7 +1,10 @@
 """Idempotency-Key."""
 
+import threading
+
 import httpapi
 from cases.nodes import create
+from cases.security import digest
 from pandotest import metric
 
 
@@ -11,6 +14,59 @@ def key(text):
 
 def replayed(reply):
     return "Idempotency-Replayed" in reply.headers
+
+
+def test_a_repeated_restore_or_undo_writes_nothing(t, server):
+    api = server.api
+    at = api.put("/nodes/restored", b"old").index
+    api.put("/nodes/restored", b"new")
+    target = "/history/restore/restored?at=%d" % at
+    t.eq([api.post(target + "&dry-run", None, key("restore")).status, api.post(target, None, key("restore")).status],
+         [200, 200], "a dry run does not spend the key")
+    t.eq(api.post(target, None, key("restore")).code, "already_applied", "with nothing left to write")
+    later = api.put("/nodes/restored", b"later").index
+    t.eq((api.post(target, None, key("restore")).code, api.get("/nodes/restored")["data"]),
+         ("already_applied", "later"), "after another write")
+    t.eq(api.post(target + "&force", None, key("restore")).code, "key_reused", "another request")
+
+    for name in "abc":
+        api.put("/nodes/undone/%s?parents" % name, b"x" * 500000)
+    for i, zxid in enumerate((later, api.delete("/nodes/undone?recursive").index)):
+        target = "/history/undo/?split&id=0x%x" % zxid
+        t.eq(api.post(target, None, key("undo-%d" % i))["transactions"] > 1, i == 1, "in one transaction, or several")
+        api.delete("/nodes/%s?recursive" % ("restored", "undone")[i])
+        t.eq(api.post(target, None, key("undo-%d" % i)).code, "already_applied", "the repeat")
+    t.eq(api.get("/nodes/undone").status, 404, "which has written nothing")
+
+
+def test_a_restore_that_plans_again_keeps_its_key(t, server):
+    """Ephemeral children fail the conditions of a first plan, but are no reason to refuse."""
+    api, done = server.api, threading.Event()
+    at = api.put("/nodes/replanned", b"old").index
+
+    def churn():
+        with server.client() as client:
+            while not done.is_set():
+                client.must("delete", client.must("create", "/replanned/e-", flags=3))
+
+    def restore(i):
+        api.put("/nodes/replanned", b"new")
+        reply = api.post("/history/restore/replanned?at=%d" % at, None, key("replanned-%d" % i))
+        return reply.outcome, api.get("/nodes/replanned")["data"]
+
+    def restore_often():
+        try:
+            return {restore(i) for i in range(20)}
+        finally:
+            done.set()
+    t.eq(httpapi.together(churn, restore_often)[1], {(200, "old")}, "every restore")
+
+
+def test_a_repeated_end_of_a_session_has_the_first_reply(t, _):
+    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest("super:right")}) as server:
+        target = "/sessions/%s?now" % server.api.get("/session", server.api.session())["id"]
+        first, again = [server.api.as_caller("super:right").delete(target, key("end")) for _ in range(2)]
+        t.eq((again.status, again.body, replayed(again)), (200, first.body, True), "the repeat")
 
 
 def test_a_repeated_write_is_applied_once(t, server):
