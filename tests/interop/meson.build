@@ -65,6 +65,8 @@ foreach name, args : {'page-admin': [], 'page-admin-long': ['--long']}
   test(name, debian_python, args: [files('test_page_admin.py'), args], env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 900, priority: 1)
 endforeach
+test('page-trust', debian_python, args: [files('test_page_trust.py')], env: tool_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'interop'], timeout: 900, priority: 1)
 test('page-million', debian_python, args: [files('test_page.py'), '--only', 'many_children', '--children', '1000000'],
   env: interop_env, depends: pandod_exe, suite: ['long', 'interop'], timeout: 3600)
 test('event-source', debian_python, args: [files('test_event_source.py')], env: interop_env, depends: pandod_exe,

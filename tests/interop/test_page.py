@@ -364,16 +364,16 @@ def locks_of_all_protocols(t, page):
             page.node(path)
             page.find(".line")
             t.eq(len(page.texts(".line .badge.good")), holders, "the holders in the pane of " + path)
-        for path, warnings in [("/consul/leader=", 1), ("/etcd/~/vote/10000000=", 1), ("/two/leases", 1),
-                               ("/two/locks/c-lock-0000000000", 1), ("/etcd/~/members/1=", 0), ("/etcd/~", 1)]:
+        for path, want in [("/consul/leader=", [1, 0]), ("/etcd/~/vote/10000000=", [1, 0]), ("/two/leases", [0, 1]),
+                           ("/two/locks/c-lock-0000000000", [1, 0]), ("/etcd/~/members/1=", [0, 0]),
+                           ("/etcd/~/members", [0, 0]), ("/etcd/~", [0, 1])]:
             page.node(path)
             page.click("button", "Delete")
             page.find("dialog")
-            t.eq(len(page.texts("dialog .warning")), warnings, "warnings before deleting " + path)
-            page.click("dialog button", "Cancel")
-        page.click("button", "Delete")
-        page.find("dialog", "deletes 5 nodes below it")
-        page.click("dialog button", "Cancel")
+            t.eq([len(page.texts("dialog " + kind)) for kind in (".warning", ".problem")], want,
+                 "warnings and refusals before deleting " + path)
+            page.click("dialog footer button")
+            page.gone("dialog")
         page.click("button", "New child")
         page.type("[name=name]", "typed")
         page.type("[name=data]", "value")
@@ -664,7 +664,7 @@ def lost_connection(t, page, server):
     server.kill9()
     page.find("#banner", "Connection lost")
     page.click("button", "Save")
-    page.find(".editor [data-code=unreachable]")
+    page.find(".editor [data-code=outcome_unknown]")
     page.row("/steady")
     server.start()
     server.api.wait_ready()
@@ -688,6 +688,8 @@ def logins(t, page, server):
     stored = page.run("return JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])")
     t.ok("alice" not in stored and base64.b64encode(b"ali").decode() not in stored, "kept nowhere: " + stored)
     page.click("#login", "Log out alice")
+    page.selected("/")
+    page.node("/private")
     page.find(".pane [data-code=forbidden]")
     t.eq(page.texts("pre.data"), [], "after logging out")
 

@@ -196,11 +196,11 @@ def undo_on_the_spot(t, page, site):
 
 
 def large_undo(t, page, site):
-    total, value = 9999, b"v" * 2000
+    total, value = 998, b"v" * 20000
     with site.client() as client:
         client.must("create", "/kafka/big")
-        for at in range(0, total, 200):
-            client.must("multi", [("create", "/kafka/big/%d" % i, value) for i in range(at, min(at + 200, total))])
+        for at in range(0, total, 20):
+            client.must("multi", [("create", "/kafka/big/%d" % i, value) for i in range(at, min(at + 20, total))])
         client.close_session()
     before = site.state("/kafka/big")
     delete_subtree(page, "/kafka/big")
@@ -218,20 +218,6 @@ def large_undo(t, page, site):
     site.must("delete", "-r", "/kafka/big")
 
 
-def relocate(page, action, source, target):
-    page.node(source)
-    page.click(".heading button", action)
-    page.type("[name=to]", target + ENTER)
-
-
-def choose_file(page, content):
-    name = os.path.join(page.folder, "dump-%d.jsonl" % len(content))
-    with open(name, "wb") as file:
-        file.write(content)
-    page.call("/element/%s/value" % page.find("[type=file]")[browser.ELEMENT], {"text": name})
-    return name
-
-
 def copy_move_import(t, page, site):
     with site.client() as client:
         client.must("multi", [("create", "/solr/a", None), ("create", "/solr/a/q"), ("create", "/solr/a/ids"),
@@ -244,16 +230,16 @@ def copy_move_import(t, page, site):
     site.must("acl", "set", "/solr/a/raw", "user:kafka:ra")
     original = site.state("/solr/a")
     site.must("cp", "-r", "/solr/a", "/solr/judge")
-    relocate(page, "Copy", "/solr/a", "/solr/copy")
+    page.relocate("Copy", "/solr/a", "/solr/copy")
     page.selected("/solr/copy")
     t.eq(site.state("/solr/copy"), site.state("/solr/judge"), "as pando cp")
-    relocate(page, "Move", "/solr/a", "/solr/b")
+    page.relocate("Move", "/solr/a", "/solr/b")
     page.selected("/solr/b")
     t.eq((site.state("/solr/b"), site.exists("/solr/a")), (original, False), "moved with versions and counters")
     for name, options in ("full", []), ("plain", ["-p"]):
         page.node("/solr")
         page.click(".heading button", "Import")
-        file = choose_file(page, site.must("dump", *options, "/solr/b").replace("\n", "\r\n").encode("utf-8-sig"))
+        file = page.choose_file(site.must("dump", *options, "/solr/b").replace("\n", "\r\n").encode("utf-8-sig"))
         page.find("dialog .note", "6 nodes from /solr/b")
         site.look("import")
         page.type("[name=to]", "/solr/" + name + ENTER)
@@ -261,7 +247,7 @@ def copy_move_import(t, page, site):
         site.must("load", "--as", "/solr/judge-" + name, file)
         t.eq(site.state("/solr/" + name), site.state("/solr/judge-" + name), "as pando load of a %s dump" % name)
     before = site.must("dump", "-p", "/solr")
-    relocate(page, "Move", "/solr/b", "/kafka/c")
+    page.relocate("Move", "/solr/b", "/kafka/c")
     page.selected("/kafka/c")
     undo(page)
     t.eq((site.must("dump", "-p", "/solr"), site.exists("/kafka/c")), (before, False), "a move is undone")
@@ -277,16 +263,16 @@ def refused_copies(t, page, site):
                                          ("Copy", "/kafka/brokers/ids", "/solr/live", "exists already"),
                                          ("Move", "/solr/live", "/solr/no/new", "/solr/no does not exist"),
                                          ("Move", "/solr/live", "/payroll/new", "No permission")]:
-        relocate(page, action, source, target)
+        page.relocate(action, source, target)
         page.find("dialog .problem", says)
         cancel(page)
     page.click(".heading button", "Import")
     for content, says in [(b'{"path":"/a"}\n{"path":"/a/b","alc":[]}', 'Line 2: "alc"'), (b'{"path":', "Line 1"),
                           (b'{"path":"/a"}\n\n{"path":"/b/c"}', "Line 3"), ("{}".encode("utf-16"), "UTF-8")]:
-        choose_file(page, content)
+        page.choose_file(content)
         page.find("dialog .problem", says)
     cancel(page)
-    relocate(page, "Move", large, "/solr/new")
+    page.relocate("Move", large, "/solr/new")
     line = page.text("dialog code")
     site.look("too-large")
     cancel(page)
@@ -303,11 +289,12 @@ def move_beside_a_writer(t, page, site):
         window.fetch = async (url, options) => {
             if (options.headers['Pando-Command'] === 'mv') {
                 window.fetch = real;
-                await real('v1/nodes/solr/raced', { method: 'PUT', body: 'new', headers: options.headers });
+                await real('v1/nodes/solr/raced', { method: 'PUT', body: 'new',
+                    headers: { Authorization: options.headers.Authorization } });
             }
             return real(url, options);
         }""")
-    relocate(page, "Move", "/solr/raced", "/solr/lost")
+    page.relocate("Move", "/solr/raced", "/solr/lost")
     page.find("dialog [data-code=changed]")
     cancel(page)
     t.eq((site.must("get", "/solr/raced"), site.exists("/solr/lost")), ("new", False), "the write is not lost")

@@ -30,10 +30,12 @@ def missing():
 
 
 class Browser:
-    """Usable in `with`. Whatever looks for an element waits until it is there."""
+    """Usable in `with`. Whatever looks for an element waits until it is there. With a pki.CA and a pki.Identity as
+    `certificates`, it trusts the one and presents the other."""
 
-    def __init__(self, size=(1000, 900)):
+    def __init__(self, size=(1000, 900), certificates=None):
         self.folder = tempfile.mkdtemp(prefix="pando-test-")
+        preferences = self._install(*certificates) if certificates else {}
         self.port, self.session = pandotest.free_port(), ""
         places = {name: self.folder for name in ("HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME")}
         self.driver = subprocess.Popen(["chromedriver", "--port=%d" % self.port], env={**os.environ, **places},
@@ -42,13 +44,24 @@ class Browser:
         try:
             if output.wait_line(lambda line: "started successfully" in line, PATIENCE) is None:
                 raise DriverError("chromedriver does not start: " + output.text())
-            options = {"binary": shutil.which("chromium"), "args": FLAGS + ["--window-size=%d,%d" % size]}
+            options = {"binary": shutil.which("chromium"), "args": FLAGS + ["--window-size=%d,%d" % size],
+                       "prefs": preferences}
             wanted = {"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"},
                       "timeouts": {"script": PATIENCE * 1000}}
             self.session = "/session/" + self.call("/session", {"capabilities": {"alwaysMatch": wanted}})["sessionId"]
         except BaseException:
             self.close()
             raise
+
+    def _install(self, ca, identity):
+        """Returns the preferences with which the browser does not ask for a certificate."""
+        store = os.path.join(self.folder, ".pki", "nssdb")
+        os.makedirs(store)
+        for words in (["certutil", "-N", "--empty-password"],
+                      ["certutil", "-A", "-n", "ca", "-t", "C,,", "-i", ca.cert],
+                      ["pk12util", "-i", identity.pkcs12("password"), "-W", "password"]):
+            subprocess.run([*words, "-d", "sql:" + store], check=True, capture_output=True)
+        return {"profile.content_settings.exceptions.auto_select_certificate": {"*,*": {"setting": {"filters": [{}]}}}}
 
     def __enter__(self):
         return self

@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import os
 import urllib.parse
 
 import browser
@@ -13,8 +14,8 @@ SCRIPT = "<script>window.hacked=1</script><img src=x onerror=window.hacked=1>"
 class Page(browser.Browser):
     base = None
 
-    def load(self, port, view="tree"):
-        self.base = "http://127.0.0.1:%d/" % port
+    def load(self, port, view="tree", scheme="http"):
+        self.base = "%s://127.0.0.1:%d/" % (scheme, port)
         self.open("about:blank")
         self.go(view)
 
@@ -61,6 +62,19 @@ class Page(browser.Browser):
             return [...document.querySelectorAll('.changes tbody tr')].map(row => [row.cells[1].textContent,
                 row.cells[2].textContent, parseInt(row.querySelector('.repeats')?.textContent.replace(',', '') ?? 1)])
             """)]
+
+    def relocate(self, action, source, target):
+        self.node(source)
+        self.click(".heading button", action)
+        self.type("[name=to]", target + ENTER)
+
+    def choose_file(self, content):
+        """Returns the file's name."""
+        name = os.path.join(self.folder, "dump-%d.jsonl" % len(content))
+        with open(name, "wb") as file:
+            file.write(content)
+        self.call("/element/%s/value" % self.find("[type=file]")[browser.ELEMENT], {"text": name})
+        return name
 
     def log_in(self, user, password):
         self.click(".problem button", "Log in")

@@ -1,5 +1,5 @@
 // A node's ACL: its card, and an editor that never replaces an ACL that the user has not seen.
-import { Failure, attempt, request, urlOf } from './api.js';
+import { Failure, attempt, request, urlOf, write } from './api.js';
 import { button, card, dialog, h, note, patch, problem, table } from './dom.js';
 import { unmasked } from './format.js';
 import { offerUndo } from './undo.js';
@@ -64,7 +64,7 @@ function askToEdit(path, { acl, etag }, done) {
   const submit = async () => {
     const edited = [...entries.children].map(entryOf);
     check(edited);
-    const { value, failure } = await attempt(request(urlOf('nodes', path),
+    const { value, failure } = await attempt(write(urlOf('nodes', path),
       { method: 'PUT', verb: 'acl set', query: { acl: true }, headers: { 'If-Match': seen },
         body: JSON.stringify({ acl: edited }) }));
     if (!failure) {

@@ -1,8 +1,10 @@
 // Requests to the server that served the page. URLs are relative, so a proxy may put everything under a prefix.
+import { login, randomId } from './login.js';
 import { encodePath, fitsUrl, isWithin, namesOf } from './paths.js';
 
 const TIMEOUT_MS = 40000; // the server gives up after 30 s
 const PARALLEL = 3;
+export const TXN_ITEMS_MAX = 1000; // operations, and also conditions
 
 /** The string, number and other tokens of valid JSON. */
 export const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[-+.\w]+|\S/g;
@@ -22,14 +24,13 @@ export class Failure extends Error {
 
 const unreachable = () => new Failure({ code: 'unreachable', message: 'the server does not answer' });
 
-// Only here, and never in the browser's storage: a reload logs out.
-let authorization = null;
+export const tooLarge = () => new Failure({ status: 413 });
 
-/** Sets the Basic credentials for later requests; without arguments, forgets them. */
-export function setLogin(user, password) {
-  const bytes = new TextEncoder().encode(`${user}:${password}`);
-  authorization = user === undefined ? null : `Basic ${btoa(String.fromCharCode(...bytes))}`;
-}
+const usesLogin = url => url.startsWith('v1/');
+
+/** The header Authorization for a password. */
+export const basic = (user, password) =>
+  `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
 
 /** As JSON.parse, but integers that a number would round, such as zxids and session ids, become strings. */
 function parse(text) {
@@ -49,22 +50,27 @@ export function send(url, { query = {}, verb, headers, ...options } = {}) {
     ...options,
     headers: {
       'X-Requested-With': 'pando', // a 401 then opens no dialog of the browser's
-      ...(authorization && url.startsWith('v1/') && { Authorization: authorization }),
+      ...(login.authorization && usesLogin(url) && { Authorization: login.authorization }),
       ...(verb && { 'Pando-Command': verb }),
       ...headers,
     },
   });
 }
 
-/** {body, etag, zxid} of a reply in JSON. Throws a Failure for an error, unless its status is `tolerate`. */
+/**
+ * {body, etag, zxid} of a reply in JSON. Throws a Failure for an error, unless its status is `tolerate`. It never
+ * settles if the login ends meanwhile, so that what the last user began shows nothing to the next.
+ */
 export async function request(url, { signal, timeoutMs = TIMEOUT_MS, tolerate, ...options } = {}) {
-  const signals = [AbortSignal.timeout(timeoutMs), signal].filter(Boolean);
+  const signals = [AbortSignal.timeout(timeoutMs), signal].filter(Boolean), sender = login;
   let response, body;
   try {
     response = await send(url, { ...options, signal: AbortSignal.any(signals) });
     body = response.status === 204 ? {} : parse(await response.text());
   } catch {
     throw unreachable(); // what is not JSON comes from a proxy
+  } finally {
+    if (sender !== login && usesLogin(url)) await new Promise(() => {});
   }
   const { status } = response;
   if (typeof body.error === 'string') {
@@ -72,6 +78,25 @@ export async function request(url, { signal, timeoutMs = TIMEOUT_MS, tolerate, .
   }
   if (!response.ok && status !== tolerate) throw body.error ? new Failure({ status, ...body.error }) : unreachable();
   return { body, etag: response.headers.get('ETag'), zxid: response.headers.get('Pando-Index') };
+}
+
+/**
+ * As request, for every write. A browser resends a request whose connection closes, and so may the user, so the same
+ * write keeps its key until it is confirmed. The body and zxid are empty where the server has not kept the first reply.
+ */
+export async function write(url, options) {
+  const { unconfirmed } = login, name = JSON.stringify([url, { ...options, body: String(options.body) }]);
+  const headers = { ...options.headers, 'Idempotency-Key': unconfirmed.get(name) ?? randomId() };
+  let { value, failure } = await attempt(request(url, { ...options, headers }));
+  if (failure?.code === 'upgrade_needed') ({ value, failure } = await attempt(request(url, options)));
+  if (!failure || failure.code === 'already_applied') {
+    unconfirmed.delete(name);
+    return value ?? { body: {} };
+  }
+  const isInDoubt = ['unreachable', 'outcome_unknown'].includes(failure.code);
+  if (!isInDoubt && !(failure.isOutage && unconfirmed.has(name))) throw failure;
+  unconfirmed.set(name, headers['Idempotency-Key']);
+  throw new Failure({ code: 'outcome_unknown' });
 }
 
 export const get = async (url, query, signal) => (await request(url, { query, signal })).body;
@@ -92,12 +117,25 @@ export async function subtreesAt(path, signal) {
   return own.length > 0 ? own.sort((a, b) => namesOf(a).length - namesOf(b).length) : [path];
 }
 
-/** Runs a transaction, whose conditions may have large zxids as strings. Throws `changed` if one does not hold. */
+/** The nodes as of one zxid. One that is missing has an `error`. */
+export async function getNodes(paths, signal) {
+  const body = JSON.stringify({ ops: paths.map(path => ({ op: 'get', path })) });
+  return (await request('v1/txn', { method: 'POST', body, signal })).body.results;
+}
+
+/** Writes a transaction, whose conditions may have large zxids as strings. Throws `changed` if one does not hold. */
 export async function transact(txn, options) {
+  if (txn.ops.length > TXN_ITEMS_MAX || txn.if?.length > TXN_ITEMS_MAX) throw tooLarge();
   const body = JSON.stringify(txn).replace(/("[cmp]zxid":)"(\d+)"/g, '$1$2');
-  const reply = await request('v1/txn', { method: 'POST', body, ...options });
+  const reply = await write('v1/txn', { method: 'POST', body, ...options });
   if (reply.body.branch === 'else') throw new Failure({ code: 'changed' });
   return reply;
+}
+
+/** Whether the subtree has keys of etcd or Consul, or lies among them. Undefined if the login may not know. */
+export async function touchesKeyspace(path, signal) {
+  const { keyspaces, keyspacesHidden } = await getNode(path, { use: true, depth: 0 }, signal);
+  return keyspacesHidden ? undefined : keyspaces.some(root => isWithin(path, root) || isWithin(root, path));
 }
 
 /** As items.map for a function that makes requests, with few enough at a time to leave the page a connection. */
@@ -122,10 +160,10 @@ export const ownerKind = (path, stat) => isLeased(path, stat.ephemeralOwner) ? '
 export async function writeIfUnchanged(node, options) {
   const url = urlOf('nodes', node.path);
   try {
-    return await request(url, { ...options, headers: { 'If-Match': node.etag } });
+    return await write(url, { ...options, headers: { 'If-Match': node.etag } });
   } catch (failure) {
     if (failure.code !== 'upgrade_needed') throw failure;
-    return request(url, { ...options, query: { ...options.query, version: node.stat.version } });
+    return write(url, { ...options, query: { ...options.query, version: node.stat.version } });
   }
 }
 

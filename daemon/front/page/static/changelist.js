@@ -9,9 +9,10 @@ const PAGE_CHANGES = 1000;
 const PAGES_AT_ONCE = 10; // between two updates of the screen
 const ROWS_MAX = 50000;
 
-// Repeats did the same to one node, with the same identities, wherever they are in the list. Sessions do not count,
-// because a script has a new one for each write.
-const repeatKey = change => JSON.stringify([change.path, change.event, change.cause, identitiesOf(change)]);
+// Repeats did the same to one node, with the same address and identities, wherever they are in the list. Sessions do
+// not count, because a script has a new one for each write.
+const repeatKey = change =>
+  JSON.stringify([change.path, change.event, change.cause, change.address, identitiesOf(change)]);
 
 /** Joins the rows that have the same key. It keeps only what a row can show, so heartbeats never fill the list. */
 function joinRows(rows) {

@@ -53,8 +53,8 @@ async function showValues(oldest, newest) {
 
 /**
  * `rows` are [{key, changes, total}], where `total` changes share a row: `changes` has the newest of them, and the
- * oldest. `actions` gives the buttons for the oldest change of a row. `unfolded` has the keys of the rows that also
- * show their changes, and toggle(key) changes it.
+ * oldest. actions(oldest, newest) gives the buttons of a row. `unfolded` has the keys of the rows that also show their
+ * changes, and toggle(key) changes it.
  */
 export function changesTable(rows, { actions = () => [], unfolded, toggle } = {}) {
   const cells = (changes, repeats) => {
@@ -62,13 +62,15 @@ export function changesTable(rows, { actions = () => [], unfolded, toggle } = {}
     return [when(newest), [badge(newest.event.replace('session-', ''), TONES[newest.event]),
       changes.some(change => change.fold) && badge('thinned', 'warn')], newest.path && historyLink(newest.path),
     [withSessionLink(sentence(newest.text), newest.session), repeats],
-    [newest.path && button('Values', () => showValues(oldest, newest), { kind: 'quiet' }), actions(oldest)]];
+    [newest.path && button('Values', () => showValues(oldest, newest), { kind: 'quiet' }),
+      actions(oldest, newest)]];
   };
   const inner = change => cells([change]).with(2, h('span.dim', '↳'));
   const linesOf = ({ key, changes, total }) => {
     if (changes.length === 1) return [cells(changes)];
     const isOpen = unfolded.has(key), rest = total - UNFOLDED_MAX;
-    const repeats = h('div', button(`${count(total)} times since ${dateTime(changes.at(-1).time)}`,
+    const others = changes.some(change => change.session !== changes[0].session) ? ', also in other sessions' : '';
+    const repeats = h('div', button(`${count(total)} times since ${dateTime(changes.at(-1).time)}${others}`,
       () => toggle(key), { kind: 'repeats', 'aria-expanded': String(isOpen) }));
     return [cells(changes, repeats), ...isOpen ? changes.slice(0, UNFOLDED_MAX).map(inner) : [],
       ...isOpen && rest > 0 ? [['', '', '', h('span.dim', `… and ${count(rest)} more; turn folding off`), '']] : []];

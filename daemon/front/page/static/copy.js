@@ -1,37 +1,37 @@
 // Copying, moving and importing a subtree in one transaction, by the rules of pando cp, mv and load. For what takes
 // more than that, the page writes nothing and shows the command.
-import { Failure, attempt, getNode, isEphemeral, mapRequests, transact } from './api.js';
+import {
+  Failure, TXN_ITEMS_MAX, attempt, getNode, getNodes, isEphemeral, mapRequests, tooLarge, touchesKeyspace, transact,
+} from './api.js';
 import { hasSecret } from './data.js';
-import { dialog, field, h, note, patch, problem } from './dom.js';
-import { parseDump } from './dump.js';
+import { dialog, field, h, leftToCommand, note, patch, problem } from './dom.js';
+import { invalidDump, parseDump } from './dump.js';
 import { OPEN_ACL, aclsOf } from './export.js';
 import { commandLine, plural, unmasked } from './format.js';
 import { childOf, fitsUrl, isWithin, nameOf, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-const TXN_ITEMS_MAX = 1000; // operations, and also conditions
 const FILE_BYTES_MAX = 8 << 20;
 const TIMES = 1e9; // without a Stat, a larger number at the end of a name is taken for a time
 
 const refusal = (message, remedy) => new Failure({ title: 'Nothing was written', message, remedy });
-const tooLarge = () => new Failure({ status: 413 });
 
 /** Runs `work`, and points to the command where the page cannot do it. */
 async function orShowCommand(words, work) {
   const { failure } = await attempt(work());
   if (failure?.status === 413 || failure?.code === 'keyspace') {
     const message = failure.status === 413 ? 'this is too large for one transaction of the page' : failure.message;
-    throw Object.assign(refusal(message, 'use this command instead'), { command: commandLine(...words) });
+    throw leftToCommand(message, commandLine(...words));
   }
   if (failure) throw failure;
 }
 
-// Keys have flags, and rules for their ACLs, which only the command knows. A team may not see where the keyspaces are.
+// Keys have flags, and rules for their ACLs, which only the command knows. For a login that may not see where the
+// keyspaces are, any node that is named like a key may be one.
 async function checkPlaces(tops, nodes) {
-  const { keyspaces } = await getNode(tops[0], { use: true, depth: 0 });
   if (tops.some(top => isWithin(top, '/zookeeper'))) throw refusal('/zookeeper is reserved', 'name other nodes');
-  if (nodes.some(node => node.keyspace || node.path.endsWith('='))
-    || keyspaces.some(root => tops.some(top => isWithin(top, root) || isWithin(root, top)))) {
+  const answers = await Promise.all(tops.map(top => touchesKeyspace(top)));
+  if (nodes.some(node => node.keyspace) || answers.some(has => has ?? nodes.some(node => node.path.endsWith('=')))) {
     throw new Failure({ code: 'keyspace', message: 'the page does not copy etcd or Consul keys' });
   }
 }
@@ -41,9 +41,9 @@ async function readSource(path, signal) {
   const { nodes, next } = await getNode(path, { tree: true, data: false, limit: TXN_ITEMS_MAX }, signal);
   if (next !== undefined) throw tooLarge();
   const acls = await aclsOf(nodes, signal);
-  const { body } = await transact({ ops: nodes.map(node => ({ op: 'get', path: node.path })) }, { signal });
+  const values = await getNodes(nodes.map(node => node.path), signal);
   const isSame = (a, b) => a.czxid === b.czxid && a.aversion === b.aversion;
-  return body.results.flatMap(({ error, ...node }, i) => {
+  return values.flatMap(({ error, ...node }, i) => {
     if (error === 'no_node' && i > 0) return [];
     if (error || !isSame(node.stat, nodes[i].stat)) throw new Failure({ code: 'changed' });
     return { ...node, acl: acls[i], container: nodes[i].stat.container, ttl: nodes[i].stat.ttlMs };
@@ -70,18 +70,25 @@ function counterRaises(copies) {
   });
 }
 
+/** The refusal of an operation as that of its line in the file; otherwise undefined. */
+function lineRefusal(failure, lines) {
+  const [, index = failure.operation, message = failure.message] = failure.message?.match(/^ops\[(\d+)\]: (.*)/s) ?? [];
+  const line = failure.status === 400 && lines[index];
+  return line ? invalidDump(`line ${line}: ${message}`) : undefined;
+}
+
 async function commit(verb, sources, copies, signal) {
-  const txn = { ops: copies.flatMap(node => creation(node, verb !== 'cp')) }, to = copies[0].path;
+  const opsOf = node => creation(node, verb !== 'cp');
+  const txn = { ops: copies.flatMap(opsOf) }, to = copies[0].path;
   if (verb === 'mv') {
     txn.if = sources.flatMap(({ path, stat: { mzxid, aversion, cversion } }) =>
       [{ path, mzxid }, { path, aversion }, ...cversion !== 0 ? [{ path, cversion }] : []]);
     txn.ops.push(...sources.toReversed().map(({ path }) => ({ op: 'delete', path })));
   }
-  if (txn.ops.length > TXN_ITEMS_MAX || txn.if?.length > TXN_ITEMS_MAX) throw tooLarge();
   if (signal.aborted) throw refusal('it was cancelled');
   const { value, failure } = await attempt(transact(txn, { verb }));
   if (failure?.code === 'no_node') throw refusal(`${unmasked(parentOf(to))} does not exist`, 'create it first');
-  if (failure) throw failure;
+  if (failure) throw lineRefusal(failure, copies.flatMap(node => opsOf(node).map(() => node.line))) ?? failure;
   return value.zxid;
 }
 
@@ -119,10 +126,15 @@ const pathInput = value =>
 
 function askForPath(action, [verb, ...options], from, explanation) {
   const input = pathInput(from);
+  let source; // kept while its write is in doubt, which may have moved it
   const submit = signal => {
     const to = input.value;
-    return orShowCommand([verb, ...options, from, to],
-      async () => write(verb, await readSource(from, signal), to, signal));
+    return orShowCommand([verb, ...options, from, to], async () => {
+      source ??= await readSource(from, signal);
+      const { failure } = await attempt(write(verb, source, to, signal));
+      if (failure?.code !== 'outcome_unknown' && !failure?.isOutage) source = undefined;
+      if (failure) throw failure;
+    });
   };
   dialog(`${action} ${unmasked(from)}`, [field('New path', input), note(explanation)], { action, submit });
   input.setSelectionRange(from.length - nameOf(from).length, from.length);
@@ -143,7 +155,9 @@ export function askToImport(parent) {
   const onchange = async () => {
     if (file.files.length === 0) return patch(summary);
     const { value: nodes, failure } = await attempt(read());
-    input.value = childOf(parent, nameOf(nodes?.[0].path ?? '') || 'imported');
+    if (input.value === input.defaultValue) {
+      input.value = input.defaultValue = childOf(parent, nameOf(nodes?.[0].path ?? '') || 'imported');
+    }
     patch(summary, nodes ? note(`${plural(nodes.length, 'node')} from ${unmasked(nodes[0].path)}.`)
       : failure.status !== 413 && problem(failure));
   };

@@ -1,69 +1,88 @@
-// Deleting a node or a subtree, after saying what that would break. The page deletes no more than it can undo.
-import { Failure, attempt, get, getNode, writeIfUnchanged } from './api.js';
-import { dialog, h, note, problem } from './dom.js';
+// Deleting a node or a subtree, after saying what that would break. The page deletes only the nodes that it has
+// counted, and no more than it can undo.
+import { Failure, TXN_ITEMS_MAX, attempt, get, getNode, transact, writeIfUnchanged } from './api.js';
+import { dialog, h, leftToCommand, note, problem } from './dom.js';
 import { commandLine, plural, unmasked } from './format.js';
 import { isWithin, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-const NODES_MAX = 10000;
 const NODE_BYTES = 1024; // what an undo needs for a node besides its path and data, with room for its ACL
 
-async function warningOf(path) {
+/** {lock, warning, isClear}. It is clear if all nodes were checked, and none is part of a lock. */
+async function useOf(path) {
   const { value: use } = await attempt(getNode(path, { use: true }));
-  const lock = use?.owned.find(each => each.lock);
-  if (lock) return `${unmasked(lock.path)} is part of a lock in use. Deleting it can give the lock two holders.`;
-  const live = use?.owned.find(each => each.owner === 'session');
-  if (live) return `Live sessions own nodes here, such as ${unmasked(live.path)}. No undo takes back how they react.`;
-  return (!use || use.more || use.hidden) && 'Not all nodes here were checked for locks and live sessions.';
+  const lock = use?.owned.find(each => each.lock), live = use?.owned.find(each => each.owner === 'session');
+  const isWhole = Boolean(use) && !use.more && !use.hidden;
+  const warning = lock ? `${unmasked(lock.path)} is part of a lock in use. Deleting it can give the lock two holders.`
+    : live ? `Live sessions own nodes here, such as ${unmasked(live.path)}. No undo takes back how they react.`
+      : !isWhole && 'Not all nodes here were checked for locks and live sessions.';
+  return { lock, warning, isClear: isWhole && !lock };
 }
 
-/** {count, bytes, isHidden} of a subtree. It stops counting above NODES_MAX. */
-async function measure(path) {
-  const sum = { count: 0, bytes: 0, isHidden: false };
+/** The nodes of a subtree, parents first. It stops once there are too many to compare. */
+async function list(path) {
+  const nodes = [];
   let after;
   do {
-    const { nodes, next } = await getNode(path, { tree: true, truncate: 0, limit: NODES_MAX / 2, after });
-    for (const node of nodes) {
-      sum.count++;
-      sum.bytes += NODE_BYTES + 2 * node.path.length + (node.stat?.dataLength ?? 0);
-      sum.isHidden ||= !node.stat;
-    }
-    after = next;
-  } while (after !== undefined && sum.count <= NODES_MAX);
-  return sum;
+    const page = await getNode(path, { tree: true, truncate: 0, limit: TXN_ITEMS_MAX, after });
+    nodes.push(...page.nodes);
+    after = page.next;
+  } while (after !== undefined && nodes.length < TXN_ITEMS_MAX);
+  return nodes;
+}
+
+const undoBytes = nodes =>
+  nodes.reduce((sum, { path, stat }) => sum + NODE_BYTES + 2 * path.length + (stat?.dataLength ?? 0), 0);
+
+// A pzxid moves when a child comes or goes. A node that cannot be read cannot be compared, so it goes only as a leaf.
+function removeSubtree({ path, stat: { mzxid } }, nodes, options) {
+  const { seen = [], hidden = [] } = Object.groupBy(nodes, node => node.stat ? 'seen' : 'hidden');
+  return transact({
+    if: [{ path, mzxid }, ...seen.map(node => ({ path: node.path, pzxid: node.stat.pzxid }))],
+    ops: [...hidden.map(node => ({ op: 'delete', path: node.path })), { op: 'delete', path, recursive: true }],
+  }, options);
 }
 
 // The history's index and write-ahead log take up to a quarter of its bound.
-function whyFinal(path, { bytes, isHidden }, history) {
+function whyFinal(path, nodes, history) {
   if (!history) return 'this member’s history is not available';
   const excludes = gap => gap.reason === 'excluded' && gap.lastZxid === undefined && gap.path
     && (isWithin(path, gap.path) || isWithin(gap.path, path));
   if (history.subtreeGaps.some(excludes)) return 'history.exclude covers nodes here';
-  if (bytes > history.maxBytes * 3 / 4) return 'the history may be too small for it';
-  return isHidden && 'you may not read all of its nodes';
+  if (undoBytes(nodes) > history.maxBytes * 3 / 4) return 'the history may be too small for it';
+  return nodes.some(node => !node.stat) && 'you may not read all of its nodes';
 }
 
-const tooLarge = path => new Failure({
-  title: 'Too large for the page', message: 'it could not delete so much at once and undo that',
-  remedy: 'use this command instead', command: commandLine('delete', '-r', path),
+const tooLarge = path =>
+  leftToCommand('the page could not delete so much at once and undo that', commandLine('delete', '-r', path));
+
+const inUse = lock => new Failure({
+  title: 'Nothing was written', message: `${unmasked(lock.path)} is part of a lock in use`,
+  remedy: 'stop its client or revoke the lock first',
 });
 
 export async function askToDelete(node) {
   const { path } = node, title = `Delete ${unmasked(path)}?`;
-  const [{ value: subtree, failure }, { value: history }, warning] =
-    await Promise.all([attempt(measure(path)), attempt(get('v1/history')), warningOf(path)]);
-  if (failure || subtree.count > NODES_MAX || subtree.bytes > history?.maxUndoBytes) {
+  const [{ value: nodes, failure }, { value: history }] =
+    await Promise.all([attempt(list(path)), attempt(get('v1/history'))]);
+  if (failure || nodes.length >= TXN_ITEMS_MAX || undoBytes(nodes) > history?.maxUndoBytes) {
     return dialog(title, problem(failure ?? tooLarge(path)));
   }
-  const recursive = subtree.count > 1, reason = whyFinal(path, subtree, history);
+  // After the list, so that a lock is either found here or fails a condition.
+  const { lock, warning, isClear } = await useOf(path);
+  const recursive = nodes.length > 1, reason = whyFinal(path, nodes, history);
+  if (recursive && lock) return dialog(title, problem(inUse(lock)));
   const submit = async () => {
-    const outcome = await attempt(writeIfUnchanged(node, { method: 'DELETE', verb: 'delete', query: { recursive } }));
+    const options = { verb: 'delete', query: { protect: isClear } }; // a key can become a lock without a new node
+    const outcome = await attempt(recursive ? removeSubtree(node, nodes, options)
+      : writeIfUnchanged(node, { method: 'DELETE', ...options }));
+    if (outcome.failure?.code === 'in_use') throw inUse(outcome.failure);
     if (outcome.failure) throw outcome.failure.status === 413 ? tooLarge(path) : outcome.failure;
     offerUndo(`Deleted ${path}${recursive ? ' and all below it' : ''}.`, path, history && outcome.value.zxid);
     location.hash = treeHref(parentOf(path));
   };
   dialog(title, [warning && h('p.warning', warning),
-    recursive && [h('p', `This also deletes ${plural(subtree.count - 1, 'node')} below it.`),
+    recursive && [h('p', `This also deletes ${plural(nodes.length - 1, 'node')} below it.`),
       h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
     reason ? h('p.warning', `Do not count on undoing this: ${reason}.`)
       : note('Undo brings back all but ephemeral nodes and locks, for as long as the history keeps them.')],

@@ -1,6 +1,7 @@
 // Building the page. Strings only ever become text nodes and attribute values, never markup.
-import { attempt } from './api.js';
+import { Failure, attempt } from './api.js';
 import { unmasked } from './format.js';
+import { login } from './login.js';
 import { treeHref } from './paths.js';
 
 const SVG_TAGS = new Set(['svg', 'path', 'line']);
@@ -72,12 +73,12 @@ export const facts = pairs => h('dl', pairs.filter(Boolean).map(([term, value]) 
 
 export const sentence = text => text ? `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}` : '';
 
-// The API's remedies are for people with curl.
+// In place of those remedies of the API that are for people with curl.
 const EXPLANATIONS = {
   forbidden: ['No permission', 'An ACL or your roles do not allow this. A mistyped password has the same effect.'],
   login_required: ['Login required', 'This server serves only callers who have logged in.'],
   not_monitor: ['No permission'],
-  no_node: ['No such node', 'It appears here as soon as it is created. Its history tells whether it was deleted.'],
+  no_node: ['No such node'],
   node_exists: ['The node exists already', 'Choose another name.'],
   not_empty: ['The node has children now', 'Nothing was deleted.'],
   changed: ['The node has changed', 'Nothing was written. Look at it again first.'],
@@ -86,7 +87,7 @@ const EXPLANATIONS = {
   history_gap: ['A gap in the history', 'This member lacks some of the changes since then. Another may have them.'],
   unavailable: ['Not available', 'This member has no leader, is catching up or has reached a limit.'],
   unreachable: ['No connection', 'The server does not answer.'],
-  outcome_unknown: ['Not confirmed', 'The write was sent, and may still be applied.'],
+  outcome_unknown: ['Not confirmed', 'The write may or may not be applied. It is safe to send it again from here.'],
 };
 
 export const titleOf = failure => EXPLANATIONS[failure.code]?.[0] ?? failure.title ?? 'The request failed';
@@ -134,6 +135,10 @@ export const whileBusy = open => async (...args) => {
   await open(...args).finally(() => classList.remove('busy'));
 };
 
+/** The Failure for what the page leaves to a command line. */
+export const leftToCommand = (message, command) =>
+  new Failure({ title: 'Nothing was written', message, remedy: 'use this command instead', command });
+
 /** A modal form. It closes when submit(signal) succeeds, and shows the Failure otherwise. Closing it is the signal. */
 export function dialog(title, body, { action, kind = 'primary', submit } = {}) {
   const message = h('div'), closed = new AbortController();
@@ -148,6 +153,7 @@ export function dialog(title, body, { action, kind = 'primary', submit } = {}) {
   };
   const onclose = () => {
     closed.abort();
+    if (action) login.unconfirmed.clear(); // the same write from another form is meant as another
     element.remove();
   };
   const element = h('dialog', { 'aria-label': title, onclose }, h('form', { onsubmit },

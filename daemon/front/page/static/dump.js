@@ -33,10 +33,16 @@ function flawOf(node, paths) {
   return paths.size > 0 && !paths.has(parentOf(node.path)) && 'no earlier line has this node’s parent';
 }
 
-/** The nodes of one subtree in a File, parents first; at least one. Throws a Failure that names the first bad line. */
+export const invalidDump = message =>
+  new Failure({ title: 'Not a valid dump', message, remedy: 'correct the file, and choose it again' });
+
+/**
+ * The nodes of one subtree in a File, parents first, each with its `line`; at least one. Throws a Failure that names
+ * the first bad line.
+ */
 export async function parseDump(file) {
   const fail = message => {
-    throw new Failure({ title: 'Not a valid dump', message, remedy: 'correct the file, and choose it again' });
+    throw invalidDump(message);
   };
   const text = await file.arrayBuffer().then(bytes => new TextDecoder('utf-8', { fatal: true }).decode(bytes))
     .catch(() => fail('the file cannot be read as UTF-8 text'));
@@ -45,7 +51,7 @@ export async function parseDump(file) {
     if (line.trim() === '') continue;
     const node = parsed(line), flaw = flawOf(node, nodes);
     if (flaw) fail(`line ${i + 1}: ${flaw}`);
-    nodes.set(node.path, node);
+    nodes.set(node.path, { ...node, line: i + 1 });
   }
   return nodes.size > 0 ? [...nodes.values()] : fail('the file is empty');
 }

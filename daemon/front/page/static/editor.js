@@ -1,23 +1,23 @@
 // Editing a node's data. A save never replaces a version that the user has not seen, and only the user ends a draft.
-import { attempt, request, urlOf, writeIfUnchanged } from './api.js';
+import { attempt, urlOf, write, writeIfUnchanged } from './api.js';
 import { dataView, editable, isJson, sameBytes } from './data.js';
 import { badge, button, dialog, h, patch, problem } from './dom.js';
+import { login } from './login.js';
 import { offerUndo } from './undo.js';
-
-// By path. They outlast the view, so that one can look something up, or log in, in the middle of an edit.
-const drafts = new Map();
 
 const isDirty = draft => draft.text !== draft.form.text;
 
-window.addEventListener('beforeunload', event => {
-  if ([...drafts.values()].some(isDirty)) event.preventDefault();
-});
+// Drafts outlast the view, so that one can look something up, or log in, in the middle of an edit.
+export const hasDraft = path => login.drafts.has(path);
+export const unsavedPaths = () => [...login.drafts].filter(([, draft]) => isDirty(draft)).map(([path]) => path);
 
-export const hasDraft = path => drafts.has(path);
+window.addEventListener('beforeunload', event => {
+  if (unsavedPaths().length > 0) event.preventDefault();
+});
 
 export function beginDraft(node) {
   const form = editable(node.content);
-  drafts.set(node.path, { base: node, form, text: form.text });
+  login.drafts.set(node.path, { base: node, form, text: form.text });
 }
 
 /** The editor of the draft for a path. */
@@ -32,14 +32,14 @@ export class Editor {
   /** hooks.reload() reads the node again. hooks.done(replaced) gets the other writer's node that a save replaced. */
   constructor(path, hooks) {
     this.#path = path;
-    this.#draft = drafts.get(path);
+    this.#draft = login.drafts.get(path);
     this.#hooks = hooks;
     this.#current = this.#draft.base;
     this.#input = h('textarea.data', {
       'aria-label': 'Data', spellcheck: 'false', onkeydown: event => this.#onKey(event),
       oninput: () => {
         this.#draft.text = this.#input.value;
-        drafts.set(path, this.#draft); // a save begun in an earlier editor may have ended it
+        login.drafts.set(path, this.#draft); // a save begun in an earlier editor may have ended it
         this.#render();
       },
     });
@@ -70,7 +70,7 @@ export class Editor {
   }
 
   #close(replaced) {
-    drafts.delete(this.#path);
+    login.drafts.delete(this.#path);
     this.#hooks.done(replaced);
   }
 
@@ -85,7 +85,7 @@ export class Editor {
   async #write(over) {
     const options = { method: 'PUT', verb: 'set', body: this.#draft.form.encode(this.#draft.text) };
     const { value, failure } = await attempt(over ? writeIfUnchanged(over, options)
-      : request(urlOf('nodes', this.#path), { ...options, query: { create: true } }));
+      : write(urlOf('nodes', this.#path), { ...options, query: { create: true } }));
     await this.#hooks.reload();
     // A write whose reply was lost may have been applied.
     const isThere = this.#current && this.#inConflict && sameBytes(this.#current.content.bytes, options.body);

@@ -1,6 +1,6 @@
 // Saving a subtree as a file in the form of `pando dump`, which `pando load` reads. It is complete, or there is none.
 import { isMasked, readAcl } from './acl.js';
-import { Failure, attempt, getNode, isEphemeral, mapRequests, request, urlOf } from './api.js';
+import { Failure, attempt, getNode, isEphemeral, mapRequests, request, touchesKeyspace, urlOf } from './api.js';
 import { dialog, download, h, note, patch } from './dom.js';
 import { count, plural, size, unmasked } from './format.js';
 import { nameOf, parentOf } from './paths.js';
@@ -52,11 +52,12 @@ function checkUnchanged(nodes, zxid) {
 async function readLines(root, signal, onProgress) {
   const lines = [], saved = new Set(), seen = [];
   const { zxid } = await request(urlOf('nodes', root), { query: { tree: true, limit: 1 }, signal });
+  const mayHaveKeys = await touchesKeyspace(root, signal) ?? true;
   let after, bytes = 0;
   do {
     const page = await getNode(root, { tree: true, limit: PAGE_NODES, after }, signal);
     const nodes = page.nodes.filter(({ path, stat }) => !ENSEMBLES_OWN.has(path) && !(stat && isEphemeral(stat)));
-    const leases = nodes.find(({ path }) => path !== root && nameOf(path) === '%leases');
+    const leases = mayHaveKeys && nodes.find(({ path }) => path !== root && nameOf(path) === '%leases');
     if (leases) throw incomplete(unmasked(parentOf(leases.path)), 'there is a keyspace at', 'use pando dump');
     const acls = await aclsOf(nodes, signal);
     seen.push(...page.nodes.filter(({ stat }) => stat).map(({ path, stat }) => ({ path, stat })));

@@ -14,6 +14,7 @@ const PAGE_ROWS = 50;
 const ROWS_SHOWN = 200;
 const COMMANDS_TIMEOUT_MS = 300000;
 const TENURE_CHANGES = 10000; // as many as `pando why` reads
+const DELETIONS_READ = 1000;
 const TENURES_SHOWN = 20;
 const KINDS = { '': 'Any', created: 'Created', changed: 'Data changed', acl: 'ACL changed', deleted: 'Deleted' };
 
@@ -30,6 +31,17 @@ function mayShowLock(lock, { path, before, after }) {
   const isNumbered = NUMBERED.test(path) || /\/[0-9a-f]+=$/.test(path);
   if (path === lock) return !isNumbered && owners.some(owner => isLeased(path, owner));
   return parentOf(path) === lock && isNumbered && owners.some(owner => owner !== '0x0');
+}
+
+const idOf = change => change.command?.id ?? hex(change.zxid);
+
+/** The deletions in the subtree of a deleted node that came just before, newest first. */
+async function deletionsBefore({ event, path }, at, signal) {
+  if (event !== 'deleted') return [];
+  const query = { scope: 'tree', order: 'newest', to: at, limit: DELETIONS_READ, data: false };
+  const { changes = [] } = (await attempt(get(urlOf('history/changes', path), query, signal))).value ?? {};
+  const end = changes.findIndex(change => change.event !== 'deleted');
+  return changes.slice(0, end < 0 ? undefined : end).filter(change => change.cause === 'request');
 }
 
 const hasHeld = ({ state }) => state === 'holding' || state === 'ended';
@@ -54,7 +66,14 @@ function tenuresCard({ tenures, hidden }) {
       hidden > 0 && note('You may not read every contender, so one that is shown here may only have been waiting.'));
 }
 
-function commandsCard({ commands, more }, undoButton) {
+// A command has no one kind, and may span many nodes, so none passes those filters.
+function passes(command, { scope, kind, since, until, author }) {
+  return scope === 'tree' && !kind && !(command.time < since) && !(command.time > until)
+    && command.author.toLowerCase().includes(author.toLowerCase());
+}
+
+function commandsCard({ commands: all, more }, filter, undoButton) {
+  const commands = all.filter(command => passes(command, filter));
   const row = each => [when(each), h('span.mono.nowrap', each.id), h('span.text', unmasked(each.text)),
     h('span.text', unmasked(each.author)), undoButton(each.id)];
   return commands.length > 0 && card(h('h2', 'Commands'),
@@ -76,11 +95,15 @@ function filterForm(onchange) {
   const select = (name, choices) => h('select', { name },
     Object.entries(choices).map(([value, label]) => h('option', { value }, label)));
   const time = name => h('input', { name, type: 'datetime-local', step: 1 });
+  // Half a time has no value, and causes no change event.
+  const complaint = h('span'), complain = () => patch(complaint, element.querySelector(':invalid')
+    && badge('A time needs both the day and the hour, minute and second, or it is ignored', 'warn'));
   const element = h('form.filters', { 'aria-label': 'Filter', onchange, onsubmit: event => event.preventDefault() },
     field('Show', select('scope', { tree: 'Subtree', node: 'This node' })), field('Kind', select('kind', KINDS)),
     field('From', time('since')), field('To', time('until')),
     field('Author', h('input', { name: 'author', type: 'search', placeholder: 'User, address or session' })),
-    h('label', h('input', { name: 'fold', type: 'checkbox', checked: true }), ' Fold repeats'));
+    h('label', h('input', { name: 'fold', type: 'checkbox', checked: true }), ' Fold repeats'), complaint);
+  for (const type of ['focusout', 'keyup', 'change']) element.addEventListener(type, complain);
   const read = () => {
     const { since, until, author, ...rest } = Object.fromEntries(new FormData(element));
     return { ...rest, since: Date.parse(since), until: Date.parse(until) + 999, author: author.trim() };
@@ -104,6 +127,7 @@ export function historyView(root, signal) {
   async function compare(change) {
     const asked = path, at = String(BigInt(change.zxid) - 1n), close = () => patch(comparison);
     const { value, failure } = await attempt(get(urlOf('history/diff', asked), { from: at }, signal));
+    const earlier = await deletionsBefore(change, at, signal);
     if (asked !== path) return;
     const restored = () => {
       close();
@@ -111,7 +135,9 @@ export function historyView(root, signal) {
     };
     patch(comparison, card([h('h2.grow', `Before ${dateTime(change.time)} (zxid ${hex(change.zxid)}) and now`),
       value?.differences.length > 0 && button('Restore…', () => askToRestore(asked, at, restored)),
-      button('Close', close, { kind: 'quiet' })], failure ? problem(failure) : differencesTable(value)));
+      button('Close', close, { kind: 'quiet' })], failure ? problem(failure) : differencesTable(value),
+    earlier.length > 0 && h('p.warning', `This state lacks ${plural(earlier.length, 'node')} that had been deleted `,
+      `below ${unmasked(change.path)} before. `, button('Compare before that', () => compare(earlier.at(-1))))));
     comparison.scrollIntoView({ block: 'nearest' });
   }
 
@@ -120,9 +146,9 @@ export function historyView(root, signal) {
 
   function changesCard() {
     const { rows } = list;
-    const actions = change => [button('Compare', () => compare(change),
-      { kind: 'quiet', title: 'Compare the state before this change with the present' }),
-    change.cause === 'request' && undoButton(change.command?.id ?? hex(change.zxid))];
+    const actions = (oldest, newest) => [button('Compare', () => compare(oldest), { kind: 'quiet',
+      title: `Compare the state before ${oldest === newest ? 'this change' : 'the first of these'} with the present` }),
+    oldest.cause === 'request' && idOf(oldest) === idOf(newest) && undoButton(idOf(oldest))];
     const toggle = key => {
       if (!unfolded.delete(key)) unfolded.add(key);
       render();
@@ -142,8 +168,8 @@ export function historyView(root, signal) {
         : (list.hasOlder || rows.length > rowCount) && note(button('Show older', older)));
   }
 
-  const render = () => patch(body, lock && tenuresCard(lock), commands && commandsCard(commands, undoButton),
-    changesCard());
+  const render = () => patch(body, lock && tenuresCard(lock),
+    commands && commandsCard(commands, filter.read(), undoButton), changesCard());
 
   // On a busy subtree the server reads hours of changes for this, so the rest of the view does not wait long for it.
   async function readCommands(asked) {

@@ -1,5 +1,5 @@
 // The last runs of scheduled jobs, which `pando lock --once-within` records beside each lock.
-import { transact } from './api.js';
+import { getNodes } from './api.js';
 import { badge, card, h, note, table } from './dom.js';
 import { age, dateTime, duration, plural, unmasked } from './format.js';
 import { treeHref } from './paths.js';
@@ -22,8 +22,7 @@ const ago = ms => h('span.nowrap', { title: dateTime(ms) }, `${age(ms)} ago`);
 
 /** The card for the records at these paths, or false. isHeld(lock) resolves to whether it has a holder. */
 export async function jobsCard(paths, isHeld, signal) {
-  const ops = paths.slice(0, JOBS_SHOWN).map(path => ({ op: 'get', path })), rows = [];
-  const runs = ops.length > 0 ? (await transact({ ops }, { signal })).body.results.flatMap(runOf) : [];
+  const runs = paths.length > 0 ? (await getNodes(paths.slice(0, JOBS_SHOWN), signal)).flatMap(runOf) : [], rows = [];
   for (const { path, succeeded, status, host, started, ended } of runs) {
     const lock = path.slice(0, -RECORD_SUFFIX.length);
     const result = status === 0 ? badge('succeeded', 'good') : status ? badge(`failed with status ${status}`, 'bad')

@@ -1,15 +1,18 @@
 // The frame: routes, the member's health, logging in, the theme and the keys.
 //
 // An address is #/VIEW/PATH. A view is a function (root, signal) that fills root and works until the signal. It may
-// return a function, which is called with PATH at first and whenever that changes.
-import { attempt, get, request, setLogin } from './api.js';
+// return a function, which is called with PATH and the address's search, if any, at first and whenever they change.
+import { Failure, attempt, basic, request } from './api.js';
 import { dialog, facts, field, h, note, notice, patch, sentence } from './dom.js';
+import { unsavedPaths } from './editor.js';
 import { unmasked } from './format.js';
 import { historyView } from './history.js';
 import { repeat } from './live.js';
 import { locksView } from './locks.js';
+import { endLogin, hasEnded, login } from './login.js';
 import { membersView } from './members.js';
 import { metricsView, startSampling } from './metrics.js';
+import { splitSearch } from './paths.js';
 import { sessionsView } from './sessions.js';
 import { treeView } from './tree.js';
 
@@ -39,7 +42,6 @@ const byId = id => document.getElementById(id);
 // ---- Routes ----
 
 let current; // {view, stop, show}
-let treeHash = '#/tree'; // where the tab leads back to
 
 function decode(text) {
   try {
@@ -50,19 +52,22 @@ function decode(text) {
 }
 
 function route({ remount = false } = {}) {
-  const [, name, rest = ''] = location.hash.match(/^#\/(\w+)(\/.*)?$/s) ?? [];
+  // The browser's history cannot be erased, so its entries say whose they are.
+  if (history.state !== login.id) history.replaceState(login.id, '', hasEnded(history.state) ? '#/tree' : undefined);
+  const { address, search } = splitSearch(location.hash);
+  const [, name, rest = ''] = address.match(/^#\/(\w+)(\/.*)?$/s) ?? [];
   const view = VIEWS.find(each => each.name === name) ?? VIEWS[0], path = decode(rest) || '/';
-  if (view.name === name && name === 'tree') treeHash = location.hash;
+  if (view.name === name && name === 'tree') login.treeHash = address;
   if (remount || view !== current?.view) {
     current?.stop.abort();
     byId('view').replaceChildren();
     const stop = new AbortController();
     current = { view, stop, show: view.mount(byId('view'), stop.signal) };
   }
-  current.show?.(path);
+  current.show?.(path, search);
   document.title = `${path === '/' ? view.label : unmasked(path)} · pando`;
   patch(byId('tabs'), VIEWS.map((each, i) => h('a', {
-    href: each.name === 'tree' ? treeHash : `#/${each.name}`, 'data-key': i + 1,
+    href: each.name === 'tree' ? login.treeHash : `#/${each.name}`, 'data-key': i + 1,
     'aria-current': each === view && 'page',
   }, each.label)));
 }
@@ -93,34 +98,54 @@ async function showHealth() {
 
 // ---- Logging in ----
 
-let user = null;
-
-function setUser(name) {
-  if (user !== null) notice();
-  user = name;
-  patch(byId('login'), user === null ? 'Log in' : `Log out ${user}`);
+function showLogin() {
+  patch(byId('login'), login.user === null ? 'Log in' : `Log out ${login.user}`);
   route({ remount: true });
+}
+
+function forgetLogin() {
+  endLogin();
+  notice();
+  document.body.classList.remove('busy');
+  for (const open of document.querySelectorAll('dialog')) open.close();
+}
+
+function unsavedWarning() {
+  const paths = unsavedPaths().map(unmasked).join(', ');
+  return paths !== '' && h('p.warning.text', `Logging ${login.user} out discards the unsaved changes to ${paths}.`);
 }
 
 function askToLogIn() {
   const name = h('input', { name: 'user', required: true, pattern: '[^:]+', autocomplete: 'username' });
   const password = h('input', { name: 'password', type: 'password', autocomplete: 'current-password' });
   const submit = async () => {
-    setLogin(name.value, password.value);
-    const { failure } = await attempt(get('v1/whoami'));
-    if (failure) setLogin();
-    setUser(failure ? null : name.value);
+    const user = name.value, authorization = basic(user, password.value);
+    const { failure } = await attempt(request('v1/whoami', { headers: { Authorization: authorization } }));
+    if (failure?.status === 401 || failure?.code === 'forbidden') {
+      throw new Failure({ title: 'Not logged in', message: failure.message, remedy: 'check the user and password' });
+    }
     if (failure) throw failure;
+    if (login.user !== null && login.user !== user) {
+      forgetLogin();
+      history.replaceState(null, ''); // this is the node that the new user has logged in for
+    }
+    Object.assign(login, { user, authorization });
+    showLogin();
   };
-  dialog('Log in', [field('User', name), field('Password', password),
+  dialog('Log in', [field('User', name), field('Password', password), login.user !== null && unsavedWarning(),
     note('The login lasts until you reload the page. A wrong password shows only as missing permissions.'),
     !window.isSecureContext && h('p.warning', 'This connection is not encrypted. Others may read the password.')],
   { action: 'Log in', submit });
 }
 
-function logOut() {
-  setLogin();
-  setUser(null);
+function askToLogOut() {
+  const warning = unsavedWarning();
+  const submit = async () => {
+    forgetLogin();
+    showLogin();
+  };
+  if (warning) dialog('Log out?', warning, { action: 'Discard and log out', kind: 'danger', submit });
+  else submit();
 }
 
 // ---- Theme and keys ----
@@ -161,7 +186,7 @@ const showKeys = () => dialog('Keys', facts(KEYS.map(([keys, effect]) => [keys.m
 document.documentElement.dataset.theme = storedTheme() ?? '';
 byId('theme').onclick = switchTheme;
 byId('help').onclick = showKeys;
-byId('login').onclick = () => user === null ? askToLogIn() : logOut();
+byId('login').onclick = () => login.user === null ? askToLogIn() : askToLogOut();
 document.addEventListener('login', askToLogIn);
 document.addEventListener('keydown', onKey);
 window.addEventListener('hashchange', () => route());

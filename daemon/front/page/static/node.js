@@ -1,6 +1,6 @@
 // The pane of the selected node: data, lock, children, Stat and ACL, kept current by the node's event stream.
 import { aclCard, readAcl } from './acl.js';
-import { attempt, getNode, isEphemeral, isLeased, ownerKind, request, subtreesAt, urlOf } from './api.js';
+import { attempt, getNode, isEphemeral, isLeased, ownerKind, request, subtreesAt, urlOf, write } from './api.js';
 import { childrenTable } from './children.js';
 import { askToCopy, askToImport, askToMove } from './copy.js';
 import { contentOf, dataView } from './data.js';
@@ -18,6 +18,10 @@ import { offerUndo } from './undo.js';
 
 const PERIOD_MS = 10000; // a change of the ACL causes no event
 const LOCK_MAX_CHILDREN = 10000; // a larger directory is not listed just to see whether it is a lock
+const MISSING = {
+  code: 'no_node', message: 'it appears here as soon as it is created',
+  remedy: 'its history tells whether it was deleted',
+};
 
 function breadcrumbs(path) {
   const link = each => h('a', { href: treeHref(each) }, each === '/' ? '/' : unmasked(nameOf(each)));
@@ -45,10 +49,10 @@ function askToCreate(parent) {
   const submit = async () => {
     // In a keyspace, only a key has data.
     const query = { create: true, parents: true, sequential: sequential.checked, short: data.value !== '' };
-    const url = urlOf('nodes', childOf(parent, name.value));
-    const { body, zxid } = await request(url, { method: 'PUT', verb: 'create', query, body: data.value });
-    offerUndo(`Created ${body.path}.`, body.path, zxid, { back: parent });
-    location.hash = treeHref(body.path);
+    const given = childOf(parent, name.value), options = { method: 'PUT', verb: 'create', query, body: data.value };
+    const { body: { path = given }, zxid } = await write(urlOf('nodes', given), options);
+    offerUndo(`Created ${path}.`, path, zxid, { back: parent });
+    location.hash = treeHref(path);
   };
   dialog(`New node under ${unmasked(parent)}`, [field('Name', name), field('Data', data),
     h('label', sequential, ' Append a sequence number'),
@@ -83,6 +87,7 @@ export class NodePane {
       const wasLive = this.#live;
       this.#live = type !== 'lost';
       if (this.#live || wasLive) refresh();
+      if (wasLive && !this.#live) this.#render();
     });
   }
 
@@ -190,7 +195,7 @@ export class NodePane {
     patch(this.#head, this.#heading());
     patch(this.#problem, this.#subtrees
       ? card(h('h2', 'Your subtrees'), h('ul', this.#subtrees.map(path => h('li', pathLink(path)))))
-      : this.#failure && problem(this.#failure));
+      : this.#failure && problem(this.#failure.code === 'no_node' ? MISSING : this.#failure));
     this.#renderData();
     patch(this.#notes, this.#replaced && this.#replacedCard(),
       this.#line?.holders.length > 0 && card(h('h2', 'Lock'), lineTable(this.#line)));

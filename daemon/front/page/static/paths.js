@@ -19,3 +19,13 @@ export const fitsUrl = path => path.isWellFormed() && namesOf(path).every(name =
 export const encodePath = path => namesOf(path).map(name => `/${encodeURIComponent(name)}`).join('');
 export const treeHref = path => `#/tree${encodePath(path.toWellFormed())}`;
 export const historyHref = path => `#/history${encodePath(path.toWellFormed())}`;
+
+/** An address of the tree with a search, which is {text, scope} or undefined. */
+export const withSearch = (address, search) =>
+  search ? `${address}?${new URLSearchParams({ search: search.text, in: search.scope })}` : address;
+
+/** {address, search}: the reverse of withSearch. */
+export function splitSearch(hash) {
+  const [address, query] = hash.split(/\?(?=search=)/), fields = new URLSearchParams(query);
+  return { address, search: query && { text: fields.get('search'), scope: fields.get('in') ?? '/' } };
+}

@@ -1,5 +1,5 @@
 // The sessions of the ensemble, with their ephemeral nodes.
-import { attempt, get, request } from './api.js';
+import { attempt, get, write } from './api.js';
 import { changesTable, omissions } from './changes.js';
 import { Clients } from './clients.js';
 import {
@@ -75,7 +75,7 @@ function askToEnd(session, refresh) {
   const timeout = session.timeout_ms ? `its timeout of ${duration(session.timeout_ms)}` : 'its timeout';
   const now = h('input', { type: 'checkbox', required: Boolean(session.terminated) });
   const submit = async () => {
-    await request(`v1/sessions/${session.id}`, { method: 'DELETE', query: { now: now.checked } });
+    await write(`v1/sessions/${session.id}`, { method: 'DELETE', query: { now: now.checked } });
     refresh();
   };
   dialog(`End session ${session.id}?`, [

@@ -8,8 +8,9 @@ import { h, patch, titleOf } from './dom.js';
 import { hasDraft } from './editor.js';
 import { count, unmasked } from './format.js';
 import { repeat } from './live.js';
+import { login } from './login.js';
 import { NodePane } from './node.js';
-import { childOf, lineage, nameOf, parentOf, treeHref } from './paths.js';
+import { childOf, lineage, nameOf, parentOf, splitSearch, treeHref, withSearch } from './paths.js';
 import { search } from './search.js';
 
 const PAGE_NAMES = 200;
@@ -18,8 +19,6 @@ const CLOSED_PERIOD_MS = 10000;
 const TAIL_LENGTH = 12;
 const LISTING_PAUSE_FACTOR = 10; // a busy directory is being listed for a tenth of the time at most
 const ALIASES = { j: 'ArrowDown', k: 'ArrowUp', h: 'ArrowLeft', l: 'ArrowRight' };
-
-const opened = new Set(['/']); // outlasts the view
 
 // A long name is cut in the middle, since a sequential node's differs at the end.
 function nameView(path) {
@@ -57,10 +56,11 @@ class Outline {
   }
 
   select(path) {
-    if (this.#entries.get(this.#selected)?.stat?.numChildren === 0) opened.delete(this.#selected); // or it is polled
+    // A leaf that stayed open would be polled.
+    if (this.#entries.get(this.#selected)?.stat?.numChildren === 0) login.opened.delete(this.#selected);
     if (this.#cursor !== path) for (const each of lineage(path)) this.#open(each); // not for the arrow keys
     // The user may just have deleted or moved the node that was selected.
-    if (this.#cursor !== path && this.#selected && opened.has(parentOf(this.#selected))) {
+    if (this.#cursor !== path && this.#selected && login.opened.has(parentOf(this.#selected))) {
       this.#list(parentOf(this.#selected));
     }
     this.#selected = this.#cursor = path;
@@ -79,12 +79,12 @@ class Outline {
   }
 
   #open(path) {
-    opened.add(path);
+    login.opened.add(path);
     if (!this.#entry(path).page && !this.#entry(path).listing) this.#list(path);
   }
 
   #toggle(path) {
-    if (!opened.delete(path)) this.#open(path);
+    if (!login.opened.delete(path)) this.#open(path);
     this.render();
   }
 
@@ -103,7 +103,7 @@ class Outline {
   }
 
   async #check(path) {
-    const entry = this.#entry(path), isOpen = opened.has(path);
+    const entry = this.#entry(path), isOpen = login.opened.has(path);
     if (performance.now() - entry.checkedAt >= (isOpen ? PERIOD_MS / 2 : CLOSED_PERIOD_MS)) {
       const { value, failure } = await attempt(getNode(path, { stat: true }, this.#signal));
       entry.checkedAt = performance.now();
@@ -116,7 +116,8 @@ class Outline {
   }
 
   async #poll() {
-    const matters = (row, i) => row.isNode && (opened.has(row.path) || this.#isInFrame(this.element.children[i]));
+    const matters = (row, i) =>
+      row.isNode && (login.opened.has(row.path) || this.#isInFrame(this.element.children[i]));
     await mapRequests(this.#rows.filter(matters), row => this.#check(row.path));
     this.render();
   }
@@ -139,7 +140,7 @@ class Outline {
   #addRows(path, depth, toSelected) {
     const { page, failure, starts, stat } = this.#entry(path);
     this.#rows.push({ key: path, path, depth, isNode: true });
-    if (!opened.has(path)) return;
+    if (!login.opened.has(path)) return;
     const extra = (label, action) =>
       this.#rows.push({ key: `${label}${path}`, path, depth: depth + 1, label, action });
     const children = page?.children.map(name => childOf(path, name)) ?? (failure ? this.#towardsSubtrees(path) : []);
@@ -164,7 +165,7 @@ class Outline {
 
   #hasChildren(row) {
     const { stat } = this.#entry(row.path);
-    return row.isNode && (stat ? stat.numChildren > 0 : opened.has(row.path));
+    return row.isNode && (stat ? stat.numChildren > 0 : login.opened.has(row.path));
   }
 
   #rowView(row, i) {
@@ -178,7 +179,8 @@ class Outline {
     };
     return h(row.key === this.#cursor ? 'div.row.cursor' : 'div.row', {
       id: `row-${i}`, role: 'treeitem', 'aria-level': row.depth + 1, 'data-path': row.isNode && row.path, onclick,
-      'aria-selected': String(row.key === this.#selected), 'aria-expanded': hasChildren && String(opened.has(row.path)),
+      'aria-selected': String(row.key === this.#selected),
+      'aria-expanded': hasChildren && String(login.opened.has(row.path)),
     }, Array.from({ length: row.depth }, () => h('span.indent')), h('span.twisty'),
     !row.isNode ? h(row.action ? 'span.pager' : 'span.dim', row.label) : [
       nameView(row.path),
@@ -213,13 +215,17 @@ class Outline {
     if (!row) return;
     this.#cursor = row.key;
     this.#scrollToCursor = true;
-    if (row.isNode) location.replace(treeHref(row.path));
+    if (row.isNode) {
+      // location.replace would drop the entry's state, and a browser limits how often it may be set again.
+      history.replaceState(history.state, '', treeHref(row.path));
+      window.dispatchEvent(new Event('hashchange'));
+    }
     this.render();
   }
 
   #onKey(event) {
     const rows = this.#rows, at = Math.max(rows.findIndex(row => row.key === this.#cursor), 0), row = rows[at];
-    const isOpen = this.#hasChildren(row) && opened.has(row.path);
+    const isOpen = this.#hasChildren(row) && login.opened.has(row.path);
     const step = by => () => this.#move(rows[Math.min(Math.max(at + by, 0), rows.length - 1)]);
     const up = () => this.#move(rows.find(each => each.key === (row.isNode ? parentOf(row.path) : row.path)));
     const toggle = () => row.isNode ? this.#toggle(row.path) : row.action?.();
@@ -234,26 +240,47 @@ class Outline {
   }
 }
 
-/** The search box and its results, which take the outline's place while there is text in it. */
+/**
+ * {element, show}: the search box and its results, which take the outline's place while there is text in it. The search
+ * is part of the address, and show(search) takes it from there.
+ */
 function searchBox(outline, signal) {
-  let searching;
+  let shown, searching;
   const results = h('div.results', { hidden: true });
+  const oninput = () => {
+    const text = input.value;
+    change(text === '' || text[0] === '/' ? undefined : { text, scope: shown?.scope ?? outline.directory });
+  };
   const input = h('input', {
     type: 'search', 'aria-label': 'Search', 'data-key': '/', placeholder: 'Search names and values, or go to /path',
-    autocomplete: 'off', spellcheck: 'false', oninput: () => begin(outline.directory),
+    autocomplete: 'off', spellcheck: 'false', oninput,
   });
 
-  function begin(scope) {
+  function begin(wanted) {
+    shown = wanted;
     searching?.abort();
     searching = new AbortController();
-    const searches = input.value !== '' && input.value[0] !== '/';
-    [results.hidden, outline.element.hidden] = [!searches, searches];
-    if (searches) search(results, scope, input.value, AbortSignal.any([signal, searching.signal]), () => begin('/'));
+    [results.hidden, outline.element.hidden] = [!shown, Boolean(shown)];
+    if (!shown) return;
+    search(results, shown.scope, shown.text, AbortSignal.any([signal, searching.signal]),
+      () => change({ ...shown, scope: '/' }));
+  }
+
+  function change(wanted) {
+    history.replaceState(history.state, '', withSearch(splitSearch(location.hash).address || '#/tree', wanted));
+    begin(wanted);
+  }
+
+  function show(wanted) {
+    if (!wanted && !shown) return;
+    input.value = wanted?.text ?? '';
+    begin(wanted);
+    (wanted ? input : outline.element).focus();
   }
 
   function end() {
     input.value = '';
-    begin();
+    change();
     outline.element.focus();
   }
 
@@ -266,14 +293,14 @@ function searchBox(outline, signal) {
     else if (event.key !== 'Enter' || event.target !== input) return;
     else if (input.value[0] !== '/') stops.find(stop => stop.matches('a, .continues button'))?.click();
     else {
-      location.hash = treeHref(input.value.replace(/(?<=.)\/$/, ''));
+      const path = input.value.replace(/(?<=.)\/$/, '');
       end();
+      location.hash = treeHref(path);
     }
     event.preventDefault();
   }
 
-  results.onclick = event => event.target.closest('a') && end();
-  return h('aside', { onkeydown }, h('div.search', input), outline.element, results);
+  return { element: h('aside', { onkeydown }, h('div.search', input), outline.element, results), show };
 }
 
 /** A team may not read the root, so it starts at its own subtree. */
@@ -281,19 +308,20 @@ async function showSubtrees(outline, signal) {
   const { value: subtrees } = await attempt(subtreesAt('/', signal));
   if (signal.aborted || !subtrees || subtrees.includes('/')) return;
   outline.subtrees = subtrees;
-  for (const path of subtrees.map(parentOf).flatMap(lineage)) opened.add(path);
+  for (const path of subtrees.map(parentOf).flatMap(lineage)) login.opened.add(path);
   outline.render();
   if (/^(#\/tree\/?)?$/.test(location.hash)) location.replace(treeHref(subtrees[0]));
 }
 
-/** Returns a function that shows a path. */
+/** Returns a function that shows a path and a search. */
 export function treeView(root, signal) {
-  const outline = new Outline(signal), pane = h('div.pane');
+  const outline = new Outline(signal), box = searchBox(outline, signal), pane = h('div.pane');
   let showing;
-  root.append(h('div.split', searchBox(outline, signal), pane));
+  root.append(h('div.split', box.element, pane));
   outline.element.focus();
   showSubtrees(outline, signal);
-  return path => {
+  return (path, wanted) => {
+    box.show(wanted);
     showing?.abort();
     showing = new AbortController();
     outline.select(path);

@@ -1,8 +1,10 @@
 // Undoing a write and restoring a subtree. Each shows its plan first, with the values that it would change.
-import { attempt, get, request, urlOf } from './api.js';
+import { attempt, get, request, urlOf, write } from './api.js';
 import { showVersions, versionsView, withSessionLink } from './changes.js';
 import { excerpt } from './data.js';
-import { badge, button, dialog, h, note, notice, problem, sessionLink, table, whileBusy } from './dom.js';
+import {
+  badge, button, dialog, h, leftToCommand, note, notice, problem, sessionLink, table, whileBusy,
+} from './dom.js';
 import { commandLine, count, hex, plural, unmasked } from './format.js';
 import { treeHref } from './paths.js';
 
@@ -55,15 +57,14 @@ function planView(plan, noun) {
 /** Shows what undoing an id would do, and then does it. */
 export async function askToUndo(path, id, done) {
   const url = urlOf('history/undo', path), title = `Undo ${id}?`;
-  const post = query =>
-    request(url, { method: 'POST', timeoutMs: UNDO_TIMEOUT_MS, query: { id, split: true, ...query } });
-  const { value, failure } = await attempt(post(DRY_RUN));
+  const post = query => ({ method: 'POST', timeoutMs: UNDO_TIMEOUT_MS, query: { id, split: true, ...query } });
+  const { value, failure } = await attempt(request(url, post(DRY_RUN)));
   if (failure) return dialog(title, [problem(failure), note('At a terminal: ', h('code', commandLine('undo', id)))]);
   const { writes, conflicts, transactions } = value.body, plan = planView(value.body, 'undo');
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
-    const { body } = await post({ 'skip-conflicts': conflicts > 0 });
-    notice(body.complete ? `Undid ${id}.` : `Only a part of ${id} was reversed.`);
+    const { body: { complete = value.body.complete } } = await write(url, post({ 'skip-conflicts': conflicts > 0 }));
+    notice(complete ? `Undid ${id}.` : `Only a part of ${id} was reversed.`);
     done();
   };
   const manner = transactions > 1
@@ -91,13 +92,19 @@ export function offerUndo(text, path, zxid, { back = path, warnings = [] } = {})
 export async function askToRestore(path, at, done) {
   const url = urlOf('history/restore', path), title = `Restore ${unmasked(path)}?`;
   const { value, failure } = await attempt(request(url, { method: 'POST', query: { at, ...DRY_RUN } }));
-  if (failure) return dialog(title, problem(failure));
+  const tooLarge = leftToCommand('this is too large for one transaction of the page',
+    commandLine('restore', '--at', hex(at), path));
+  if (failure || value.body.tooLarge) {
+    return dialog(title, problem(failure && failure.status !== 413 ? failure : tooLarge));
+  }
   const { writes, base, needsForce, unknown, conflicts } = value.body, plan = planView(value.body, 'restore');
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
     const query = { at, 'if-unchanged-since': base, force: needsForce, 'skip-conflicts': conflicts > 0 };
-    const outcome = await attempt(request(url, { method: 'POST', query }));
-    if (outcome.failure && !(unknown > 0 && outcome.failure.code === 'incomplete')) throw outcome.failure;
+    const { value: reply, failure: refusal } = await attempt(write(url, { method: 'POST', query }));
+    if (refusal && !(unknown > 0 && refusal.code === 'incomplete')) throw refusal.status === 413 ? tooLarge : refusal;
+    offerUndo(`Restored ${unknown + conflicts > 0 ? 'a part of ' : ''}${path}.`, path,
+      (reply?.body ?? refusal.restored).zxid);
     done();
   };
   const warning = needsForce && h('p', h('strong', path === '/' ? 'This takes the nodes of every application back.'
