@@ -54,6 +54,9 @@ def new_parents_are_closed(t, tool):
     tool.must("create", "/apps/shop", "", closed)
     tool.must("load", "--as", "/new/deep/shop", data=tool.must("dump", "/apps/shop").encode())
     t.eq([tool.must("acl", "get", path).strip() for path in ("/new", "/new/deep")], [closed] * 2, "load")
+    for path, acl, expected in ("/fresh/a", "world:anyone:r", "world:anyone:cdrwa"), ("/new/p/a", readable, closed):
+        tool.must("load", data=json.dumps({"path": path, "data": "", "acl": acl.split(",")}).encode())
+        t.eq(tool.must("acl", "get", path[:-2]).strip(), expected, "the parent of " + path)
     with t.server() as server:
         t.eq(Tool(t, server).run("import", tool.server.hosts, "/apps/shop")[0], 0, "the import")
         t.eq(Tool(t, server).must("acl", "get", "/apps").split(), readable.split(","), "import")

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "common/settings/settings_acl.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
@@ -27,34 +28,41 @@ int new_parents_create(struct app *a, const struct item *top, struct new_parents
 	return r;
 }
 
-/* A server shows x in place of a password's hash to those who lack ADMIN. */
-static bool is_masked(const struct pando_acl *acl)
+static bool has_admin(const struct pando_acl *acl)
 {
-	for (; acl->scheme != NULL; acl++) {
-		const char *colon = strrchr(acl->id, ':');
-		if (strcmp(acl->scheme, "digest") == 0 && colon != NULL && strcmp(colon, ":x") == 0)
+	for (; acl != NULL && acl->scheme != NULL; acl++)
+		if ((acl->perms & PANDO_ADMIN) != 0)
 			return true;
-	}
 	return false;
 }
 
-static int close_parent(
-	struct app *a, const char *path, const struct pando_acl *acl, struct link *source)
+/* NULL if the server does not show it. The ACL is the request's. */
+static const struct pando_acl *read_acl(
+	struct app *a, struct link *l, const char *path, struct ask *k)
 {
-	struct ask *original = ask_new_quiet(), *k = ask_new();
-	if (source != NULL &&
-		ask_wait(a, original,
-			pando_get_acl_async(source->client, path, 0, ask_done, original), path) == OK &&
-		!is_masked(original->reply->acl))
-		acl = original->reply->acl;
+	int r = ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
+	return r == OK && !acl_is_masked(k->reply->acl) ? k->reply->acl : NULL;
+}
+
+static int close_parent(
+	struct app *a, const char *path, const struct pando_acl *top, struct link *source)
+{
+	struct ask *original = ask_new_quiet(), *own = ask_new_quiet(), *k = ask_new();
+	const struct pando_acl *acl = source != NULL ? read_acl(a, source, path, original) : NULL;
+	/* An inherited ACL stays, and a guess must be one that somebody can change. */
+	if (acl == NULL && has_admin(top)) {
+		const struct pando_acl *present = read_acl(a, &a->main, path, own);
+		acl = present != NULL && acl_is_open(present) ? top : NULL;
+	}
 	/* A keyspace's directories have inherited their ACL. */
-	int r = acl_is_open(acl) || keyspace_of(&a->main, path) != NULL
+	int r = acl == NULL || acl_is_open(acl) || keyspace_of(&a->main, path) != NULL
 			? OK
 			: ask_wait(a, k,
-				  pando_set_acl_async(
-					  a->main.client, path, acl, PANDO_ANY_VERSION, 0, ask_done, k),
+				  pando_set_acl_async(a->main.client, path, acl, PANDO_ANY_VERSION,
+					  0, ask_done, k),
 				  path);
 	ask_free(original);
+	ask_free(own);
 	ask_free(k);
 	return r;
 }

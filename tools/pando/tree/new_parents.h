@@ -15,7 +15,7 @@ struct new_parents {
 /* Creates the missing ancestors of the subtree's top node. OK, or a status after a message. */
 int new_parents_create(struct app *a, const struct item *top, struct new_parents *ret);
 /* Call it after the subtree has been written, or has failed with `status`. Gives each the ACL that it has in `source`,
- * or the top node's if `source` is NULL or does not show it, and frees *parents. Returns `status`, or else its own. */
+ * or else, if it is open, the top node's, and frees *parents. Returns `status`, or else its own. */
 int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/settings/settings_acl.h"
 #include "common/text/path.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/keyspaces.h"
@@ -73,15 +74,11 @@ int tree_readable(struct app *a, const struct walk_node *n)
 {
 	if (n->result != PANDO_OK)
 		return app_refused(a, n->result, n->path);
-	for (const struct pando_acl *one = n->acl; one != NULL && one->scheme != NULL; one++) {
-		const char *hash = strcmp(one->scheme, "digest") == 0 ? strrchr(one->id, ':')
-								      : NULL;
-		if (hash != NULL && strcmp(hash, ":x") == 0)
-			return app_fail(a, NOT_ALLOWED,
-				"%s: the server hides its ACL from this session; to copy it, "
-				"use --auth with an identity that has admin permission",
-				n->path);
-	}
+	if (acl_is_masked(n->acl))
+		return app_fail(a, NOT_ALLOWED,
+			"%s: the server hides its ACL from this session; to copy it, "
+			"use --auth with an identity that has admin permission",
+			n->path);
 	return OK;
 }
 
