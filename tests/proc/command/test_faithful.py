@@ -31,6 +31,9 @@ def a_written_container_stays(t, tool):
         tool.must(*(word.replace("@", path) for word in words), data=f"set {path} kept\n".encode())
         (node,) = lines(tool.must("dump", "-p", path))
         t.eq((node.get("container"), node["data"]), (None, "old" if words[0] == "acl" else "kept"), words)
+    tool.must("create", "-c", "/container0/job")
+    tool.must("acl", "set", "-R", "/container0", "ip:127.0.0.1:cdrwa")
+    t.ok(lines(tool.must("dump", "/container0/job"))[0].get("container"), "-R leaves the containers below")
     tool.must("create", "-c", "/foreign", "old", "world:anyone:cdrw")
     for verb in "set", "put":
         tool.fails(DENIED, "making it persistent needs", verb, "/foreign", "new")

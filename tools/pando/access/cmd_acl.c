@@ -50,7 +50,9 @@ static int set_all(struct app *a, const char *path, const struct pando_acl *acl,
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if ((r = tree_whole(a, n)) != OK)
 			break;
-		if (n->stat != NULL && n->stat->container && (r = container_persist(a, n->path)) != OK)
+		/* A container below it inherits the ACL when it is created again. */
+		if (n->stat != NULL && n->stat->container && strcmp(n->path, path) == 0 &&
+			(r = container_persist(a, n->path)) != OK)
 			break;
 		struct put_one *o = put_begin(p, n->path, 0);
 		if (o == NULL)
