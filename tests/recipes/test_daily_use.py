@@ -133,6 +133,11 @@ def a_job_that_always_fails(t, server):
     text = does(t, server, ["queue", "take", "-n", "4", "--requeue", "/poison", *job], 3)
     t.eq([line[4:] for line in text.splitlines() if line.startswith("did")], ["bad", "a", "b", "bad"], "the order")
     t.eq(len(children(server, "/poison/entries")), 1, "the item stays")
+    does(t, server, "queue put /private a")
+    does(t, server, "create -s /private/entries/entry-000- bad " + HERE)
+    does(t, server, ["queue", "take", "--requeue", "/private", *job], 3)
+    t.eq(acl_of(server, "/private/entries/" + max(children(server, "/private/entries"))), [(ALL, "ip", "127.0.0.1")],
+         "it keeps its ACL")
 
 
 def a_worker_loses_its_item(t, server):

@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/settings/settings_acl.h"
 #include "tools/config_file/config_file.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
@@ -134,7 +135,8 @@ static int next_priority(const struct queue_worker *w, const struct pando_item *
 	return r;
 }
 
-static int requeue(const struct queue_worker *w, const struct pando_item *item)
+static int copy_to_end(
+	const struct queue_worker *w, const struct pando_item *item, const struct pando_acl *acl)
 {
 	int priority, r = next_priority(w, item, &priority);
 	if (r != OK)
@@ -144,12 +146,48 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 	struct pando_multi *m = pando_multi_new(w->app->main.client);
 	pando_item_done_in(m, item);
 	pando_multi_create(m, path,
-		&(struct pando_node){ item->data, item->data_len, .flags = PANDO_SEQUENTIAL });
+		&(struct pando_node){
+			item->data, item->data_len, .acl = acl, .flags = PANDO_SEQUENTIAL });
 	struct ask *k = ask_new_quiet();
 	int accepted = pando_multi_run_async(w->app->main.client, m, 0, ask_done, k);
 	pando_multi_free(m);
 	free(path);
 	return await_end(w, k, accepted);
+}
+
+static bool is_same_acl(const struct pando_acl *a, const struct pando_acl *b)
+{
+	for (; a->scheme != NULL && b->scheme != NULL; a++, b++)
+		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
+			strcmp(a->id, b->id) != 0)
+			return false;
+	return a->scheme == b->scheme;
+}
+
+/* The copy keeps the item's ACL. If the server masks that, only the queue's own can be had, by inheritance. */
+static int requeue(const struct queue_worker *w, const struct pando_item *item)
+{
+	struct app *a = w->app;
+	char *entries;
+	MUST(asprintf(&entries, "%s/entries", w->path) >= 0);
+	struct ask *own = ask_new(), *queue = ask_new();
+	int r = ask_wait(a, own, pando_get_acl_async(a->main.client, item->node, 0, ask_done, own),
+		item->node);
+	bool inherits = r == OK && acl_is_masked(own->reply->acl);
+	if (inherits)
+		r = ask_wait(a, queue,
+			pando_get_acl_async(a->main.client, entries, 0, ask_done, queue), entries);
+	if (r == OK && inherits &&
+		!(link_is_pandod(&a->main) && is_same_acl(own->reply->acl, queue->reply->acl)))
+		r = app_fail(a, NOT_ALLOWED,
+			"%s: requeuing it with its ACL needs the admin permission on it",
+			item->node);
+	if (r == OK)
+		r = copy_to_end(w, item, inherits ? NULL : own->reply->acl);
+	ask_free(own);
+	ask_free(queue);
+	free(entries);
+	return r;
 }
 
 /* An item that always fails must not keep a worker busy. */
