@@ -13,7 +13,9 @@
 
 #define TEXT_BYTES 24u
 #define PAUSE_FIRST_MS 10
-#define PAUSE_MAX_MS 1000
+#define PAUSE_MAX_MS 100
+/* Pauses favor a client that keeps winning, so a deadline must leave time for many attempts. */
+#define ATTEMPTS_MIN 64
 
 /* One change of a node's data. */
 struct update {
@@ -38,7 +40,10 @@ static void update_written(struct pando *c, const struct pando_reply *reply, voi
 	} else if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE ||
 		   reply->result == PANDO_NODE_EXISTS) {
 		rc_op_pause(&u->op);
-		rc_backoff_start(&u->op.retry, PAUSE_MAX_MS);
+		int left_ms = rc_op_left(&u->op);
+		rc_backoff_start(&u->op.retry, left_ms > 0 && left_ms < ATTEMPTS_MIN * PAUSE_MAX_MS
+						       ? 1 + left_ms / ATTEMPTS_MIN
+						       : PAUSE_MAX_MS);
 	} else {
 		rc_op_finish(&u->op, reply->result);
 	}
