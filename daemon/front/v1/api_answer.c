@@ -22,7 +22,7 @@ static const struct {
 		"check the password and the node's ACL; GET /v1/whoami shows who you are" },
 	{ ZK_UNUSABLE_ACL, 403, "forbidden",
 		"the parent's ACL would not let the caller change or delete the new node",
-		"get those permissions on the parent, or give the node an acl of its own" },
+		"get those permissions on the parent, or create the first missing node with an acl of its own" },
 	{ ZK_AUTH_FAILED, 401, "login_failed", "the server has refused these credentials",
 		"check them, and whether the server accepts digest logins" },
 	{ ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH, 401, "login_required",

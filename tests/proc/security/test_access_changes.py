@@ -212,7 +212,8 @@ def who_is_shut_out(t):
         s.run("keyspace close /consul --acl user:idle:cdrwa", "user:shop loses rwcda on /consul/shop")
         s.run("access delete shop", "rwcda on /etcd/shop")
         s.run("user delete shop")
-        s.run("team add other /shop", *(": %s/shop already holds" % at for at in ("", "/etcd", "/etcd/~", "/consul")))
+        s.run("team add other /shop", "the ACL of /shop may keep the team out",
+              *(": %s/shop already holds" % at for at in ("", "/etcd", "/etcd/~", "/consul")))
 
 
 def main():

@@ -95,6 +95,16 @@ static void warn_of_sharing(struct app *a, const struct team *team, const struct
 	}
 }
 
+static bool has_open_acl(struct app *a, const char *path)
+{
+	struct ask *k = ask_new();
+	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	bool is_open = r == OK && k->reply->acl_count == 1 && k->reply->acl->perms == PANDO_ALL &&
+		       strcmp(k->reply->acl->scheme, "world") == 0;
+	ask_free(k);
+	return is_open;
+}
+
 /* Giving an application its own data is the usual way to close an ensemble, so this is no error. */
 static void warn_of_data(struct app *a, const struct team *team)
 {
@@ -107,6 +117,15 @@ static void warn_of_data(struct app *a, const struct team *team)
 				"move or delete them before you hand out the password",
 				path, team->name);
 	}
+}
+
+/* A role only narrows what an ACL allows, and an existing node may have inherited a closed one. */
+static void warn_of_acl(struct app *a, const char *path)
+{
+	if (!has_open_acl(a, path))
+		app_warn(a,
+			"the ACL of %s may keep the team out; if so, change it with pando acl set -R",
+			path);
 }
 
 static int rehearse(struct app *a, const struct team *team)
@@ -160,16 +179,6 @@ static int create_znode(struct app *a, const char *prefix)
 	return r;
 }
 
-static bool has_open_acl(struct app *a, const char *path)
-{
-	struct ask *k = ask_new();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
-	bool is_open = r == OK && k->reply->acl_count == 1 && k->reply->acl->perms == PANDO_ALL &&
-		       strcmp(k->reply->acl->scheme, "world") == 0;
-	ask_free(k);
-	return is_open;
-}
-
 /* The root keeps a configured owner, or an ACL that the administrator has given its parent. */
 static void create_keyspace(struct app *a, const struct keyspace *ks)
 {
@@ -210,6 +219,7 @@ int team_establish(struct app *a, struct team *team, const char *identity)
 			"the account %s may have no role; run pando user delete, and try again",
 			team->name);
 	warn_of_data(a, team);
+	warn_of_acl(a, first_path(team));
 	if (policy_mode(written) != POLICY_ENFORCE)
 		app_warn(a, "nobody is confined until you run pando access close");
 	else

@@ -223,7 +223,8 @@ static const struct meaning {
 	{ PANDO_INVALID, FAILED, "invalid path: expected /NAME/NAME, with no trailing /" },
 	{ PANDO_UNUSABLE_ACL, NOT_ALLOWED,
 		"a new node gets its parent's ACL, which would not let you change or delete it; "
-		"get those permissions on the parent, or name an ACL, as in `create PATH DATA auth::cdrwa`" },
+		"get those permissions on the parent, or first create the topmost missing node with an ACL, "
+		"as in `create PATH '' auth::cdrwa`" },
 	{ PANDO_AUTH_FAILED, NOT_ALLOWED, "authentication failed" },
 	{ PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH, NOT_ALLOWED,
 		"the server requires a login; use --sasl-user, --kerberos, --cert or --auth" },
