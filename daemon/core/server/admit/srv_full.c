@@ -103,7 +103,8 @@ void full_note_deleted(struct srv *s, const struct change *ch)
 
 void full_note_refused(const struct srv *s, struct srv_conn *c, const struct write_request *w)
 {
-	c->full.was_refused |= needs_reserve(s, w) && conn_is_plain(c);
+	c->full.was_refused |= needs_reserve(s, w) && conn_is_plain(c) &&
+			       w->header->op != WIRE_OP_MULTI; /* no recipe of theirs sends one */
 }
 
 void full_turn(struct srv *s, const struct srv_conditions *before)
