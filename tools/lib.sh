@@ -29,8 +29,8 @@ HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 APPS_PACKAGES=(nginx-light postgresql strace clickhouse-server maven python3-pip)
 # The services that those packages start. The tests only need their programs.
 declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
-	[nginx-light]=nginx [haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql [containerd]=containerd
-	[clickhouse-server]=clickhouse-server)
+	[nginx-light]=nginx [haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql
+	[containerd]=containerd [clickhouse-server]=clickhouse-server)
 
 # Where there is no apt, these stand for the packages of a build: pkg-config's modules, and programs.
 declare -A MODULES=([libevent-dev]=libevent [libsqlite3-dev]=sqlite3 [libssl-dev]=openssl [libjansson-dev]=jansson

@@ -171,7 +171,7 @@ def a_held_key_is_not_overwritten(t, server):
         return subprocess.run([TOOL, "edit", *words], env={**environment(server), "VISUAL": "echo edited >"},
                               stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode
 
-    tool.fails(0, "are left out", "-s", server.hosts + "/consul", "dump", "/leader=")
+    t.ok("/leader=" in tool.must("-s", server.hosts + "/consul", "dump", "/leader="), "a dump in a chroot has it")
     for path in "/consul/leader=", "/etcd/vote/%s=" % lease.lstrip("0"):
         tool.fails(CONFLICT, "--force", "set", path, "two")
         expect(t, tool.answering("n", "set", path, "two"), FAILED, "not confirmed")

@@ -49,6 +49,7 @@ def metrics(t):
         e.settings.update({"audit.enable": "true", "audit.keyFile": pki.write(folder + "/audit.key", b"k" * 32)})
         for member in e:
             member.own["httpAddress"] = ports[member.number].address
+            member.own["backupDir"] = tempfile.mkdtemp(dir=folder)
             member.start()
         e.wait_whole()
         for recording in "false", "true":

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "schema/runtime/rt_acl.h"
 #include "tests/lib/c/make.h"
 
 /* ---- requests ---- */
@@ -15,8 +16,9 @@ static void encode_variant(struct rt_buf *b, const struct load_op *o)
 	MAKE(b, wire_multi_header, { .type = op, .err = -1 });
 	if (o->op == WIRE_OP_CREATE)
 		MAKE(b, wire_create_parents_request,
-			{ .node = { path, rt_slice_str(o->data), make_open_acl(), load_mode(o), 0 },
-				.parent_acl = make_open_acl() });
+			{ .node = { path, rt_slice_str(o->data), rt_inherited_acl(), load_mode(o),
+				  0 },
+				.parent_acl = rt_inherited_acl() });
 	else if (o->op == WIRE_OP_DELETE)
 		MAKE(b, wire_remove_recursive_request, { path, LOAD_SUBTREE_LIMIT });
 	else

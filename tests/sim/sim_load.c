@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "schema/runtime/rt_acl.h"
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_recorder.h"
 
@@ -190,9 +191,9 @@ void load_encode(struct rt_buf *b, const struct load_op *o, bool watch)
 	struct rt_slice path = rt_slice_str(o->path), data = rt_slice_str(o->data);
 	if (o->ttl_ms > 0)
 		MAKE(b, wire_create_ttl_request,
-			{ path, data, make_open_acl(), load_mode(o), o->ttl_ms });
+			{ path, data, rt_inherited_acl(), load_mode(o), o->ttl_ms });
 	else if (o->op == WIRE_OP_CREATE)
-		MAKE(b, wire_create_request, { path, data, make_open_acl(), load_mode(o) });
+		MAKE(b, wire_create_request, { path, data, rt_inherited_acl(), load_mode(o) });
 	else if (o->op == WIRE_OP_SET_DATA)
 		MAKE(b, wire_set_data_request, { path, data, o->version });
 	else if (o->op == WIRE_OP_DELETE)

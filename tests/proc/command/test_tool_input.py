@@ -148,14 +148,14 @@ def text_stays_text(t, server):
     tool.must("create", "/esc/c1", "A\x9b2J")
     tool.must("create", "/esc/acl", "x", "digest:%s:AAAAAAAAAAAAAAAAAAAAAA==:r,world:anyone:ra" % evil)
     tool.must("queue", "put", "/esc-queue", "A\rZ")
+    tool.must("create", "-p", "/esc-svc/web/1", json.dumps({"name": "web", "id": "1", "address": evil, "port": 80}))
     with Words(evil) as hostile:
         commands = [["config", name, *root] for name in ("explain", "history", "diff")]
         commands += [["config", "render", *root, "-f", form] for form in ("env", "json", "properties")]
         commands += [["config", "get", "k", *root], ["get", "/esc/cr"], ["-o", "json", "get", "/esc/c1"],
                      ["dump", "/esc"], ["acl", "get", "/esc/acl"], ["queue", "take", "/esc-queue"],
                      ["--auth", "digest:%s:pw" % evil, "whoami"], ["get", "/" + evil], ["-s", hostile.host, "status"],
-                     ["service", "register", "--address", evil, "/esc-svc", "web", "80", "--", TOOL, "service", "list",
-                      "/esc-svc"]]
+                     ["service", "list", "/esc-svc"]]
         for command in commands:
             shown = on_terminal(server, *command).replace("\r\n", "\n")
             t.ok("A" in shown and not set(shown) & set("\x1b\x07\x9b\x7f\r"), "%r: %r" % (command, shown))

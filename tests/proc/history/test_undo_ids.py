@@ -127,7 +127,7 @@ def a_source_out_of_sight(t, tool, client):
     ann = "--auth", "digest:ann:secret"
     tool.must(*ann, "create", "/private", "", "auth::cdrwa")
     for source, target in ("/private/x", "/public"), ("/excluded/x", "/included"):
-        tool.must(*ann, "create", "-p", source, "v")
+        tool.must(*ann, "create", "-p", source, "v", "world:anyone:cdrwa")
         tool.must(*ann, "mv", source, target)
         move, = changesets(tool, target)
         for word in move["id"], target:

@@ -145,6 +145,8 @@ def test_acls(t, server):
          "by the caller's address")
     t.eq(alice.put("/nodes/acl?acl", {"acl": ["nobody:x:r"]}).outcome, (400, "bad_acl"), "an unknown scheme")
     t.eq(alice.put("/nodes/acl/a/b?parents").status, 201, "parents below a protected node")
+    t.eq(api.put("/nodes/acl/a/c/d?parents").status, 401, "they inherit its ACL")
+    t.eq(alice.put("/nodes/acl/a?acl", {"acl": ["world:anyone:cdrwa"]}).status, 200, "one is opened")
     t.eq(api.put("/nodes/acl/a/c/d?parents").status, 201, "only missing parents are created")
     t.ok({"path": "/acl", "error": "forbidden"} in api.get("/nodes?tree&depth=1")["nodes"], "within a subtree")
 
