@@ -73,6 +73,7 @@ proc_tests = {
   'power-cut': ['store/test_power_cut.py', ['big']],
   'power-cut-all': ['store/test_power_cut.py', ['long'], ['--all'], sweep_parts],
   'released-data': ['store/test_released_data.py'],
+  'released-rules': ['store/test_old_rules.py'],
   'released-data-ensemble': ['store/test_released_data.py', [], ['--ensemble']],
   'released-data-all': ['store/test_released_data.py', ['big', 'slow'], ['--all', '--only', 'backups']],
   'released-data-ensemble-all': ['store/test_released_data.py', ['big', 'slow'], ['--all', '--ensemble']],

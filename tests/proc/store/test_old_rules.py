@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+"""An old log entry is applied by the rules of its own feature version.
+
+Each archive in ../released/levels holds a server that was killed at that version, and the tree that it served. Its
+writes are only in the log, and some would have another result under later rules. --record LEVEL adds an archive, with
+the last release that can run at that version as PANDO_PANDOD.
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import sys
+import tarfile
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+import releases  # noqa: E402
+import web  # noqa: E402
+from command import pando  # noqa: E402
+from datadir import USER, snapshot  # noqa: E402
+from logins import SUPER_DIGEST, digest_id  # noqa: E402
+from zkwire import ALL, CONTAINER, OK, READ, acl_world  # noqa: E402
+
+FOLDER = pathlib.Path(releases.FOLDER, "levels")
+SETTINGS = {SUPER_DIGEST: digest_id(USER), "stateIntervalMs": 3600000, "maxSessionTimeout": 600000}
+TEMPLATE = 259
+
+
+def tree_of(server):
+    return json.loads(json.dumps(snapshot(server, ["/zookeeper/config"]), default=bytes.hex))
+
+
+def write(server, level, gateway):
+    """The comments give the version from which each result differs."""
+    def as_super(line):
+        assert pando(server, *line.split(), PANDO_AUTH="digest:" + USER)[0] == 0, line
+
+    def accepts(call, **body):
+        return gateway.request("POST", "/v3/" + call, body=json.dumps(body)).status == 200
+
+    client = server.client(timeout=600000)
+    client.call("create", "/container", flags=CONTAINER)  # 2
+    client.call("create", "/sasl", acl=[(ALL, "sasl", "ann")])  # 4
+    client.call("create", "/x509", acl=[(ALL, "x509", "")])  # 6
+    if level < 6:
+        client.must("create", "/zookeeper/keyspaces")  # 6
+    client.call("create", "/any", acl=[(ALL, "role", "any")])  # 8
+    client.call("create", "/template", flags=TEMPLATE)  # 11
+    if level >= 8:
+        for line in "grant team all /any", "bind team ip:127.0.0.1", "mode dry-run":
+            as_super("access " + line)
+        assert (client.err("create", "/any/child") == OK) == (level >= 9)
+        pandotest.wait_until(lambda: accepts("kv/put", key="YQ=="), "a key")
+        as_super("acl set -R /etcd world:anyone:r")
+        assert not accepts("lease/grant", TTL=86400) or level >= 10
+    client.must("create", "/last", acl=acl_world(READ))
+    return client
+
+
+def record(t, level):
+    gateway = web.Port()
+    settings = {**SETTINGS, "entryLevel": level, "etcdAddress": gateway.address, "history.enable": "false"}
+    with t.server(settings) as server:
+        with contextlib.closing(write(server, level, gateway).sock):
+            expected = pathlib.Path(server.folder, "expected.json")
+            expected.write_text(json.dumps(tree_of(server)))
+            server.kill9()
+        FOLDER.mkdir(exist_ok=True)
+        with tarfile.open(FOLDER / f"{level}.tar.xz", "x:xz") as archive:
+            for path, name in (expected, expected.name), (server.data, "data"):
+                archive.add(path, name, filter=anonymous)
+
+
+def anonymous(info):
+    info.uid = info.gid = info.mtime = 0
+    info.uname = info.gname = ""
+    return info
+
+
+def opens(t, level):
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        with tarfile.open(FOLDER / f"{level}.tar.xz") as archive:
+            archive.extractall(folder)
+        with t.server(SETTINGS, folder=folder) as server:
+            expected, tree = json.loads(pathlib.Path(folder, "expected.json").read_text()), tree_of(server)
+            t.eq([path for path in sorted({*tree, *expected}) if tree.get(path) != expected.get(path)], [],
+                 "the nodes that differ")
+            t.eq(pando(server, "create", "-p", "/new/node"), (0, "/new/node\n"), "a write by today's rules")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("--record", type=int))
+    runner = pandotest.Runner(options, server_class)
+    if options.record:
+        record(runner, options.record)
+        return
+    for level in range(1, 11):
+        runner.run("feature version %d" % level, opens, level)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
