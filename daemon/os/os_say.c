@@ -36,7 +36,7 @@ static void put_json(struct rt_buf *b, const char *when, unsigned ms, enum run_c
 	json_t *line = json_object();
 	os_json_set(line, "time", json_sprintf("%s.%03uZ", when, ms));
 	os_json_set(line, "level", json_string(names[level]));
-	os_json_set(line, "message", os_json_latin1(rt_slice_of(text->p, text->len)));
+	os_json_set(line, "message", os_json_text(rt_slice_of(text->p, text->len)));
 	os_json_write(line, OS_JSON_ASCII, b);
 	rt_buf_char(b, '\n');
 }
