@@ -3,6 +3,7 @@
  * since they may still turn up (reordered). */
 #include "common/audit/audit_verify.h"
 
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_mem.h"
 
 #define HOLES 64u          /* a further hole makes the oldest count as removed */
@@ -279,7 +280,7 @@ static void take_authentic(struct audit_verifier *v, const struct audit_line *li
 /* Drops a byte order mark and trailing blanks, which copying a log may add and which carry no information. */
 static struct rt_slice trimmed(struct rt_slice text)
 {
-	(void)audit_take_text(&text, "\xef\xbb\xbf");
+	text = utf8_without_bom(text);
 	while (text.len > 0 && memchr(" \t\r", text.p[text.len - 1], 3) != NULL)
 		text.len--;
 	return text;

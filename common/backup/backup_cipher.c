@@ -6,6 +6,7 @@
 #include <openssl/rand.h>
 
 #include "common/backup/backup_int.h"
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { AES_KEY_BYTES = 32, KEY_CHECK_BYTES = 16, NONCE_BYTES = 12 };
@@ -20,8 +21,7 @@ static bool is_space(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 /* A key that an editor or a secret store has saved again must stay the same key. */
 static void trim_text(struct secret *key)
 {
-	static const char bom[] = "\xef\xbb\xbf";
-	size_t from = strncmp(key->p, bom, sizeof bom - 1) == 0 ? sizeof bom - 1 : 0, to = key->len;
+	size_t from = utf8_bom_len(key->p, key->len), to = key->len;
 	for (size_t i = from; i < to; i++)
 		if (!is_space(key->p[i]) && (key->p[i] < '!' || key->p[i] > '~'))
 			return;

@@ -4,13 +4,14 @@
 
 #include <string.h>
 
+#include "common/text/utf8.h"
+
 /* Narrows a file's contents to its only line. Returns what is wrong with it, or NULL. */
 static inline const char *secret_narrow_to_line(const char **text, size_t *len)
 {
-	if (*len >= 3 && memcmp(*text, "\xef\xbb\xbf", 3) == 0) {
-		*text += 3;
-		*len -= 3;
-	}
+	size_t bom_len = utf8_bom_len(*text, *len);
+	*text += bom_len;
+	*len -= bom_len;
 	while (*len > 0 && ((*text)[*len - 1] == '\n' || (*text)[*len - 1] == '\r'))
 		--*len;
 	if (memchr(*text, '\0', *len) != NULL)

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "common/pki/tls_files.h"
+#include "common/text/utf8.h"
 
 #define BEGIN "-----BEGIN "
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define JKS_MAGIC "\xfe\xed\xfe\xed"
 #define JCEKS_MAGIC "\xce\xce\xce\xce"
 
@@ -93,8 +93,8 @@ static size_t tidy_pem(char *text, size_t len)
 	size_t to = 0;
 	for (size_t from = 0; from < len; from++) {
 		bool line_start = to == 0 || text[to - 1] == '\n';
-		if (starts_with(text + from, len - from, BYTE_ORDER_MARK))
-			from += strlen(BYTE_ORDER_MARK) - 1;
+		if (starts_with(text + from, len - from, UTF8_BOM))
+			from += strlen(UTF8_BOM) - 1;
 		else if (text[from] == '\r' && !starts_with(text + from, len - from, "\r\n"))
 			text[to++] = '\n';
 		else if (!line_start || (text[from] != ' ' && text[from] != '\t'))

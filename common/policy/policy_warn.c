@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/policy/policy_int.h"
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SEE_WHOAMI "; write it as pando whoami prints it"
@@ -176,7 +177,7 @@ static const char *line_warning(const struct policy *p, const struct policy_rule
 		return "the text after # is no comment, but part of the last field; give a comment its "
 		       "own line";
 	if (contains(rule->target, "\xc2\xa0") || contains(rule->target, "\xe2\x80\x8b") ||
-		contains(rule->target, "\xef\xbb\xbf"))
+		contains(rule->target, UTF8_BOM))
 		return "the line has a no-break or zero-width space; retype it";
 	if (rule->rights != 0)
 		return grant_warning(p, rule);

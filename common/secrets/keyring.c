@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/pki/tls_files.h"
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_hex.h"
 
 #define ID_CONTEXT "pando-key-id"
@@ -142,8 +143,7 @@ static bool take_lines(struct parser *p, const char *text, size_t len)
 {
 	for (size_t at = 0; at < len; at += p->line.len) {
 		/* Any line may have a byte order mark, because rings get concatenated. */
-		if (len - at >= 3 && memcmp(text + at, "\xef\xbb\xbf", 3) == 0)
-			at += 3;
+		at += utf8_bom_len(text + at, len - at);
 		size_t end = at;
 		while (end < len && text[end] != '\n' && text[end] != '\r')
 			end++;

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/text/utf8.h"
+
 #define DEPTH_MAX 256
 #define DIGITS "0123456789"
 
@@ -43,20 +45,12 @@ static const char *read_escape(const char *at, unsigned long *ret)
 /* One character of a string. */
 static const char *read_character(const char *at, unsigned long *ret)
 {
-	static const unsigned long least[] = { 0x20, 0x80, 0x800, 0x10000 };
-	unsigned char first = (unsigned char)*at;
-	if (first == '\\')
+	if (*at == '\\')
 		return read_escape(at, ret);
-	unsigned more = (unsigned)((first >= 0xc0) + (first >= 0xe0) + (first >= 0xf0));
-	if ((first & 0xc0) == 0x80 || first > 0xf4)
-		return NULL;
-	*ret = more == 0 ? first : first & (0x3fU >> more);
-	for (unsigned i = 1; i <= more; i++) {
-		if (((unsigned char)at[i] & 0xc0) != 0x80)
-			return NULL;
-		*ret = *ret << 6 | ((unsigned char)at[i] & 0x3f);
-	}
-	return *ret < least[more] || *ret > 0x10ffff || is_surrogate(*ret) ? NULL : at + more + 1;
+	uint32_t point = 0;
+	size_t len = utf8_decode((const uint8_t *)at, strnlen(at, 4), &point);
+	*ret = point;
+	return len > 0 && point >= ' ' ? at + len : NULL;
 }
 
 static char *put_utf8(char *to, unsigned long code)
@@ -180,6 +174,7 @@ static void take_field(void *record, const char *name, char *value)
 bool service_record_read(const char *text, struct service_record *ret)
 {
 	*ret = (struct service_record){ 0 };
+	text = text != NULL ? text + utf8_bom_len(text, strlen(text)) : NULL;
 	return read_object(text, take_field, ret) && ret->name != NULL && ret->id != NULL;
 }
 

@@ -9,6 +9,7 @@
 #include "common/secrets/wiped_text.h"
 #include "common/settings/spring_keys.h"
 #include "common/settings/spring_root.h"
+#include "common/text/utf8.h"
 
 #define INSERTED_BYTES_MAX 4096
 #define USES_MAX 16u /* values within values */
@@ -257,10 +258,7 @@ static bool read_lines(struct pairs *p, const char *text, const char *end)
 
 bool pairs_read(struct pairs *p, const char *text, size_t len)
 {
-	const char *end = text + len;
-	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
-		text += 3;
-	return read_lines(p, text, end);
+	return read_lines(p, text + utf8_bom_len(text, len), text + len);
 }
 
 static void put_plain(const char *text, const char *marks, FILE *out)

@@ -1,5 +1,6 @@
 #include "common/text/properties.h"
 
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_hex.h"
 
 static bool is_blank(uint8_t c) { return c == ' ' || c == '\t' || c == '\f'; }
@@ -39,8 +40,7 @@ static bool find_line(struct properties *r)
 {
 	while (r->p != r->end) {
 		/* Any line may have a byte order mark, because files get concatenated. */
-		if (r->end - r->p >= 3 && memcmp(r->p, "\xef\xbb\xbf", 3) == 0)
-			r->p += 3;
+		r->p += utf8_bom_len(r->p, (size_t)(r->end - r->p));
 		skip_blanks(r);
 		if (r->p == r->end)
 			break;

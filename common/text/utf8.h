@@ -5,6 +5,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
+
+#include "schema/runtime/rt_codec.h"
 
 /* The length of the character that the n bytes at p start with, or 0 if there is none. */
 static inline size_t utf8_decode(const uint8_t *p, size_t n, uint32_t *ret_point)
@@ -25,7 +28,22 @@ static inline size_t utf8_decode(const uint8_t *p, size_t n, uint32_t *ret_point
 	return len;
 }
 
-/* The same, without the code point. */
+#define UTF8_BOM "\xef\xbb\xbf"
+
+/* The length of the byte order mark that the n bytes at p start with, or 0 if there is none. */
+static inline size_t utf8_bom_len(const void *p, size_t n)
+{
+	const size_t len = sizeof UTF8_BOM - 1;
+	return n >= len && memcmp(p, UTF8_BOM, len) == 0 ? len : 0;
+}
+
+static inline struct rt_slice utf8_without_bom(struct rt_slice text)
+{
+	size_t len = utf8_bom_len(text.p, text.len);
+	return len > 0 ? rt_slice_of(text.p + len, text.len - len) : text;
+}
+
+/* The same as utf8_decode, without the code point. */
 static inline size_t utf8_len(const uint8_t *p, size_t n)
 {
 	uint32_t point;

@@ -3,6 +3,7 @@
  * M1: members are in rising order of their ids, without doubles. */
 #include "daemon/conf/conf_int.h"
 
+#include "common/text/utf8.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -164,7 +165,7 @@ static bool is_space(uint8_t c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 
 static bool parse_myid(struct rt_slice text, uint32_t *ret_id)
 {
-	size_t begin = text.len >= 3 && memcmp(text.p, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t begin = utf8_bom_len(text.p, text.len);
 	size_t end = text.len;
 	while (begin < end && is_space(text.p[begin]))
 		begin++;

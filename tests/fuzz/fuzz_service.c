@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/services/service_record.h"
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
@@ -47,7 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 	if (len > 0)
 		memcpy(text, data, len);
 	json_error_t error;
-	json_t *object = json_loads(text, 0, &error);
+	json_t *object = json_loads(text + utf8_bom_len(text, len), 0, &error);
 	struct service_record record;
 	bool is_read = service_record_read(text, &record);
 	/* jansson has limits of its own, on numbers and on NUL in strings. */

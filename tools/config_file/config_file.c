@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/text/latin1.h"
+#include "common/text/utf8.h"
 #include "schema/errors_gen.h"
 #include "tools/pando/cli/text.h"
 
@@ -92,7 +93,7 @@ bool config_put(struct config_reader *r, unsigned line, struct rt_slice value)
 	if (strlen(e->value) != value.len)
 		return config_fail(
 			r, line, "%.*s: a value cannot contain a NUL character", 200, e->key);
-	if (strstr(e->key, "\xef\xbb\xbf") != NULL) /* a layer's text would lose it */
+	if (strstr(e->key, UTF8_BOM) != NULL) /* a layer's text would lose it */
 		return config_fail(r, line, "a key contains a byte order mark; retype the line");
 	if (strstr(e->key, "\xc2\xa0") != NULL || strstr(e->key, "\xe2\x80\x8b") != NULL)
 		config_warn(r, line, "the key contains a no-break or zero-width space");
@@ -282,8 +283,7 @@ static bool decode(struct config_reader *r, struct rt_slice text, enum config_fo
 								    : NULL;
 	if (encoding == NULL && format == CONFIG_PROPERTIES && r->as_spring) {
 		encoding = "ISO-8859-1";
-		if (text.len >= 3 && memcmp(text.p, "\xef\xbb\xbf", 3) == 0)
-			text = rt_slice_of(text.p + 3, text.len - 3);
+		text = utf8_without_bom(text);
 		warn_of_utf8(r, text);
 	} else if (encoding == NULL && format == CONFIG_PROPERTIES &&
 		   !utf8_valid(text.p, text.len)) {
@@ -294,7 +294,7 @@ static bool decode(struct config_reader *r, struct rt_slice text, enum config_fo
 	bool good = encoding == NULL || convert(encoding, text, out);
 	if (encoding == NULL)
 		rt_buf_slice(out, text);
-	size_t end = out->len, from = end >= 3 && memcmp(out->p, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t end = out->len, from = utf8_bom_len(out->p, end);
 	unsigned line = 1;
 	rt_buf_char(out, '\0');
 	uint8_t *p = out->p;

@@ -2,6 +2,7 @@
 
 #include <strings.h>
 
+#include "common/text/utf8.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
@@ -122,7 +123,7 @@ static void take_word(struct parser *p)
 	for (; p->at < p->end && is_word_byte(*p->at); p->at++) {
 		/* Pasted from a web page, these would silently become part of a name or password. */
 		if (looking_at(p, "\xc2\xa0") || looking_at(p, "\xe2\x80") ||
-			looking_at(p, "\xef\xbb\xbf")) {
+			looking_at(p, UTF8_BOM)) {
 			fail(p, "there is a no-break space, typographic quote or the like; retype the line");
 			return;
 		}
@@ -273,8 +274,7 @@ int jaas_parse(char *text, size_t len, const char *file, const char *section, st
 	*ret = (struct jaas){ 0 };
 	if (memchr(text, '\0', len) != NULL)
 		fail(&p, "the file contains a NUL byte; save it as UTF-8 text");
-	if (looking_at(&p, "\xef\xbb\xbf"))
-		p.at += 3;
+	p.at += utf8_bom_len(text, len);
 	for (advance(&p); p.kind != TOKEN_END;) {
 		bool wanted = p.kind != TOKEN_SIGN && rt_slice_is(p.token, section);
 		if (wanted && found)

@@ -5,6 +5,7 @@
 
 #include <openssl/hmac.h>
 
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SECRETS_MAX 8
@@ -135,8 +136,7 @@ static int fill_keyring(
 	struct keyring *ring, struct rt_slice text, const char *what, struct rt_err *ret_err)
 {
 	static const char remedy[] = "write one secret a line, made with: openssl rand -hex 32";
-	if (text.len >= 3 && memcmp(text.p, "\xef\xbb\xbf", 3) == 0)
-		text = rt_slice_of(text.p + 3, text.len - 3);
+	text = utf8_without_bom(text);
 	for (unsigned number = 1; text.len > 0; number++) {
 		struct rt_slice line = take_line(&text);
 		const char *wrong = line.len > 0 ? add_secret(ring, line) : NULL;

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/text/utf8.h"
+
 enum { CHUNK = 256 << 10, LONGEST = 512 << 20 };
 
 void lines_ahead(struct app *a, struct rt_buf *ret)
@@ -81,10 +83,9 @@ static void skip_lf(struct lines *l)
 static int check_encoding(struct app *a, const struct lines *l, char **line, size_t *len)
 {
 	/* on any line, because files get concatenated */
-	if (strncmp(*line, "\xef\xbb\xbf", 3) == 0) {
-		*line += 3;
-		*len -= 3;
-	}
+	size_t bom_len = utf8_bom_len(*line, (size_t)*len);
+	*line += bom_len;
+	*len -= bom_len;
 	bool utf16 = strncmp(*line, "\xff\xfe", 2) == 0 || strncmp(*line, "\xfe\xff", 2) == 0;
 	if (!utf16 && strlen(*line) == *len)
 		return OK;

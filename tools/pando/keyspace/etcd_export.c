@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "common/text/base64.h"
+#include "common/text/utf8.h"
 
 enum { CHUNK_BYTES = 256 << 10, VALUE_BYTES_MAX = 16 << 20, END = -1 };
 
@@ -230,8 +231,7 @@ static void read_member(struct reader *r)
 
 static void read_export(struct reader *r)
 {
-	static const uint8_t byte_order_mark[] = { 0xef, 0xbb, 0xbf };
-	for (size_t i = 0; i < sizeof byte_order_mark && peek(r) == byte_order_mark[i]; i++)
+	for (const char *mark = UTF8_BOM; *mark != '\0' && peek(r) == (uint8_t)*mark; mark++)
 		advance(r);
 	if (peek(r) == 0xff || peek(r) == 0xfe)
 		fail(r, "the file is UTF-16, as from PowerShell's >, and must be UTF-8");

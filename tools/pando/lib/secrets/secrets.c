@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/pki/secret.h"
+#include "common/text/utf8.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/secrets/secret_input.h"
 
@@ -59,10 +60,9 @@ char *full_path(const char *chroot, const char *path)
 /* Returns what is wrong with the text as a property's value, or NULL. */
 static const char *narrow_to_value(struct clear_text *text)
 {
-	if (text->len >= 3 && memcmp(text->p, "\xef\xbb\xbf", 3) == 0) {
-		text->p += 3;
-		text->len -= 3;
-	}
+	size_t bom_len = utf8_bom_len(text->p, text->len);
+	text->p += bom_len;
+	text->len -= bom_len;
 	if (text->len > 0 && text->p[text->len - 1] == '\n')
 		text->len -= text->len > 1 && text->p[text->len - 2] == '\r' ? 2 : 1;
 	return memchr(text->p, 0, text->len) != NULL || !utf8_valid(text->p, text->len)
@@ -88,8 +88,8 @@ static int encrypt_input(struct app *a, const struct keyring_key *key, struct ci
 		       : app_fail(a, FAILED, "%s", error.text);
 }
 
-int secret_ask(struct app *a, const struct keyring *ring, const char *file, struct cipher_place place,
-	char **ret_text)
+int secret_ask(struct app *a, const struct keyring *ring, const char *file,
+	struct cipher_place place, char **ret_text)
 {
 	struct clear_text clear = { NULL, 0 };
 	int r = secret_input(a, file, place.property ?: place.path, &clear);
