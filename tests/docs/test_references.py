@@ -38,10 +38,10 @@ def links(t):
             target = (page.parent / path).resolve() if path else page
             if t.ok(target.exists(), f"{pages.name(page)}: broken link {link}") and anchor:
                 t.ok(anchor in anchors(target), f"{pages.name(page)}: no heading for {link}")
-            if page.name == "README.md":
+            if page.name in ("README.md", "CONTRIBUTING.md"):
                 linked.add(target)
     for page in ROOT.glob("docs/*/*.md"):
-        t.ok(page in linked, f"README.md does not link to {pages.name(page)}")
+        t.ok(page in linked, f"neither README.md nor CONTRIBUTING.md links to {pages.name(page)}")
     rules = pages.read(ROOT / "tools/deploy/monitoring/alerts.yml")
     for path, anchor in re.findall(r'runbook: "([^#"]*)#?(.*)"', rules):
         t.ok(anchor in anchors(ROOT / path) | {""}, f"alerts.yml: {path} has no heading {anchor}")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The README's C program, compiled with its command on a host that has only pando's packages and a compiler."""
+"""The guide's first C program, compiled with its command on a host that has only pando's packages and a compiler."""
 
 import pathlib
 import re
@@ -19,8 +19,9 @@ def compiling(t, host):
               "sudo systemctl start pandod", USER)
     t.eq(host.must("dpkg-query -W -f '${db:Status-Status} ${Package}\\n' | grep -E '^installed lib(ssl|sasl|krb|event)"
                    ".*-dev' || true"), "", "the development packages that pando was built with")
-    (home(host) / "hello.c").write_text(pages.block("README.md", "pando_connect"))
-    expect(t, host.run(re.search("Compile it with `(.*?)`", pages.read(pages.ROOT / "README.md"))[1], USER), 0)
+    (home(host) / "hello.c").write_text(pages.block("docs/use/linking.md", "pando_connect"))
+    expect(t, host.run(re.search("Compile it with `(.*?)`",
+           pages.read(pages.ROOT / "docs/use/linking.md"))[1], USER), 0)
     until("the server serves", lambda: host.run("pando status", USER)[0] == 0)
     t.eq(host.must("./a.out; pando get /greeting", USER), "hello", "what the program writes")
 
