@@ -18,7 +18,8 @@ TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount
 	e2fsprogs xfsprogs git locales xz-utils
 	python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
 # For the suite interop: other projects' servers and clients.
-INTEROP_PACKAGES=(chromium chromium-driver libnss3-tools prometheus libjetty9-java libjackson2-databind-java
+INTEROP_PACKAGES=(chromium chromium-driver libnss3-tools
+	prometheus libjetty9-java libjackson2-databind-java
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
 	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
 	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev

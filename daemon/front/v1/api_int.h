@@ -60,11 +60,10 @@ typedef json_t *call_item_fn(struct call *call, size_t index);
 typedef void call_event_fn(struct call *call, int32_t type, struct rt_slice path, int64_t zxid);
 
 enum call_flag {
-	CALL_SESSION = 1, /* on behalf of call.token's session */
-	CALL_FINAL = 2,   /* the write that the request stands for: its key and if_mzxid apply */
-	CALL_BORROW = 4,  /* large data are lent, so the reply needs call_decode_node */
-	CALL_NO_REPLAY =
-		8, /* a key that has succeeded gives already_applied, and not its first reply */
+	CALL_SESSION = 1,   /* on behalf of call.token's session */
+	CALL_FINAL = 2,     /* the write that the request stands for: its key and if_mzxid apply */
+	CALL_BORROW = 4,    /* large data are lent, so the reply needs call_decode_node */
+	CALL_NO_REPLAY = 8, /* a repeat gets already_applied, not the first reply */
 };
 
 struct call {
