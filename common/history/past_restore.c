@@ -625,17 +625,31 @@ static void read_now(struct past_restore *x)
 {
 	x->read = read_of(x, x->base, true);
 	x->read.state = &x->subtrees[x->at].now;
-	need(x, PAST_NEED_STATE, x->options.by != NULL ? read_undone : plan_subtree);
+	need(x, PAST_NEED_STATE, read_undone);
 }
 
-/* An undo takes old values from the changes. The old state only shows what is unknown, which an extent has checked. */
+static void on_states(struct past_restore *x)
+{
+	x->is_subtree_too_large |= x->read.is_partial;
+	(x->options.by != NULL ? read_undone : plan_subtree)(x);
+}
+
+/* An undo takes old values from the changes. The old state only shows what is unknown, which an extent has checked.
+ * The states of several subtrees are asked for ahead, so they are read whole. */
 static void read_subtree(struct past_restore *x)
 {
 	if (x->options.extent != NULL) {
 		read_now(x);
 		return;
 	}
-	x->read = read_of(x, x->options.at, x->options.by == NULL);
+	if (x->options.path_count == 1) {
+		x->read = read_of(x, x->base, true);
+		x->read.earlier = &x->subtrees[x->at].then;
+		x->read.state = &x->subtrees[x->at].now;
+		need(x, PAST_NEED_STATES, on_states);
+		return;
+	}
+	x->read = read_of(x, x->options.at, false);
 	x->read.state = &x->subtrees[x->at].then;
 	need(x, PAST_NEED_STATE, read_now);
 }

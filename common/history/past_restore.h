@@ -40,6 +40,7 @@ enum past_need {
 	PAST_NEED_NOTHING, /* see `outcome` */
 	PAST_NEED_PRESENT, /* set `base` to the newest zxid; the nodes read so far may be freed */
 	PAST_NEED_STATE,   /* fill *read.state, whose array the restore frees */
+	PAST_NEED_STATES, /* likewise, and *read.earlier as of read.after_zxid; see past_touched.h */
 	PAST_NEED_CHANGES, /* give them to past_restore_take, and set the answers in `read` */
 	PAST_NEED_PARENT, /* set `result` to that of an exists of the parent of read.path, and `parent_owner` */
 	PAST_NEED_REVIEW, /* there is a new plan, which runs next unless `outcome` objects or this is a dry run */
@@ -73,8 +74,9 @@ struct past_read {
 	/* A survey wants as many changes as are available, newest first, folds included. Any other read wants them
 	 * oldest first, and the caller gives up unless it can get them all. */
 	bool is_survey;
-	struct past_state *state;
+	struct past_state *state, *earlier;
 	/* The answers. */
+	bool is_partial; /* the two states have only the touched paths */
 	bool is_incomplete;
 	bool is_denied; /* the caller may not read the path of a survey */
 	size_t hidden_count;

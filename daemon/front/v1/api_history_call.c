@@ -21,6 +21,7 @@ void history_clean(struct call *call)
 {
 	history_drop_pages(call);
 	rt_free(history_of(call)->pages);
+	history_pair_done(&history_of(call)->pair);
 }
 
 void *history_new(struct api *api, struct http_request *req, size_t size, const char *const *known)

@@ -54,18 +54,12 @@ static void answer_diff(struct call *call)
 	call_list_answer(call, tail);
 }
 
-static void read_second(struct call *call)
+static void read_states(struct call *call)
 {
 	struct diff_call *s = diff_of(call);
-	history_read_state(
-		call, WIRE_HISTORY_SCOPE_SUBTREE, s->history.to.zxid, &s->to, answer_diff);
-}
-
-static void read_first(struct call *call)
-{
-	struct diff_call *s = diff_of(call);
-	history_read_state(
-		call, WIRE_HISTORY_SCOPE_SUBTREE, s->history.from.zxid, &s->from, read_second);
+	history_read_pair(call,
+		(struct history_pair){ call->path, { s->history.from.zxid, s->history.to.zxid },
+			{ &s->from, &s->to }, .then = answer_diff });
 }
 
 void api_get_history_diff(struct http_request *req, void *arg)
@@ -83,5 +77,5 @@ void api_get_history_diff(struct http_request *req, void *arg)
 		!history_take_point(call, "to", false, &s->history.to))
 		return;
 	call_on_close(call, call_abort);
-	history_resolve(call, read_first);
+	history_resolve(call, read_states);
 }

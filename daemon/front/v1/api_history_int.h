@@ -2,6 +2,7 @@
 #ifndef PANDO_API_HISTORY_INT_H
 #define PANDO_API_HISTORY_INT_H
 
+#include "common/history/past_touched.h"
 #include "common/history/past_undo.h"
 #include "daemon/front/v1/api_int.h"
 
@@ -14,6 +15,19 @@ struct history_point {
 	bool given;
 	struct past_point as_given;
 	int64_t zxid; /* after history_resolve; the present if it was not given */
+};
+
+/* What history_read_pair is to read, and its progress. */
+struct history_pair {
+	const char *path;
+	int64_t zxids[2];
+	struct past_state *states[2];
+	call_step_fn *then;
+
+	/* is_complete: the states have only these paths */
+	struct past_touched touched;
+	size_t read_count; /* of those paths, in both states */
+	struct past_state one;
 };
 
 /* The first member of each handler's struct. */
@@ -31,6 +45,7 @@ struct history_call {
 	struct history_point *resolving;
 	struct wire_history_nodes_request nodes;
 	struct past_state *state;
+	struct history_pair pair;
 };
 
 static inline struct history_call *history_of(struct call *call)
@@ -74,6 +89,13 @@ void history_fail_too_large(struct call *call);
 /* A cursor or an event's id as a position, and back. */
 struct wire_history_position history_position_of(struct api_event_id id);
 void history_put_position(struct rt_buf *out, struct pando_position position);
+
+/* ---- api_history_pair.c ---- */
+
+/* After history_resolve: reads two states of a subtree for comparing them, each as history_read_state does. Of a large
+ * subtree they may have only the paths that past_touched.h describes. */
+void history_read_pair(struct call *call, struct history_pair wanted);
+void history_pair_done(struct history_pair *pair);
 
 /* ---- api_history_json.c ---- */
 

@@ -272,6 +272,12 @@ static void ask_parent(struct call *call)
 	call_read(call, WIRE_OP_EXISTS, 0, on_parent);
 }
 
+static void on_states(struct call *call)
+{
+	restore_of(call)->x.read.is_partial = history_of(call)->pair.touched.is_complete;
+	proceed(call);
+}
+
 static void on_present(struct call *call)
 {
 	restore_of(call)->x.base = history_of(call)->status->newest_zxid;
@@ -539,6 +545,11 @@ static bool ask(struct call *call, struct past_restore *x)
 	case PAST_NEED_STATE:
 		history_read_state_at(call, x->read.path, scope_of(&x->read), x->read.zxid,
 			x->read.state, proceed);
+		break;
+	case PAST_NEED_STATES:
+		history_read_pair(call,
+			(struct history_pair){ x->read.path, { x->read.after_zxid, x->read.zxid },
+				{ x->read.earlier, x->read.state }, .then = on_states });
 		break;
 	case PAST_NEED_CHANGES:
 		ask_changes(call, NULL);

@@ -118,10 +118,6 @@ static int show_differences(
 
 static int diff_command(struct app *a, const struct call *c)
 {
-	struct pando_history_query query = { .path = c->args[0],
-		.scope = PANDO_SCOPE_SUBTREE,
-		.flags = PANDO_WITH_DATA | PANDO_WITH_ACL };
-	struct history_state from = { 0 }, to = { 0 };
 	int64_t from_zxid, to_zxid;
 	if (!call_has(c, OPT_FROM))
 		return app_fail(
@@ -129,18 +125,15 @@ static int diff_command(struct app *a, const struct call *c)
 	int r = read_range(a, c, &from_zxid, &to_zxid);
 	if (r != OK)
 		return r;
-	query.zxid = from_zxid;
-	r = history_state(a, query, &from);
-	query.zxid = to_zxid;
-	if (r == OK)
-		r = history_state(a, query, &to);
-	if (r == OK && from.state.count == 0 && to.state.count == 0)
+	struct history_pair pair;
+	r = history_pair(a, c->args[0], from_zxid, to_zxid, &pair);
+	if (r == OK && pair.from.state.count == 0 && pair.to.state.count == 0)
 		r = app_fail(a, NO_NODE, "%s: no such node at zxid 0x%llx or at zxid 0x%llx",
-			query.path, (unsigned long long)from_zxid, (unsigned long long)to_zxid);
+			c->args[0], (unsigned long long)from_zxid, (unsigned long long)to_zxid);
 	if (r == OK)
-		r = show_differences(a, &from.state, &to.state, call_has(c, 'q'));
-	history_state_done(&from);
-	history_state_done(&to);
+		r = show_differences(a, &pair.from.state, &pair.to.state, call_has(c, 'q'));
+	history_state_done(&pair.from);
+	history_state_done(&pair.to);
 	return r;
 }
 

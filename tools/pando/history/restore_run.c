@@ -76,6 +76,20 @@ static int read_state(struct restore_run *run)
 	return r;
 }
 
+static int read_states(struct restore_run *run)
+{
+	struct past_read *read = &run->x.read;
+	struct history_pair pair;
+	int r = history_pair(run->app, read->path, read->after_zxid, read->zxid, &pair);
+	ASSERT(run->state_count + 2 <= 2 * run->x.options.path_count);
+	run->pages[run->state_count++] = pair.from.pages;
+	run->pages[run->state_count++] = pair.to.pages;
+	*read->earlier = pair.from.state;
+	*read->state = pair.to.state;
+	read->is_partial = pair.is_partial;
+	return r;
+}
+
 static int read_changes(struct restore_run *run)
 {
 	struct past_read *read = &run->x.read;
@@ -383,6 +397,8 @@ static int meet_need(struct restore_run *run)
 		return read_present(run);
 	case PAST_NEED_STATE:
 		return read_state(run);
+	case PAST_NEED_STATES:
+		return read_states(run);
 	case PAST_NEED_CHANGES:
 		return read_changes(run);
 	case PAST_NEED_PARENT:

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/history/past_touched.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/change.h"
@@ -645,6 +646,19 @@ int history_nodes_page(struct app *a, struct pando_history_query query, struct p
 	return r != OK || *ret != NULL || q.result == PANDO_NO_NODE ? r : fail_question(a, &q);
 }
 
+/* Makes the state from its pages. */
+static void list_nodes(struct history_state *s)
+{
+	size_t count = 0;
+	for (size_t i = 0; i < s->pages.count; i++)
+		count += s->pages.page[i]->node_count;
+	s->state.nodes = rt_calloc(count + 1, sizeof(const struct pando_past_node *));
+	for (size_t i = 0; i < s->pages.count; i++)
+		for (size_t k = 0; k < s->pages.page[i]->node_count; k++)
+			s->state.nodes[s->state.count++] = s->pages.page[i]->nodes[k];
+	past_sort(&s->state);
+}
+
 int history_state(struct app *a, struct pando_history_query query, struct history_state *ret)
 {
 	struct pando_history *page;
@@ -653,19 +667,103 @@ int history_state(struct app *a, struct pando_history_query query, struct histor
 	do {
 		int r = history_nodes_page(a, query, &page);
 		if (r != OK || page == NULL)
-			return r != OK || count == 0 ? r : app_refused(a, PANDO_NO_NODE, query.path);
+			return r != OK || count == 0 ? r
+						     : app_refused(a, PANDO_NO_NODE, query.path);
 		keep_page(&ret->pages, page);
 		if (check_size(a, &ret->pages) != OK)
 			return REFUSED;
 		count += page->node_count;
 		query.previous = page;
 	} while (page->stop == PANDO_STOP_MORE);
-	ret->state.nodes = rt_calloc(count + 1, sizeof(const struct pando_past_node *));
-	for (size_t i = 0; i < ret->pages.count; i++)
-		for (size_t k = 0; k < ret->pages.page[i]->node_count; k++)
-			ret->state.nodes[ret->state.count++] = ret->pages.page[i]->nodes[k];
-	past_sort(&ret->state);
+	list_nodes(ret);
 	return OK;
+}
+
+/* Fails only if it is stopped. Whatever else goes wrong, reading the whole subtree reports or overcomes. */
+static int find_touched(struct app *a, const char *path, int64_t from_zxid, int64_t to_zxid,
+	struct past_touched *ret)
+{
+	struct ask *size = ask_new_quiet();
+	int r = ask_wait(a, size, pando_count_async(a->main.client, path, 0, ask_done, size), path);
+	uint64_t descendants = r == OK && size->result == PANDO_OK ? (uint64_t)size->reply->number
+								   : 0;
+	r = size->result == PANDO_OK || app_interrupted() ? r : OK;
+	ask_free(size);
+	if (descendants < PAST_TOUCHED_NODES_MIN || from_zxid > to_zxid)
+		return r;
+
+	struct question q = { .kind = ASK_STATUS, .time_ms = -1 };
+	r = ask_member(a, a->main.client, &q);
+	bool wants_more = q.history != NULL &&
+			  past_touched_begin(ret, path, descendants, from_zxid, q.history);
+	struct pando_history *last = q.history;
+	struct pando_history_query query = { sizeof query, PANDO_SCOPE_SUBTREE, .path = path,
+		.from = position_after(from_zxid), .to = position_after(to_zxid) };
+	while (r == OK && wants_more) {
+		q = (struct question){ .kind = ASK_CHANGES, .query = &query };
+		r = ask_member(a, a->main.client, &q);
+		pando_history_free(last);
+		query.previous = last = q.history;
+		wants_more = last != NULL && past_touched_take(ret, last);
+	}
+	pando_history_free(last);
+	return r;
+}
+
+/* Clears t->is_complete if this member cannot tell one of the nodes. */
+static int read_touched(
+	struct app *a, struct past_touched *t, int64_t zxid, struct history_state *ret)
+{
+	enum { WINDOW = 128 };
+	struct pando_history_query query = { sizeof query, PANDO_SCOPE_NODE,
+		PANDO_WITH_DATA | PANDO_WITH_ACL | PANDO_PARTIAL, .zxid = zxid };
+	int r = OK;
+	for (size_t i = 0, asked = 0; r == OK && t->is_complete && i < t->count; i++) {
+		for (; asked < t->count && asked < i + WINDOW; asked++) {
+			query.path = t->paths[asked];
+			history_prefetch(a, query, true);
+		}
+		struct pando_history_query one = query;
+		one.path = t->paths[i];
+		struct question q = { .kind = ASK_NODES, .query = &one };
+		while ((r = ask_member(a, a->main.client, &q)) == OK && q.history != NULL) {
+			keep_page(&ret->pages, q.history);
+			one.previous = q.history;
+			if (q.history->stop != PANDO_STOP_MORE)
+				break;
+		}
+		t->is_complete = q.result == PANDO_OK || q.result == PANDO_NO_NODE;
+		r = r ?: check_size(a, &ret->pages);
+	}
+	history_prefetch_done(a);
+	list_nodes(ret);
+	return r;
+}
+
+int history_pair(struct app *a, const char *path, int64_t from_zxid, int64_t to_zxid,
+	struct history_pair *ret)
+{
+	struct past_touched touched = { 0 };
+	*ret = (struct history_pair){ 0 };
+	int r = find_touched(a, path, from_zxid, to_zxid, &touched);
+	if (r == OK && touched.is_complete)
+		r = read_touched(a, &touched, from_zxid, &ret->from)
+			    ?: read_touched(a, &touched, to_zxid, &ret->to);
+	ret->is_partial = touched.is_complete;
+	past_touched_done(&touched);
+	if (r != OK || ret->is_partial)
+		return r;
+
+	history_state_done(&ret->from);
+	history_state_done(&ret->to);
+	*ret = (struct history_pair){ 0 };
+	struct pando_history_query query = { .path = path,
+		.scope = PANDO_SCOPE_SUBTREE,
+		.flags = PANDO_WITH_DATA | PANDO_WITH_ACL,
+		.zxid = from_zxid };
+	r = history_state(a, query, &ret->from);
+	query.zxid = to_zxid;
+	return r ?: history_state(a, query, &ret->to);
 }
 
 int history_fail_unknown(struct app *a, const char *path, const char *consequence)

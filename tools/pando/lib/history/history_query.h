@@ -75,7 +75,15 @@ struct history_state {
 /* Call history_state_done even after a failure. */
 int history_state(struct app *a, struct pando_history_query query, struct history_state *ret);
 void history_state_done(struct history_state *s);
-/* One page of such nodes, after query.previous, for pando_history_free. *ret is NULL if the path did not exist. */
+/* Two states of a subtree with data and ACLs, for comparing them. Call history_state_done on both even after a failure.
+ * Of a large subtree they may have only the paths that past_touched.h describes. */
+struct history_pair {
+	struct history_state from, to;
+	bool is_partial;
+};
+int history_pair(struct app *a, const char *path, int64_t from_zxid, int64_t to_zxid,
+	struct history_pair *ret);
+/* One page of a state's nodes, after query.previous, for pando_history_free. *ret is NULL if the path did not exist. */
 int history_nodes_page(struct app *a, struct pando_history_query query, struct pando_history **ret);
 
 enum { HISTORY_PREFETCH_MAX = 5000 };

@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+"""In a large subtree, a comparison or a restore reads only what has changed, and gives what it gives in a small one."""
+
+import pathlib
+import random
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import bulk  # noqa: E402
+import httpapi  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+from command import Tool  # noqa: E402
+from proxy import Proxy  # noqa: E402
+
+BALLAST = 12000
+NOT_ALLOWED = 7
+TOPS = "/small", "/large"
+
+
+class Counter(Proxy):
+    """Counts the bytes of the replies."""
+    bytes = 0
+
+    def _to_client(self, server, client):
+        while data := server.recv(65536):
+            self.bytes += len(data)
+            client.sendall(data)
+
+
+def plant(client):
+    for top in TOPS:
+        bulk.write(client, "create", [top, top + "/ballast", top + "/work"], b"")
+    for batch in bulk.batches(range(BALLAST), 100):
+        bulk.write(client, "create", (f"/large/ballast/{i}" for i in batch), b"v" * 100)
+
+
+def now(client):
+    return hex(client.call("sync", "/").zxid)
+
+
+def one_change_costs_little(t, server, client):
+    at = now(client)
+    client.must("set", "/large/ballast/7", b"new")
+    for words in (("diff", "--from", at), ("undo", "-n", "--since", at), ("restore", "-n", "--at", at),
+                  ("restore", "--at", at)):
+        with Counter(server.address) as counter:
+            out = Tool(t, server).must("-s", counter.hosts, *words, "/large")
+        t.ok("/large/ballast/7" in out and counter.bytes < BALLAST, f"{words}: {counter.bytes} bytes for {out}")
+    t.eq(server.api.get("/nodes/large/ballast/7")["data"], "v" * 100, "restored")
+
+
+def scramble(client, rng):
+    """The same random writes in both subtrees. Those that fail do so in both."""
+    for _ in range(40):
+        path = "/work" + "".join("/" + rng.choice("ab") for _ in range(rng.randint(1, 3)))
+        op, *args = rng.choice([("create", b"%d" % rng.randrange(3))] * 3 + [
+            ("create", b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL), ("create", b"", zkwire.OPEN_ACL, zkwire.SEQUENTIAL),
+            ("set", b"%d" % rng.randrange(3)), ("delete",), ("delete",)])
+        for top in TOPS:
+            client.call(op, top + path, *args)
+
+
+def as_in_a_small_subtree(t, server, client):
+    tool, api = Tool(t, server), server.api
+
+    def outcome(top, at, over_http):
+        differences = [(each["path"], each["change"])
+                       for each in api.get(f"/history/diff{top}?from={at}")["differences"]]
+        shown = tool.must("diff", "--from", at, top)
+        steps = api.post(f"/history/restore{top}?at={at}&dry-run")["steps"]
+        steps += api.post(f"/history/restore{top}?at={at}&dry-run&by={client.session.id:#x}")["steps"]
+        result = api.post(f"/history/restore{top}?at={at}").status if over_http else tool.run(
+            "restore", "--at", at, top)[0]
+        nodes = [(each["path"], each["data"], each["stat"]["version"], each["stat"]["cversion"])
+                 for each in api.get(f"/nodes{top}/work?tree")["nodes"]]
+        return repr([differences, shown, steps, result, nodes]).replace(top, "")
+    for seed in range(12):
+        rng = random.Random(seed)
+        scramble(client, rng)
+        at = now(client)
+        scramble(client, rng)
+        t.eq(outcome("/large", at, seed % 2), outcome("/small", at, seed % 2), f"seed {seed}")
+
+
+def a_hidden_change_is_not_overlooked(t, server, client):
+    client.must("create", "/large/closed", b"old", [(2, "world", "anyone")])
+    at = now(client)
+    client.must("set", "/large/closed", b"new")
+    t.eq([Tool(t, server).run(*words, at, "/large")[0] for words in (("diff", "--from"), ("restore", "--at"))],
+         [NOT_ALLOWED] * 2, "the statuses")
+
+
+def an_excluded_subtree_is_not_overlooked(t):
+    with httpapi.serve(t, {"history.exclude": "/large/work"}) as server, server.client(timeout=600000) as client:
+        plant(client)
+        at = now(client)
+        client.must("set", "/large/work", b"new")
+        status, _, said = Tool(t, server).run("diff", "--from", at, "/large")
+        t.ok(status != 0 and b"incomplete" in said, said)
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    with httpapi.serve(t) as server, server.client(timeout=600000) as client:
+        plant(client)
+        for case in one_change_costs_little, as_in_a_small_subtree, a_hidden_change_is_not_overlooked:
+            t.run(case.__name__, case, server, client)
+    t.run("an_excluded_subtree_is_not_overlooked", an_excluded_subtree_is_not_overlooked)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
