@@ -1,8 +1,6 @@
 # The pando command: cli/ is its frame, and lib/ what subcommands share above that. Each other directory is a family of
 # subcommands, which main.c lists.
 # It is built here and not in its folder, so that it is build/tools/pando.
-# Where an earlier version was built, that is a folder, which would be in the way.
-run_command('sh', '-c', 'test ! -d "$0" || rm -r "$0"', meson.current_build_dir() / 'pando', check: true)
 jansson_dep = dependency('jansson', version: '>=2.10')
 edit_dep = dependency('libedit')
 subdir('config_file')
@@ -53,7 +51,6 @@ pando_sources = files(
   'pando/cli/keyboard.c',
   'pando/cli/keyspace_list.c',
   'pando/cli/layout.c',
-  'pando/cli/level.c',
   'pando/cli/lines.c',
   'pando/cli/login_options.c',
   'pando/cli/origin.c',

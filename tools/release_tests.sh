@@ -79,7 +79,7 @@ long_stage() {
 		mapfile -t parts < <(parts_of_sweeps)
 		((${#parts[@]} == ${#sweeps[@]})) || die "$gcc_build lacks one of these sweeps: ${sweeps[*]}"
 	else
-		build_releases 0.2.0 0.3.0 # or the tests would compile them beside the others
+		build_releases 0.3.0 # or the tests would compile them beside the others
 	fi
 	resume_tests "$gcc_build" long "$jobs" --suite=long --no-suite=packages "${parts[@]}"
 }

@@ -27,9 +27,6 @@ void admin_members_put_wait(const struct node_lines_status *s, struct rt_buf *ou
 			"the server lines have not been edited since the last reconfig; copy the lines "
 			"from `pando members` and restart each member");
 		break;
-	case NODE_LINES_ID_ZERO:
-		rt_buf_str(out, "server.0 needs feature version 3; upgrade all members first");
-		break;
 	case NODE_LINES_CATCH_UP:
 		rt_buf_fmt(out,
 			"a majority of the new voters has to catch up first; server %u has not; start "
@@ -40,12 +37,6 @@ void admin_members_put_wait(const struct node_lines_status *s, struct rt_buf *ou
 		rt_buf_str(out,
 			"the members agree on the new server lines; the change follows in a "
 			"few seconds");
-		break;
-	case NODE_LINES_OLD_LEADER:
-		rt_buf_fmt(out,
-			"the leader, server %u, may run version 0.1.0, which ignores edited server "
-			"lines; upgrade it",
-			s->server_id);
 		break;
 	}
 }

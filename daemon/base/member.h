@@ -11,8 +11,6 @@
 
 #define MEMBER_ID_MAX 255u
 #define MEMBER_ID_NONE UINT32_MAX /* 0 is an id like any other */
-/* The apply level from which a member may have id 0; older versions take 0 for "nobody". */
-#define MEMBER_ID_ZERO_LEVEL 3u
 /* The apply level from which /zookeeper/config shows client addresses only if every participant has one. */
 #define MEMBER_CLIENTS_LEVEL 9u
 

@@ -264,12 +264,6 @@ static void check_members(const struct run_conf *conf, struct run_conf_report *r
 				m->at, (unsigned)m->id, (unsigned)conf->members[j].id,
 				conf->members[j].at, CUT(m->address));
 	}
-	if (is_member(conf, 0, 0) && conf->entry_level < MEMBER_ID_ZERO_LEVEL)
-		run_conf_fail(report,
-			"%s: server.0 needs entryLevel=%u or higher, but it is %ld (%s); upgrade all "
-			"members first, or use another id",
-			conf->members[0].at, MEMBER_ID_ZERO_LEVEL, (long)conf->entry_level,
-			run_conf_given_at(conf, "entryLevel"));
 	if (conf->members_incomplete)
 		return;
 	if (conf->member_count > 0 && voters == 0)

@@ -234,7 +234,7 @@ static int read_log(struct anew *a)
 	struct store_log *log;
 	struct store_log_tail tail;
 	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
-		.format = store_log_format_for(r->conf->entry_level),
+		.format = STORE_LOG_FORMAT,
 		.begin_index = (uint64_t)r->conf->initial_zxid,
 		.visit = read_entry,
 		.arg = a };

@@ -51,7 +51,7 @@ static int begin_log(struct data *r, const struct disk_meta *m, int number, stru
 	struct store_log_tail tail;
 	int count = 0;
 	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
-		.format = store_log_format_for(r->conf->entry_level),
+		.format = STORE_LOG_FORMAT,
 		.create = true,
 		.begin_index = m->applied_index,
 		.next_index = m->applied_index,

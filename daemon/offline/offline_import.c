@@ -227,8 +227,7 @@ static int write_state(
 	for (bool more = true; rc == 0 && more;) {
 		more = state_import_rows(s, &cursor, &batch);
 		batch.mark.term = 1;
-		batch.mark.level = conf->entry_level < IMPORT_LEVEL ? (uint32_t)conf->entry_level
-								    : IMPORT_LEVEL;
+		batch.mark.level = IMPORT_LEVEL;
 		rc = founding_write(f, &batch, !more, ret_err);
 	}
 	feed_done(&batch);

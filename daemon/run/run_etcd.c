@@ -161,13 +161,8 @@ static void copy_node(
 static void read_access(void *arg, struct etcd_access *ret)
 {
 	struct run *r = ((struct run_etcd *)arg)->run;
-	struct admin_report report;
-	run_report(r, NULL, &report);
-	ret->level = report.status.level;
 	os_rwlock_read(&r->tree);
 	const struct state *tree = node_state(r->data.node);
-	ret->keeps_revoked_sessions = ret->level < DISK_REVOCATION_LEVEL &&
-				      state_has_client_sessions(tree);
 	copy_node(tree, ACCOUNTS_PATH, state_accounts(tree).p != NULL, &ret->accounts);
 	copy_node(tree, POLICY_PATH, state_policy(tree) != NULL, &ret->policy);
 	ret->serves_others = serves_others(r->conf, tree);

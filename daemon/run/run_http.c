@@ -53,13 +53,6 @@ struct run_http {
 	struct io_gather *gather; /* the monitor's, while one is under way */
 };
 
-static bool has_acl_tags(void *run)
-{
-	struct node_status status;
-	run_standing(run, &status);
-	return status.level >= DISK_ACL_TAG_LEVEL;
-}
-
 static struct api_glance glance(void *run, const char *path)
 {
 	struct run *r = run;
@@ -105,8 +98,7 @@ static void on_started(struct http_thread *t)
 	t->hub = port_hub_new(t->base, t->io->channel);
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
-		run_conf_required_schemes(r->conf) != NULL,
-		(struct api_level){ has_acl_tags, has_templates, r });
+		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_templates, r });
 	api_set_tree(t->api, (struct api_tree){ glance, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);

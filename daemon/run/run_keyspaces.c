@@ -25,9 +25,6 @@ struct port_kind {
 static const char *find_fault(const struct run *r, const struct node_status *status,
 	const struct port_kind *kind, const struct conf_keyspace_port *port)
 {
-	if (status->agreed_level < DISK_KEYSPACE_LEVEL)
-		return "the ensemble's feature version is too low for keys; start every member with release 0.3 "
-		       "or later, and without entryLevel";
 	struct keys_space space = { .root = rt_slice_str(port->root),
 		.dialect = kind->dialect,
 		.flags = run_conf_requires_login(r->conf, port) ? KEYS_SPACE_FLAG_CLOSED : 0 };

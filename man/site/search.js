@@ -8,12 +8,18 @@ var Scorer = {
 (() => {
   const stemmer = new Stemmer();
   const stems = text => new Set(splitQuery(text.toLowerCase()).map(word => stemmer.stemWord(word)));
+  // Users' words, and the manual's.
+  const synonyms = { cluster: 'ensemble', server: 'member', znode: 'node', ssl: 'tls', migrate: 'move' };
   const pagesOf = (table, term) => [].concat(Object.hasOwn(table, term) ? table[term] : []);
   const sum = numbers => numbers.reduce((a, b) => a + b, 0);
 
   // A page's text counts by the rarity of its words, and less if it is long. A heading counts more, if it is about
   // little else.
-  Search.performTermsSearch = wanted => {
+  Search.performTermsSearch = asked => {
+    const wanted = new Set(asked);
+    for (const [theirs, ours] of Object.entries(synonyms)) {
+      if (asked.has(stemmer.stemWord(theirs))) wanted.add(stemmer.stemWord(ours));
+    }
     const { terms, titleterms, alltitles, docnames, titles, filenames } = Search._index;
     const holders = term => new Set([...pagesOf(terms, term), ...pagesOf(titleterms, term)]);
     const rarity = term => Math.log(1 + docnames.length / (1 + holders(term).size));

@@ -110,13 +110,6 @@ def plain_manifests(t, k):
     controllers.wait_until(lambda: len(k.get("-n", "plain", "pods")["items"]) == 4, "three members and the import")
 
 
-def released_paths(t, k):
-    """The guide of 0.5.0 says tools/container."""
-    for line in ("helm install third {}/chart --dry-run=server | grep -v DEPLOYED", "{}/render",
-                 "kubectl create --dry-run=client -o yaml -f {0}/kubernetes.yaml -f {0}/kubernetes-import.yaml"):
-        t.eq(k.must(line.format("tools/container")), k.must(line.format("tools/deploy/container")), line)
-
-
 def values(t, k):
     expect(t, k.shell(f"helm lint --strict {CHART}"), 0)
     for value, says in (("members=0", "members"), ("tls.secretName=x", "secretName"),
@@ -224,7 +217,7 @@ def main():
     kube.isolate()
     with contextlib.ExitStack() as stack:
         cluster = Cluster(t, stack)
-        for test in (refusals, plain_manifests, released_paths, values, platforms, previous_chart, bootstrap_permit,
+        for test in (refusals, plain_manifests, values, platforms, previous_chart, bootstrap_permit,
                      manage_in_a_pod, manage_after_kubectl, manage_after_argo):
             t.run(test.__name__.replace("_", " "), test, cluster)
     t.finish()

@@ -80,7 +80,6 @@ def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     runner.run("auth entries that multiply are refused before the log", auth_expansion, {})
-    runner.run("likewise at feature version 5", auth_expansion, {"entryLevel": 5})
     runner.run("checks that alternate between two large ACLs", alternating_checks)
     runner.run("a multiRead is bounded", multi_read)
     runner.run("a refusal by apply names its limit too", refusal_in_apply)

@@ -31,7 +31,7 @@ static void on_hello(void *arg, struct rt_slice bytes, bool again)
 	const struct server *s = arg;
 	struct hello h;
 	ASSERT(bytes.len <= HELLO_BYTES);
-	ASSERT(hello_read(&s->admit, bytes, true, &h) && h.base.from == SELF);
+	ASSERT(hello_read(&s->admit, bytes, &h) && h.base.from == SELF);
 }
 
 static void on_dial(void *arg, uint32_t id, struct rt_slice line) { ASSERT(id != SELF); }
@@ -59,6 +59,7 @@ static void start_node(struct server *s, const uint8_t ensemble_id[MEET_ID_BYTES
 	rt_buf_init(&members, 4096);
 	raft_members_encode(&members, voters, config->line_count, false);
 	struct node_config node_config = { .server_id = SELF,
+		.level = DISK_LEVEL,
 		.tick_ms = STEP_MS,
 		.members = rt_slice_of(members.p, members.len) };
 	s->node = node_new(&node_config, state_new(1));

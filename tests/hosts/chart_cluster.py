@@ -26,10 +26,10 @@ from machines import call, until
 from programs import Service
 
 # The guide has advice of its own for this release's chart.
-RELEASE = "0.5.0"
+RELEASE = releases.LAST
 RELEASE_COMMIT = releases.COMMITS[RELEASE]
 CHART = "tools/deploy/container/chart"
-RELEASED_CHART = "tools/container/chart"
+RELEASED_CHART = "tools/deploy/container/chart"
 SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"
 ADMIN = "pando --ca pki/ca.crt --cert pki/admin.crt --key pki/admin.key --timeout 60s -s pando"
 INSTALL = f"helm install pando {CHART} --set {SMALL}\n"

@@ -11,15 +11,14 @@ import debian  # noqa: E402
 import on_call  # noqa: E402
 from administrator import RELEASE_COMMIT, blocks, give_packages  # noqa: E402
 from command import expect  # noqa: E402
-from on_call import OWN_ADDRESS, Procedure, name_of, systemctl, while_stopped  # noqa: E402
+from on_call import OWN_ADDRESS, name_of, systemctl, while_stopped  # noqa: E402
 from proxy import Proxy  # noqa: E402
 
 
 def an_upgrade_is_unfinished(t, s):
-    """Feature version 5 has no accounts, so the applications log in by certificate."""
-    setting = Procedure("A port is unusable")["entryLevel"]
+    setting = "entryLevel"
     give_packages(s.admin, debian.released_packages(RELEASE_COMMIT))
-    s.install(setting + "=5")
+    s.install(setting + "=10")
     s.must("prod/bootstrap; pando cert issue prod shop; pando access grant shop all /shop; pando create /shop\n"
            "pando access bind shop x509:CN=shop; pando access mode enforce")
     s.attach(cert=s.directory / "shop.crt", key=s.directory / "shop.key")
@@ -27,12 +26,9 @@ def an_upgrade_is_unfinished(t, s):
     s.finds("versions: they differ", "finish the upgrade")
     s.must(blocks("upgrading", "Rolling upgrade or restart")[0])
     s.gone()
-    for port in "etcd", "Consul":
-        s.finds(port + " port unusable: .* too low", 'see "A port is unusable"')
-    s.finds("at feature version 5", "once you need no way back")
     s.edit(setting)
     s.must(f"pando setup prod; prod/hosts/{name_of(s.members[0])}/install")
-    s.finds("uses feature version 5, although", "upgrade all members, and give them the same entryLevel")
+    s.finds("uses feature version 10, although", "upgrade all members, and give them the same entryLevel")
     s.waits_for_all(s.apply)
 
 

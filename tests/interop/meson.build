@@ -142,8 +142,6 @@ if with_etcd
     test(name, debian_python, args: [files('test_revoked.py'), args], env: tool_env + go_env,
       depends: [pandod_exe, pando_exe], suite: args == [] ? ['fast', 'interop', 'jars'] : ['apps'], timeout: 600)
   endforeach
-  test('etcd-tree-old', debian_python, args: [files('test_etcd_tree.py'), '--old', '--only', 'older member'],
-    env: tool_env, depends: [pandod_exe, pando_exe], suite: ['interop', 'long'], timeout: 1800)
   test('etcd-tree', debian_python, args: files('test_etcd_tree.py'), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop'], timeout: 600)
 endif

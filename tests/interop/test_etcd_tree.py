@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
 """etcd's keys are znodes: what other protocols, undo, backups and ACLs do with them, as etcd's clients see it.
 
-    test_etcd_tree.py --old      also with a member of release 0.2.0, which has no keyspaces
 """
 
 import contextlib
-import json
 import os
 import pathlib
 import subprocess
@@ -19,7 +17,6 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 import etcd_cluster  # noqa: E402
 import logins  # noqa: E402
 import pandotest  # noqa: E402
-import releases  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
 from command import PATIENCE, expect, pando  # noqa: E402
@@ -221,28 +218,8 @@ def passwords_close_the_keys(t):
             t.eq(api.log_in("apiserver", "hush").get(b"/registry/secrets/db").version, 2, "the owner reads it")
 
 
-def old_member(t):
-    with PandoCluster(start=False) as cluster:
-        old = cluster[3]
-        own, advertise = old.own, {"etcdAdvertise": cluster.settings.pop("etcdAdvertise")}
-        for member in cluster:
-            member.own.update(advertise)
-        old.path, old.own = releases.pandod(t, "0.2.0"), {}
-        for member in cluster:
-            member.start()
-        cluster.wait_whole()
-        for words in ("put", "/a", "1"), ("lease", "grant", 60):
-            status, _, error = try_etcdctl(cluster[1], *words)
-            t.ok(status != 0 and "upgrade" in error, "%s names the remedy: %s" % (words[0], error))
-        t.eq(json.loads(pando(old, "-o", "json", "ls", "/")[1]), ["zookeeper"], "the tree is untouched")
-        old.terminate()
-        old.path, old.own = pandotest.Pandod.path, own
-        cluster.mend()
-        wait_until(lambda: try_etcdctl(old, "put", "/a", "1")[0] == 0, "a put after the upgrade", pause=0.2)
-
-
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda it: it.add_argument("--old", action="store_true")))
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
     etcd_cluster.need(etcdctl="etcd-client")
     with PandoCluster() as cluster:
         t.run("changes reach the watchers of the other protocol", other_protocols, cluster)
@@ -252,8 +229,6 @@ def main():
     t.run("leases survive --new-ensemble", leases_survive, new_ensemble)
     t.run("a port that needs certificates closes its keys", certificates_close_the_keys)
     t.run("a port that needs a password closes its keys", passwords_close_the_keys)
-    if t.options.old:
-        t.run("an older member is a clear refusal", old_member)
     t.finish()
 
 

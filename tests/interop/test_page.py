@@ -710,7 +710,7 @@ def logins(t, page, server):
 
 
 def members(t, page):
-    with Ensemble(t.server_class, settings={"entryLevel": 3}, start=False) as ensemble:
+    with Ensemble(t.server_class, start=False) as ensemble:
         for member in ensemble:
             member.api = httpapi.Api(pandotest.free_port())
             member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
@@ -728,9 +728,9 @@ def members(t, page):
 
         def saved():
             page.run("document.querySelector('.editor .primary')?.click()")
-            return data_of(ensemble[1], "/") == b"old level"
-        page.edit("old level")
-        wait_until(saved, "a save below feature version 4", pause=0.1)
+            return data_of(ensemble[1], "/") == b"saved"
+        page.edit("saved")
+        wait_until(saved, "a save", pause=0.1)
         leader = wait_until(shown_by_leader, "roles and lag", pause=0.1)
         page.find("#standing .good")
         one, other = ensemble.others(leader)

@@ -292,21 +292,6 @@ def keyspace_faults(t):
             expect_fault(t, server, port, port.lower() + "Root is an ordinary znode")
             client.must("delete", "/" + port.lower())
             wait_passing(server, PROBES)
-    with Ensemble(t.server_class, start=False) as e:
-        e[3].own["entryLevel"] = 5
-        for member in e:
-            open_ports(member, member.own).start()
-        e.wait_whole()
-        for member, port in zip(e, ("etcd", "Consul", "etcd")):
-            wait_passing(member, {"isro", "readyz"})
-            expect_fault(t, member, port, "the ensemble's feature version is too low")
-        del e[3].own["entryLevel"]
-        e[3].restart()
-        e.wait_whole()
-        for member in e:
-            wait_passing(member, PROBES)
-        for member in e:
-            etcdctl(member, "put", "k", "v")
 
 
 def add_options(parser):

@@ -342,8 +342,6 @@ struct sim_conn {
 	bool dead;                   /* a partition swallows everything; nobody is told */
 	bool closing, one_sided;     /* see net_close_server_side: it will happen, or has */
 	int64_t lag_us;              /* of the last replies then */
-	size_t delivered;            /* bytes that a holder has received */
-	size_t notice_bytes;         /* of those, before the reply to its handshake */
 	int64_t session_id;          /* of a holder, once its handshake is answered, */
 	int32_t grace_ms;            /* and the grace period that it uses here */
 	size_t read;                 /* bytes that the server has taken */
@@ -642,8 +640,6 @@ bool check_sessions_over(struct sim *sim);
 
 /* The grace period of a new holder; 0 for none. */
 int32_t grace_draw_ms(struct sim_client *c);
-/* For all that a holder receives: a server that plays an older version offers no grace period and no pages. */
-void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len);
 /* Kills the lock's holder, or has a proxy or the server close its connection; without a holder, that client. */
 void grace_fault(struct sim *sim, struct sim_client *c);
 /* A server that still has the connection is told that the other side has closed it. */

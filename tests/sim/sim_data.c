@@ -511,12 +511,8 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	sim_archive_open(s, r);
 	recorder_open(s, r);
 	audit_open(s, r, d->spoilt || d->doubtful);
-	/* Format 1 does not survive garbled blocks; nor is what it left safe before a start has synced it. */
-	bool old_format = store_log_format_for(d->conf.entry_level) == 1;
-	d->disk.powersafe = d->disk.powersafe || old_format;
 	if (!starts(d, start_recover(r, &err), &err))
 		return false;
-	d->disk.powersafe = old_format;
 	bool damaged = r->tail.damaged || sim_disk_has(&d->disk, STORE_DAMAGED_NAME);
 	if (damaged && !d->spoilt && !d->doubtful)
 		sim_fail(s->sim, "server %u finds damage on a disk that is well: %s", s->id,

@@ -6,7 +6,6 @@
 #include "tests/sim/sim_recipes.h"
 
 /* In the answer to a handshake, with its length: the low byte of connect_extension.features. */
-#define FEATURES_AT (4 + 37 + 15)
 
 int32_t grace_draw_ms(struct sim_client *c)
 {
@@ -19,18 +18,6 @@ int32_t grace_draw_ms(struct sim_client *c)
 		return 0;
 	/* long enough to get the lock over slow links, once all is well */
 	return 200 + (int32_t)(sim_draw(&sim->load, 1500) + 5 * progress_round_us(sim) / MS);
-}
-
-void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len)
-{
-	size_t at = conn->delivered;
-	conn->delivered += len;
-	if (at <= 3 && 3 < at + len && bytes[3 - at] == WIRE_CONNECT_NOTICE_BYTES)
-		conn->notice_bytes = 4 + WIRE_CONNECT_NOTICE_BYTES;
-	size_t features_at = conn->notice_bytes + FEATURES_AT;
-	if (conn->server->p->config.level_max < DISK_TXN_LEVEL && at <= features_at &&
-		features_at < at + len)
-		bytes[features_at - at] &= (uint8_t) ~(WIRE_FEATURE_GRACE | WIRE_FEATURE_PAGES);
 }
 
 void grace_fault(struct sim *sim, struct sim_client *c)

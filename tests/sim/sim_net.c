@@ -21,7 +21,6 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/inproc_int.h"
-#include "tests/lib/c/old_release.h"
 #include "tests/sim/sim_keys.h"
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
@@ -231,11 +230,6 @@ static void send_at(struct sim *sim, struct sim_link *l, struct rt_slice message
 	sim_at(sim, &m->event, at_us);
 }
 
-static bool runs_old_release(const struct sim_server *s)
-{
-	return s->p != NULL && s->p->config.level_max < DISK_TXN_LEVEL;
-}
-
 static bool touches(const struct sim_link *l, uint32_t servers)
 {
 	return (servers >> l->from | servers >> l->to) & 1;
@@ -289,9 +283,6 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	enum { LOST, OVERTAKEN, TWICE, IN_ORDER } fate = IN_ORDER;
 	if (to == 0 || to > SIM_SERVERS || !l->open)
 		return;
-	if (is_new_message(message.p) &&
-		(runs_old_release(from) || runs_old_release(&sim->servers[to])))
-		return;
 	if (l->max_bytes != 0 && message.len > l->max_bytes && !l->is_clogged) {
 		sim_say(sim, "%u bytes do not get from %u to %u", message.len, l->from, l->to);
 		l->is_clogged = true;
@@ -302,9 +293,6 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 		sim->trouble_us = sim->now_us;
 	if (l->is_clogged)
 		return;
-	if (message.p[0] == PEER_MESSAGE_PROBE && runs_old_release(from) &&
-		message.len == PEER_HEADER_BYTES + PEER_PROBE_BYTES + PEER_PROBE_MORE_BYTES)
-		message.len -= PEER_PROBE_MORE_BYTES;
 	transfer_watch(sim, l, message); /* first, so that its own loss counts as a disturbance */
 	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&
 		sim_draw(&sim->net, sim->plan.stray) == 0) {
@@ -581,8 +569,6 @@ static void run_down(struct sim *sim, struct sim_event *event)
 	struct sim_conn *c = x->conn;
 	sim_trace(sim, 31, x->len);
 	if (c->client != NULL && !c->dead) {
-		if (c->client->holder != NULL)
-			grace_hide_feature(c, x->bytes, x->len);
 		if (x->len > 0)
 			client_received(c, rt_slice_of(x->bytes, x->len));
 		else

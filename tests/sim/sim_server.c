@@ -498,9 +498,7 @@ void server_start(struct sim_server *s)
 		machine_new(s);
 		server_name_all(s);
 		bool old = sim->plan.old && s->id <= sim->plan.founders && sim_draw(&sim->turns, 2);
-		/* 2 is the level of the oldest release */
-		uint32_t old_level = 2 + (uint32_t)(sim->seed % (DISK_LEVEL - 2));
-		s->p->config.level_max = old ? old_level : DISK_LEVEL;
+		s->p->config.level_max = old ? DISK_OLDEST_LEVEL : DISK_LEVEL;
 	}
 	/* an upgrade comes with a restart */
 	if (sim_draw(&sim->turns, 3) == 0)

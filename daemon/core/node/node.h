@@ -314,10 +314,8 @@ enum node_lines_wait {
 	NODE_LINES_DISAGREE,    /* that server's lines differ from another member's */
 	NODE_LINES_NO_MAJORITY, /* of the voters has been heard */
 	NODE_LINES_OUTDATED,    /* the lines are older than the last reconfig */
-	NODE_LINES_ID_ZERO,     /* needs a newer level */
 	NODE_LINES_CATCH_UP,    /* a majority of the new voters, such as that server, has to */
 	NODE_LINES_AGREED,      /* only for a few seconds to pass */
-	NODE_LINES_OLD_LEADER,  /* that server leads, and may be too old to follow edits */
 };
 
 struct node_lines_status {

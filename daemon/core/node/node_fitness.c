@@ -1,6 +1,5 @@
 /* Every voter tells the others whether it could lead, how long its syncs take, and its round trip to a majority that
- * does not include the leader. A write behind more than 4 MiB counts with the time that 4 MiB take. Members of release
- * 0.2.0 or older report none of this, and do not count towards a faster majority.
+ * does not include the leader. A write behind more than 4 MiB counts with the time that 4 MiB take.
  *
  * A voter with a leaderPriority also keeps applying to the leader. So that leadership does not flap, it first follows
  * one leader for a delay, without a break and without a slow disk. The delay doubles whenever it campaigns after

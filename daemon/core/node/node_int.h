@@ -223,8 +223,6 @@ struct node_changes {
 void members_done(struct node *n);
 /* At the leader: whether that other member is responsive and has nearly the whole log. */
 bool members_has_caught_up(const struct node *n, uint32_t server_id);
-/* The newest level that a server's hello has named; 0 without a hello. */
-uint32_t members_level_of(const struct node *n, uint32_t server_id);
 /* See agreed_level in node_status. */
 uint32_t members_agreed_level(const struct node *n);
 /* Where it stands among the other members; member_count when it is none. */
@@ -371,8 +369,6 @@ void memory_tell(struct node *n, uint32_t to);
 void memory_note_backlog(struct node *n, bool backlogged);
 /* The body of a LIMITS. */
 void memory_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
-/* Whether that member has sent LIMITS, and so enforces the budget itself. */
-bool memory_is_understood_by(const struct node *n, uint32_t server_id);
 
 /* ---- node_readiness.c ---- */
 
@@ -523,9 +519,7 @@ struct node_links {
 		int64_t heard_ms;    /* when any bytes last came from the peer */
 		int64_t answered_ms; /* when they last showed that it hears this server */
 		bool has_worked;
-		/* Since that answer: */
-		bool peer_is_deaf;
-		uint32_t old_probes; /* without a probe_more */
+		bool peer_is_deaf; /* since that answer */
 	} v[LINKS_MAX];
 	uint32_t count;
 	int64_t tick_ms;

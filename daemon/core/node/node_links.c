@@ -7,16 +7,12 @@
  * W1  not a byte has come from the peer, although it sends probes whatever happens. Its own connection may be the dead
  *     one, so that is closed as well
  * W2  or the peer's latest probe says that not a byte reaches it
- * W3  or the peer is too old to say, and several of its probes have come in a row. An answer would have been among
- *     them, unless forwarded writes are still on their way to it: nothing else that is large goes unacknowledged
  *
  * A mistake costs only what was in flight. Nothing here concludes that the peer is dead. */
 #include "daemon/core/node/node_int.h"
 
 #define PATIENCE_ELECTIONS 4 /* these grow with round trips and large entries */
 #define TICK_MS 1000
-#define OLD_PEER_PROBES 3
-#define SLOWEST_BYTES_PER_MS 4
 
 static struct node_link *find(struct node_links *links, uint32_t peer)
 {
@@ -42,7 +38,6 @@ static void note_answer(const struct node *n, struct node_link *l)
 	l->answered_ms = n->now_ms;
 	l->has_worked = true;
 	l->peer_is_deaf = false;
-	l->old_probes = 0;
 }
 
 static void note_probe(const struct node *n, struct node_link *l, struct rt_reader *r)
@@ -50,8 +45,8 @@ static void note_probe(const struct node *n, struct node_link *l, struct rt_read
 	struct peer_probe probe;
 	struct peer_probe_more more = { 0 };
 	if (peer_probe_decode(r, &probe) != 0 || peer_probe_more_decode(r, &more) != 0)
-		l->old_probes++;
-	else if (more.deaf)
+		return;
+	if (more.deaf)
 		l->peer_is_deaf = true;
 	else
 		note_answer(n, l);
@@ -73,12 +68,8 @@ void links_heard(struct node *n, uint32_t peer, uint8_t kind, struct rt_reader b
 
 static bool is_unheard(const struct node *n, const struct node_link *l, int64_t patience_ms)
 {
-	int64_t overdue_ms = n->now_ms - l->answered_ms - patience_ms;
-	if (l->peer_is_deaf)
-		return overdue_ms >= 0; /* W2 */
-	uint64_t backlog_bytes = l->peer == n->forward.leader ? n->forward.flight_bytes : 0;
-	return l->old_probes >= OLD_PEER_PROBES &&
-	       overdue_ms >= (int64_t)(backlog_bytes / SLOWEST_BYTES_PER_MS); /* W3 */
+	return l->peer_is_deaf &&
+	       n->now_ms - l->answered_ms >= patience_ms; /* W2: nothing reaches it */
 }
 
 void links_tick(struct node *n)

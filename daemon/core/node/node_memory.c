@@ -1,8 +1,6 @@
 /* The memory budget in an ensemble. Every member holds the whole tree, so the smallest member's limit counts. Each
  * tells all others its own, and each checks its clients' writes against the least that it has been told. A member
- * that is down still counts, since it has to hold the tree when it returns.
- *
- * Members of release 0.1.0 ignore LIMITS and never send it. They are told through ROOM instead (node_room.c). */
+ * that is down still counts, since it has to hold the tree when it returns. */
 #include "daemon/base/minmax.h"
 #include "daemon/core/node/node_int.h"
 
@@ -20,11 +18,6 @@ static uint32_t place_of(const struct node_memory *m, uint32_t server_id)
 static bool is_member(const struct node *n, uint32_t server_id)
 {
 	return members_place(n, server_id) < n->member_count;
-}
-
-bool memory_is_understood_by(const struct node *n, uint32_t server_id)
-{
-	return place_of(&n->memory, server_id) < n->memory.peer_count;
 }
 
 static uint64_t own_limit_bytes(const struct node *n)

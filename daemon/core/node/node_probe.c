@@ -11,8 +11,6 @@
 #define STALE_MS 3000
 /* A member that waits for a reply may send nothing for PROBE_LOST_MS. */
 #define LINK_DOWN_MS (PROBE_LOST_MS + PROBE_EVERY_MS)
-/* From this level on, no member is of the first release, whose followers send each other nothing. */
-#define PROBES_LEVEL 3
 #define WALL_LIMIT_MS (INT64_C(1) << 60)
 
 /* A member's last quorum contact is this many round trips and heartbeats old at worst: see raft_contact.c. */
@@ -216,7 +214,7 @@ int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded)
 /* Any bytes count, since a reply may wait behind minutes of backlog on a link that works. */
 static enum node_link_state link_state(const struct node *n, const struct probe_peer *p, bool votes)
 {
-	if ((!votes && !n->votes) || (p->samples == 0 && n->level < PROBES_LEVEL))
+	if (!votes && !n->votes)
 		return NODE_LINK_UNKNOWN;
 	if (p->samples == 0 && n->now_ms - p->known_ms < 2 * LINK_DOWN_MS)
 		return NODE_LINK_CONNECTING;

@@ -1,8 +1,6 @@
 /* Whether any member has quiet clients, for whom all members keep their floods short
  * (server/srv_fair.c). A member that has some says so to the others, repeatedly, and once when it
- * has none any more.
- *
- * Releases 0.1.0 and 0.2.0 ignore QUIET and never send it. */
+ * has none any more. */
 #include "daemon/core/node/node_int.h"
 
 #define TELL_EVERY_MS 1000

@@ -7,9 +7,7 @@
 
 static void tell(struct node *n, uint32_t to)
 {
-	/* A member of release 0.1.0 knows no memory budget, but refuses growth for full disks. */
-	bool memory = n->room.memory && !memory_is_understood_by(n, to);
-	struct peer_room m = { .full = n->room.mine || memory, .refuse = n->room.refuse || memory };
+	struct peer_room m = { .full = n->room.mine, .refuse = n->room.refuse };
 	struct rt_writer w = letter_begin(n, to, PEER_MESSAGE_ROOM, peer_room_size(&m));
 	peer_room_encode(&w, &m);
 }

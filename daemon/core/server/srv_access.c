@@ -185,7 +185,6 @@ const struct access_caller *conn_caller(const struct srv *s, struct srv_conn *c)
 		who->number = conn_token(c);
 		caller_assign_roles(who, s->policy);
 	}
-	who->any_role_needs_enforce = s->level < ACCESS_EVERY_MODE_LEVEL;
 	return who;
 }
 

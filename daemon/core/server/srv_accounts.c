@@ -175,8 +175,8 @@ void accounts_put_logins(const struct srv_conn *c, struct rt_buf *out)
 
 static bool can_propose_logins(const struct srv *s, const struct srv_conn *c)
 {
-	return s->level >= DISK_REVOCATION_LEVEL && c->phase != CONN_CLOSING &&
-	       c->session_id != 0 && conn_by_session(s, c->session_id) == c;
+	return c->phase != CONN_CLOSING && c->session_id != 0 &&
+	       conn_by_session(s, c->session_id) == c;
 }
 
 /* Nobody waits for the entry. It takes a write's number, so no later write is applied without it. */
@@ -208,13 +208,6 @@ void accounts_record_logins(struct srv *s, struct srv_conn *c)
 		propose_logins(s, c, (struct disk_entry_logins){ 0 });
 }
 
-void accounts_record_all(struct srv *s)
-{
-	for (uint32_t i = 0; i < s->conn_cap; i++)
-		if (s->conns[i] != NULL)
-			accounts_record_logins(s, s->conns[i]);
-}
-
 /* Terminates the session (U2). Apply cannot do that by itself if the login was no account's, or was never recorded. */
 void accounts_end_session(struct srv *s, struct srv_conn *c)
 {
@@ -232,7 +225,7 @@ void accounts_end_session(struct srv *s, struct srv_conn *c)
 void conn_end_for_watches(struct srv *s, struct srv_conn *c)
 {
 	ASSERT(c->refused_by != NULL);
-	if (s->level >= DISK_WATCH_LIMIT_LEVEL && can_propose_logins(s, c)) {
+	if (can_propose_logins(s, c)) {
 		conn_notice(s, c, "session ended: a limit has refused its watches; session",
 			c->session_id, NOTICE_WARN_HEX);
 		propose_logins(s, c,

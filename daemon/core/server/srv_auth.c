@@ -141,8 +141,7 @@ static bool is_beside_account(const struct srv *s, const struct srv_conn *c)
 /* Whether its client is repeating the logins of an earlier connection: see U2 in srv_accounts.c. */
 static bool is_resuming(const struct srv *s, const struct srv_conn *c)
 {
-	return s->accounts != NULL && s->level >= DISK_REVOCATION_LEVEL && c->generation > 1 &&
-	       !c->renew.asked;
+	return s->accounts != NULL && c->generation > 1 && !c->renew.asked;
 }
 
 /* Refuses a login for good. The caller has made sure that this member's accounts are up to date. */

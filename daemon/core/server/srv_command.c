@@ -9,7 +9,7 @@ static int32_t check(const struct srv *s, struct srv_conn *c, const struct wire_
 		return ZK_NO_AUTH;
 	if (!command_is_valid(q))
 		return ZK_BAD_ARGUMENTS;
-	return s->level >= DISK_COMMAND_LEVEL ? ZK_OK : ZK_UNIMPLEMENTED;
+	return ZK_OK;
 }
 
 void command_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

@@ -211,10 +211,7 @@ bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch)
 bool srv_feed(struct srv *s, const struct feed_batch *batch)
 {
 	const struct feed_results *results = &batch->results[s->config.shard];
-	if (s->level != batch->mark.level) {
-		s->level = batch->mark.level;
-		accounts_record_all(s);
-	}
+	s->level = batch->mark.level > DISK_OLDEST_LEVEL ? batch->mark.level : DISK_OLDEST_LEVEL;
 	listings_answer(s);
 	for (; s->fed_results < results->count; s->fed_results++) {
 		const struct result *r = &results->v[s->fed_results];

@@ -28,15 +28,9 @@ static int32_t timeout_of(const struct srv *s, int32_t asked_ms)
 static uint32_t offered_features(const struct srv *s)
 {
 	uint32_t features = WIRE_FEATURE_PAGES | WIRE_FEATURE_GRACE | WIRE_FEATURE_HISTORY |
-			    WIRE_FEATURE_COMMANDS | WIRE_FEATURE_NOTICES | WIRE_FEATURE_MIXED_PIPELINES;
-	if (s->level >= DISK_TXN_LEVEL)
-		features |= WIRE_FEATURE_TRANSACTIONS;
-	if (s->level >= DISK_KEYSPACE_LEVEL)
-		features |= WIRE_FEATURE_KEYSPACES;
-	if (s->level >= DISK_AMEND_LEVEL)
-		features |= WIRE_FEATURE_AMEND;
-	if (s->level >= POLICY_RANGES_LEVEL)
-		features |= WIRE_FEATURE_ROLE_RANGES;
+			    WIRE_FEATURE_COMMANDS | WIRE_FEATURE_NOTICES | WIRE_FEATURE_MIXED_PIPELINES |
+			    WIRE_FEATURE_TRANSACTIONS | WIRE_FEATURE_KEYSPACES | WIRE_FEATURE_AMEND |
+			    WIRE_FEATURE_ROLE_RANGES;
 	if (s->level >= DISK_TEMPLATE_LEVEL)
 		features |= WIRE_FEATURE_TEMPLATES;
 	return features;

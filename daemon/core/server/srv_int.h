@@ -714,8 +714,6 @@ void accounts_conn_done(struct srv_conn *c);
 void accounts_put_logins(const struct srv_conn *c, struct rt_buf *out);
 /* Has new logins recorded with the connection's session, ahead of its next write. */
 void accounts_record_logins(struct srv *s, struct srv_conn *c);
-/* The same for all connections, when the feature version has changed. */
-void accounts_record_all(struct srv *s);
 /* The connection's identities, in `room`, for an entry that no ACL judges: without the digests of its passwords. */
 struct rt_vec accounts_plain_identities(const struct srv_conn *c, struct rt_buf *room);
 /* Closes a connection that has resumed its session with an invalid login, and has the session terminated. */

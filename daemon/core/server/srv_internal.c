@@ -127,14 +127,8 @@ static int32_t find_carrier(struct srv *s, struct srv_conn *c)
 {
 	if (c->read_only)
 		return ZK_NOT_READ_ONLY;
-	bool was_used = s->carrier.used;
 	c->caller.carrier = carrier_borrow(s, c);
-	if (c->caller.carrier == NULL || c->caller.delegation.len == 0 ||
-		s->level >= DISK_DELEGATION_LEVEL)
-		return ZK_OK;
-	/* A follower learns of a higher level only from an entry, such as that of the next carrier. */
-	s->carrier.used = was_used;
-	return ZK_MARSHALLING_ERROR; /* as apply would answer */
+	return ZK_OK;
 }
 
 static bool has_effect(const struct wire_delegation *d)

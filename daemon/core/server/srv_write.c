@@ -119,11 +119,6 @@ void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_reques
 	propose_write(s, c, h, number, WIRE_OP_ERROR, outcome, outcome.len);
 }
 
-static bool takes_terms(const struct srv *s, int32_t op)
-{
-	return op == WIRE_OP_PANDO_KEYS_WRITE && s->level >= DISK_PRICE_LEVEL;
-}
-
 /* Apply may not look at a member's memory or disk, so the entry says what they allow. An answer is copied about as
  * often as a write, but what could be put can always be returned. A small write needs no such limit. */
 static void propose_on_terms(struct srv *s, struct srv_conn *c, const struct write_request *w)
@@ -200,7 +195,7 @@ static void propose(struct srv *s, struct srv_conn *c, const struct write_reques
 	if (is_open && is_of_command(c, w))
 		(void)conn_add_identity(c, rt_blob_slice(c->command.marker), rt_slice_str(""));
 	if (is_open && c->for_caller && number == NULL) {
-		if (takes_terms(s, op))
+		if (op == WIRE_OP_PANDO_KEYS_WRITE)
 			propose_on_terms(s, c, w);
 		else
 			internal_propose(s, c, &op, w->body);
@@ -249,7 +244,7 @@ static bool is_refused(const struct srv *s, const struct srv_conn *c, const stru
 	return w->header->op == WIRE_OP_RECONFIG || !w->survey.decodes || is_too_long(s, w) ||
 	       w->survey.limit != COST_WITHIN_LIMITS ||
 	       (lacks_space(s, c, w) &&
-		       !(w->survey.only_releases && takes_terms(s, w->header->op)));
+		       !(w->survey.only_releases && w->header->op == WIRE_OP_PANDO_KEYS_WRITE));
 }
 
 /* Counts and logs the refusal, and returns its error. */

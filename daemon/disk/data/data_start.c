@@ -171,7 +171,7 @@ struct store_log_options start_log_options(const struct run_conf *conf)
 {
 	return (struct store_log_options){
 		.segment_bytes = (uint64_t)conf->log_segment_bytes,
-		.format = store_log_format_for(conf->entry_level),
+		.format = STORE_LOG_FORMAT,
 		.unsafe_no_sync = conf->unsafe_no_fsync,
 		.ids.server_id = stored_id(conf),
 		.begin_index = (uint64_t)conf->initial_zxid,

@@ -44,8 +44,6 @@ struct etcd_super_node {
 
 struct etcd_access {
 	struct etcd_super_node accounts, policy;
-	uint32_t level;              /* the ensemble's feature version */
-	bool keeps_revoked_sessions; /* it has sessions, and at that version no revocation ends one */
 	bool serves_others; /* the ensemble has sessions, other nodes than etcd's, or Consul's port */
 };
 

@@ -156,12 +156,6 @@ static void attempt(struct rpc *call)
 		etcd_hasher_free(state->hasher);
 		state->hasher = etcd_hasher_new(e.password, e.account);
 		poll_soon(state);
-	} else if (old.keeps_revoked_sessions && accounts_draft_revokes(&e.users)) {
-		/* etcd's replies have no space for a warning. */
-		rpc_finish(call,
-			ETCD_STATUS(FAILED_PRECONDITION,
-				"pando: below feature version 8 a revocation ends no session, so a lock can get two "
-				"holders; upgrade all members and remove entryLevel, or use `pando user`"));
 	} else if (e.changes_roles || e.changes_users) {
 		write_change(call, &e, &old);
 	} else if (e.reply != NULL) {

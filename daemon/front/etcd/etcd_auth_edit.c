@@ -19,9 +19,6 @@
 		"`pando acl id NAME:PASSWORD` prints, restart them, and repeat this call")
 /* etcd's error for taking rights from its root user. The super user cannot lose its rights either. */
 #define ROOT_STAYS ETCD_STATUS(INVALID_ARGUMENT, "etcdserver: invalid auth management")
-#define NEEDS_LEVEL_9(what, instead)                                                               \
-	ETCD_STATUS(FAILED_PRECONDITION, "pando: " what " needs feature version 9; "               \
-					 "upgrade all members and remove entryLevel, or " instead)
 
 /* ---- Rules ---- */
 
@@ -162,9 +159,6 @@ struct etcd_status auth_user_add(struct auth_edit *e, const void *request)
 		return SUPER_PASSWORD;
 	if (stores_password && e->hasher == NULL)
 		return ask_for_hash(e, q->password);
-	if (!has_password && e->ensemble->level < ACCOUNT_CERTIFICATE_LEVEL)
-		return NEEDS_LEVEL_9(
-			"a login by common name", "use `pando access bind ROLE x509:SUBJECT`");
 	accounts_draft_add(&e->users, q->name, old != NULL ? old->number + 1 : 1,
 		stores_password ? etcd_hasher_result(e->hasher) : &(struct rt_buf){ 0 });
 	if (!has_password)
@@ -349,8 +343,6 @@ struct etcd_status auth_role_grant(struct auth_edit *e, const void *request)
 	if (policy_is_range(&grant) && policy_check_range(grant.keys) != NULL)
 		return ETCD_STATUS(INVALID_ARGUMENT,
 			"pando: give a range that ends after its first key, with keys of at most 1024 bytes");
-	if (policy_is_range(&grant) && e->ensemble->level < POLICY_RANGES_LEVEL)
-		return NEEDS_LEVEL_9("that range", "grant a prefix like /app/");
 	if (defines_root_role(e, &grant))
 		add_root_role(e);
 	else

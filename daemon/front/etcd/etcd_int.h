@@ -235,8 +235,8 @@ struct port_frame auth_write_frame(
 
 /* Whether this member has the key that encrypts tokens. */
 bool token_key_is_known(const struct etcd *etcd);
-/* Waits until this member has the key, if the ensemble has one. With `creates`, the ensemble gets one unless its
- * feature version is too low. Then it calls `next`, or ends the call with an error. */
+/* Waits until this member has the key, if the ensemble has one. With `creates`, the ensemble gets one.
+ * Then it calls `next`, or ends the call with an error. */
 void token_key_await(struct rpc *call, bool creates, rpc_step_fn *next);
 /* Stops waiting, if the call does. */
 void token_key_cancel(struct rpc *call);

@@ -3,7 +3,7 @@
  * clientv3 uses one token for all members in turn, so a token is a credential with which each connection logs in. An
  * account's token is derived from its password (common/accounts/credentials.h). Any other login, such as the super
  * user's, is encrypted with the accounts' key. A signed identity would be shorter, but whoever has a backup could forge
- * it. Below ACCOUNTS_LEVEL there is no key, and a token is the credential in base64, as in release 0.3.0. */
+ * it.  */
 #include "daemon/front/etcd/etcd_codec.h"
 
 #include <stdlib.h>

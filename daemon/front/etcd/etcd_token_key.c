@@ -62,9 +62,7 @@ static void create_key(struct rpc *call)
 {
 	struct etcd_access old;
 	call->etcd->options.access(call->etcd->options.arg, &old);
-	if (old.level < ACCOUNTS_LEVEL)
-		go_on(call);
-	else if (call->key_wait->has_written || !write_key(call, &old.accounts))
+	if (call->key_wait->has_written || !write_key(call, &old.accounts))
 		rpc_finish(call,
 			ETCD_STATUS(FAILED_PRECONDITION,
 				"pando: the key for tokens cannot be stored in " ACCOUNTS_PATH

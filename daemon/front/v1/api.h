@@ -13,7 +13,6 @@ struct wire_stat;
 
 /* What the ensemble's feature version allows, as far as this member knows. */
 struct api_level {
-	bool (*has_acl_tags)(void *arg);  /* see DISK_ACL_TAG_LEVEL */
 	bool (*has_templates)(void *arg); /* see DISK_TEMPLATE_LEVEL */
 	void *arg;
 };

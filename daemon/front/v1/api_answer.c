@@ -48,9 +48,6 @@ static const struct {
 		"see the server's log, which names the limit" },
 	{ ZK_UNIMPLEMENTED, 501, "ttl_disabled", "nodes with a TTL are switched off",
 		"set extendedTypesEnabled=true on all members" },
-	{ ZK_MARSHALLING_ERROR, 501, "upgrade_needed",
-		"If-Match, Idempotency-Key and sessions need feature version 4",
-		"upgrade all members and remove entryLevel; until then, compare with ?version" },
 	{ ZK_HISTORY_OFF, 501, "history_off", "this member keeps no history",
 		"ask another member, or switch the history on" },
 	{ ZK_HISTORY_PRUNED, 410, "history_pruned",
@@ -127,14 +124,6 @@ bool call_refuse(struct call *call, const char *format, ...)
 
 void call_fail_with(struct call *call, int32_t err) { call_fail(call, call_error_of(call, err)); }
 
-void call_fail_for_level(struct call *call, const char *message)
-{
-	struct http_error error = call_error_of(call, ZK_MARSHALLING_ERROR);
-	error.message = message;
-	error.remedy = "upgrade all members and remove entryLevel";
-	call_fail(call, error);
-}
-
 bool call_expect_ok(struct call *call, const struct reply *reply)
 {
 	if (reply->err == ZK_OK)
@@ -171,17 +160,8 @@ void call_set_index(struct call *call, int64_t index)
 
 void call_set_etag(struct call *call, int64_t tag) { set_number(call, "ETag", "\"", tag); }
 
-bool call_has_bare_acl_etags(const struct call *call)
-{
-	return !call->api->level.has_acl_tags(call->api->level.arg);
-}
-
 void call_set_acl_etag(struct call *call, const struct wire_stat *stat)
 {
-	if (call_has_bare_acl_etags(call)) {
-		call_set_etag(call, stat->aversion);
-		return;
-	}
 	struct rt_buf text;
 	rt_buf_init(&text, 64);
 	rt_buf_fmt(&text, "\"%lld-%u\"", (long long)stat->czxid, (unsigned)stat->aversion);

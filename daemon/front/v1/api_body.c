@@ -368,7 +368,6 @@ static bool put_counters(const json_t *object, struct api_txn *txn, int32_t op,
 	if (op == WIRE_OP_PANDO_AMEND && (txn->written == NULL || !rt_slice_is(path, txn->written)))
 		return REFUSE(
 			ret_err, "an amend must directly follow a create or set of the same path");
-	txn->has_amend |= op == WIRE_OP_PANDO_AMEND;
 	txn->has_raise |= op == WIRE_OP_PANDO_RAISE;
 	txn->written = NULL;
 	api_put_multi_op(&txn->body, op);
@@ -388,7 +387,6 @@ static void persist_container(struct api_txn *txn)
 	api_put_multi_op(&txn->body, WIRE_OP_PANDO_AMEND);
 	API_PUT(&txn->body, amend_request, .path = rt_slice_str(txn->written), .persists = true);
 	rt_buf_put(&txn->added, &txn->count, sizeof txn->count);
-	txn->has_amend = true;
 	txn->sets_container = false;
 }
 
@@ -419,7 +417,6 @@ static bool take_operation(
 		return REFUSE(ret_err, "get cannot be mixed with other operations without \"if\"");
 	txn->op = multi;
 	txn->has_ephemeral |= node->ephemeral;
-	txn->needs_level |= variant;
 	int32_t op = variant ? kind->variant_op : kind->op;
 	if (op != WIRE_OP_PANDO_AMEND)
 		persist_container(txn);
@@ -543,7 +540,6 @@ static bool take_conditions(const json_t *object, struct api_txn *txn, struct rt
 	while (good && txn->conditions < json_array_size(list))
 		good = take_condition(json_array_get(list, txn->conditions), txn, &compares, &err);
 	txn->op = WIRE_OP_MULTI;
-	txn->needs_level = true;
 	api_put_multi_op(&txn->body, WIRE_OP_PANDO_IF);
 	API_PUT(&txn->body, if_request,
 		{ compares.p, (uint32_t)compares.len, (int32_t)txn->conditions },

@@ -427,9 +427,7 @@ static void fail_refused(struct call *call, const struct past_restore *x)
 {
 	const char *lease = x->failed_step != NULL ? past_lease_refusal(x->failed_step, x->result)
 						   : NULL;
-	if (x->result == ZK_MARSHALLING_ERROR)
-		call_fail_for_level(call, "a restore needs feature version 5");
-	else if (x->result == PANDO_TOO_LARGE)
+	if (x->result == PANDO_TOO_LARGE)
 		history_fail_too_large(call);
 	else
 		fail(call, x->result, lease, lease != NULL ? "try again" : NULL);

@@ -246,8 +246,6 @@ __attribute__((format(printf, 2, 3))) bool call_refuse(struct call *call, const 
 struct http_error call_error_of(const struct call *call, int32_t err);
 /* Answers with that error. */
 void call_fail_with(struct call *call, int32_t err);
-/* Answers that the ensemble's feature version is too low for what the message names. */
-void call_fail_for_level(struct call *call, const char *message);
 /* True for ZK_OK; otherwise answers with the reply's error. */
 bool call_expect_ok(struct call *call, const struct reply *reply);
 /* The same, but a node that is missing or closed to the caller is an answer too. */
@@ -261,8 +259,6 @@ void call_answer(struct call *call, int status, json_t *value);
 void call_set_index(struct call *call, int64_t index);
 /* Sets the header ETag. */
 void call_set_etag(struct call *call, int64_t tag);
-/* Whether an ACL's ETag is its bare version, the only form that members below DISK_ACL_TAG_LEVEL know. */
-bool call_has_bare_acl_etags(const struct call *call);
 /* Sets the ETag for the ACL of that node. */
 void call_set_acl_etag(struct call *call, const struct wire_stat *stat);
 /* {"path": path} */

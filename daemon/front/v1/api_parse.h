@@ -100,8 +100,7 @@ struct api_txn {
 	size_t conditions;
 	size_t count;      /* of operations */
 	size_t then_count; /* the others are the else branch */
-	bool needs_level;  /* it uses what came with DISK_TXN_LEVEL */
-	bool has_amend, has_raise;
+	bool has_raise;
 	/* While a list is parsed: the path that its last operation creates or sets, or NULL. */
 	const char *written;
 	bool sets_container; /* that operation does */

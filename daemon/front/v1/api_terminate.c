@@ -27,10 +27,6 @@ static struct http_error error_of(const struct call *call, int32_t err)
 static void on_terminated(struct call *call, struct reply *reply)
 {
 	const struct wire_terminate_request *request = &((struct terminate_call *)call)->request;
-	if (reply->err == ZK_UNIMPLEMENTED || reply->err == ZK_MARSHALLING_ERROR) {
-		call_fail_for_level(call, "ending a session needs feature version 6");
-		return;
-	}
 	if (reply->err != ZK_OK) {
 		call_fail(call, error_of(call, reply->err));
 		return;

@@ -130,15 +130,6 @@ static void on_done(struct call *call, struct reply *reply)
 {
 	const struct api_txn *txn = txn_of(call);
 	struct branch branch = { .count = txn->count };
-	if (reply->err == ZK_MARSHALLING_ERROR && txn->has_amend) {
-		call_fail_for_level(call, "\"amend\", and setting a container, need feature version 8");
-		return;
-	}
-	if (reply->err == ZK_MARSHALLING_ERROR && txn->needs_level) {
-		call_fail_for_level(call,
-			"\"if\", \"parents\", \"recursive\" and \"absent\" need feature version 5");
-		return;
-	}
 	if (!call_expect_ok(call, reply) ||
 		(txn->conditions > 0 && !take_branch(call, reply, &branch)))
 		return;

@@ -69,15 +69,13 @@ static void fail_write(struct write_call *write, int32_t err)
 	call_fail(&write->call, error);
 }
 
-/* An ACL's ETag is the node's czxid and aversion. A bare number matches nothing, except while other
- * members may hand out such ETags. */
+/* An ACL's ETag is the node's czxid and aversion. A bare number matches nothing. */
 static bool take_acl_tag(struct write_call *write, const char *condition)
 {
 	int64_t bare;
 	if (!api_parse_etag(condition, &bare))
 		return api_parse_acl_etag(condition, &write->call.if_mzxid, &write->version);
-	bool is_version = bare <= INT32_MAX && call_has_bare_acl_etags(&write->call);
-	write->version = is_version ? (int32_t)bare : NO_SUCH_VERSION;
+	write->version = NO_SUCH_VERSION;
 	return true;
 }
 
@@ -226,15 +224,9 @@ static void create_node(struct call *call)
 		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created);
 }
 
-/* Whether the error, from the shard or from apply, means that the ensemble is below DISK_TXN_LEVEL. */
-static bool is_unsupported(int32_t err)
-{
-	return err == ZK_UNIMPLEMENTED || err == ZK_MARSHALLING_ERROR;
-}
-
 static void on_created_with_parents(struct call *call, struct reply *reply)
 {
-	if (is_unsupported(reply->err) || reply->err == ZK_OVER_LIMIT || reply->err == ZK_NO_NODE) {
+	if (reply->err == ZK_OVER_LIMIT || reply->err == ZK_NO_NODE) {
 		write_of(call)->stepwise = true;
 		create_node(call);
 	} else {
@@ -257,8 +249,8 @@ static struct api_glance glance(const struct call *call)
 	return call->api->tree.glance(call->api->tree.arg, call->path);
 }
 
-static void set_and_persist(
-	struct call *call, struct rt_slice data, int32_t version, unsigned flags, call_reply_fn *next)
+static void set_and_persist(struct call *call, struct rt_slice data, int32_t version,
+	unsigned flags, call_reply_fn *next)
 {
 	struct rt_slice path = rt_slice_str(call->path);
 	struct rt_buf *body = call_body(call);
@@ -279,9 +271,6 @@ static bool take_persisted(struct call *call, struct reply *reply)
 	if (reply->err == ZK_OK) {
 		API_DECODE(reply, multi_header, &header);
 		reply->op = WIRE_OP_SET_DATA;
-	} else if (is_unsupported(reply->err)) {
-		call_fail_for_level(call, "making a container persistent needs feature version 8");
-		return false;
 	} else if (reply->err == ZK_NO_AUTH) {
 		struct http_error error = call_error_of(call, ZK_NO_AUTH);
 		error.remedy = API_CONTAINER_REMEDY;
@@ -304,14 +293,16 @@ static bool persist_late(struct call *call, struct reply reply)
 		return false;
 	API_DECODE(&reply, stat, &stat);
 	if (stat.mzxid == now.mzxid)
-		set_and_persist(call, api_node_data(&write_of(call)->node), stat.version, 0, on_set);
+		set_and_persist(
+			call, api_node_data(&write_of(call)->node), stat.version, 0, on_set);
 	return stat.mzxid == now.mzxid;
 }
 
 static void on_set(struct call *call, struct reply *reply)
 {
 	bool persists = reply->op == WIRE_OP_MULTI;
-	if (persists ? !take_persisted(call, reply) : reply->err == ZK_OK && persist_late(call, *reply))
+	if (persists ? !take_persisted(call, reply)
+		     : reply->err == ZK_OK && persist_late(call, *reply))
 		return;
 	if (reply->err == ZK_OK)
 		answer_written(call, reply);
@@ -325,7 +316,8 @@ static void set_node(struct call *call)
 {
 	struct write_call *write = write_of(call);
 	if (glance(call).is_container) {
-		set_and_persist(call, api_node_data(&write->node), write->version, CALL_FINAL, on_set);
+		set_and_persist(
+			call, api_node_data(&write->node), write->version, CALL_FINAL, on_set);
 		return;
 	}
 	struct rt_buf *body = call_body(call);
@@ -370,7 +362,8 @@ static void on_container_read(struct call *call, struct reply *reply)
 static void write_acl(struct call *call)
 {
 	if (glance(call).is_container)
-		call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_container_read);
+		call_read_node(
+			call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_container_read);
 	else
 		send_acl(call);
 }
@@ -404,7 +397,6 @@ static void set_acl(struct call *call)
 		call_read(call, WIRE_OP_SYNC, 0, on_synced);
 		return;
 	}
-	/* Below DISK_ACL_TAG_LEVEL apply ignores the czxid, and this read is the only check. */
 	API_PUT(body, get_acl_request, rt_slice_str(call->path));
 	call->sync = true;
 	call_read(call, WIRE_OP_GET_ACL, 0, on_acl_read);
@@ -548,11 +540,11 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 
 static void on_deleted(struct call *call, struct reply *reply);
 
-/* Takes the reply to the server's own recursive delete, with which other writers cannot interfere. If the server lacks
- * that operation, or the subtree is too large for it, this falls back on a walk. */
+/* Takes the reply to the server's own recursive delete, with which other writers cannot interfere. If the subtree
+ * is too large for it, this falls back on a walk. */
 static void on_removed(struct call *call, struct reply *reply)
 {
-	if (is_unsupported(reply->err) || reply->err == ZK_NOT_EMPTY) {
+	if (reply->err == ZK_NOT_EMPTY) {
 		write_of(call)->stepwise = true;
 		delete_node(call);
 	} else {

@@ -1441,7 +1441,6 @@ components:
             internal: [500]
             history_off: [501]
             ttl_disabled: [501]
-            upgrade_needed: [501]
             read_only: [503]
             unavailable: [503]
             overloaded: [503]

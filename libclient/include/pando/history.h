@@ -110,13 +110,12 @@ int pando_history_nodes_async(struct pando *c, const struct pando_history_query 
  * can reverse by its id. Call it after the client has started, and while no write is outstanding; it does not block.
  * `verb` has up to 24 lower-case letters, blanks and hyphens, or is NULL to end the command. `origin` is a number by
  * which the program can recognise its own commands, or 0. To continue an earlier command, pass its record as `resumed`,
- * which is otherwise NULL. The first write of a command takes one more round trip. Below feature version 9, nothing is
- * recorded. */
+ * which is otherwise NULL. The first write of a command takes one more round trip. */
 int pando_set_command(
 	struct pando *c, const char *verb, uint32_t origin, const struct pando_command *resumed);
 
 /* Has every member erase the values that it has recorded in a subtree; see "history purge" in pando-history(1). It
- * needs the super user and feature version 6. The mzxid of the reply's Stat is the zxid of the purge. It is sent again
+ * needs the super user. The mzxid of the reply's Stat is the zxid of the purge. It is sent again
  * after a lost connection. The nodes of a purged change have no data, and are marked PANDO_UNKNOWN_DATA. */
 int pando_history_purge(
 	struct pando *c, const char *path, int timeout_ms, struct pando_reply **ret_reply);

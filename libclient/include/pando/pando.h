@@ -579,7 +579,7 @@ int pando_backup_part_async(
  *   PANDO_NO_AUTH: The client is not the super user.
  *   PANDO_NO_NODE: There is no such session. After a lost connection, the first attempt may have ended it.
  *   PANDO_BAD_ARGUMENTS: It is the client's own session.
- *   PANDO_UNIMPLEMENTED: The server is ZooKeeper, or below feature version 6. */
+ *   PANDO_UNIMPLEMENTED: The server is ZooKeeper. */
 int pando_terminate_session(struct pando *c, int64_t session_id, bool now, int timeout_ms,
 	struct pando_reply **ret_reply);
 int pando_terminate_session_async(struct pando *c, int64_t session_id, bool now, int timeout_ms,
@@ -639,7 +639,7 @@ int pando_multi_check(struct pando_multi *m, const char *path, int version);
 
 /* For programs that copy trees. It raises a node's version, the version of its ACL and the number of its next
  * sequential child to at least the given values; 0 leaves one alone. It needs the admin permission, and its reply has
- * the node's `stat`. A multi may contain only one such operation. ZooKeeper, or a pandod below feature version 4, fails
+ * the node's `stat`. A multi may contain only one such operation. ZooKeeper fails
  * the whole multi with PANDO_MARSHALLING_ERROR. */
 int pando_multi_raise(
 	struct pando_multi *m, const char *path, int version, int aversion, int sequence);

@@ -64,12 +64,12 @@ def counters_are_kept(t, source):
 def losses_are_named(t, source):
     old = Tool(t, source)
     used_tree(old, "/lost")
-    with Pandod({"entryLevel": 2}) as target:
+    with Pandod() as target:
         new = Tool(t, target)
         status, out, err = new.run("-o", "json", "import", source.hosts, "/lost")
         lost = json.loads(out)["notKept"]
-        t.eq((status, lost["versions"], lost["sequenceCounters"]), (0, 1, 0), "without the raise operation")
-        t.eq(counters(new, "/lost/lock")[2], 100, "the counter was raised with children")
+        t.eq((status, lost["versions"], lost["sequenceCounters"]), (0, 0, 0), "versions and counters")
+        t.eq(counters(new, "/lost/lock")[2], 100, "the counter was raised")
         t.ok(b"fencing tokens will fall" in err and b"initialZxid" in err, f"its zxids are lower: {err!r}")
     with Pandod(AHEAD) as target:
         new = Tool(t, target)

@@ -80,27 +80,6 @@ def jumps(t):
             t.eq(round((c.must("get", "/n0")[1].ctime / 1000 - time.time()) / YEAR), 1, "stored Stats stay")
 
 
-def poisoned(t):
-    with Shifted(t, {"entryLevel": 2}) as e:
-        leader = e.wait_whole()
-        e.shift(leader, YEAR)
-        t.eq(years_off(leader, "/future"), 1, "a write under the wrong clock")
-        e.shift(leader, 0)
-        t.eq(years_off(leader, "/stuck"), 1, "at the old level, timestamps never go back")
-        create_ttl(leader, "/immortal", 100)
-        create_ttl(leader, "/hour", HOUR_MS)
-        del e.settings["entryLevel"]
-        for server in e:
-            t.ok(exists(e.wait_whole(), "/immortal"), "TTLs stand still until the last member is upgraded")
-            server.terminate()
-            server.start()
-        leader = e.at_level_3()
-        t.ok("s in the future" in leader.stderr(), "the log")
-        wait_until(lambda: not exists(leader, "/immortal"), "the stuck TTL to expire")
-        t.eq(years_off(leader, "/right"), 0, "new Stats take the corrected clock")
-        t.ok(exists(leader, "/hour"), "a long TTL stays")
-
-
 def skew(t):
     def status():
         done = subprocess.run([TOOL, "-s", e.hosts, "status"], capture_output=True, text=True,
@@ -146,7 +125,6 @@ def main():
         pandotest.skip("elapsed time is pando's own")
     runner = pandotest.Runner(options, server_class)
     runner.run("TTLs ignore jumps of the wall clock, and Stats follow them", jumps)
-    runner.run("an ensemble whose timestamps are stuck in the future recovers with the upgrade", poisoned)
     runner.run("skew between members is reported", skew)
     runner.run("the time of a suspend counts as time without a leader", suspended)
     runner.finish()

@@ -14,7 +14,6 @@ import pandotest  # noqa: E402
 from command import TOOL  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
-from zkwire import BADARGUMENTS  # noqa: E402
 
 SETTINGS = {"reconfigEnabled": "true", "skipACL": "yes"}
 
@@ -68,35 +67,12 @@ def from_zero(t):
         write_everywhere(t, e, "/restarted")
 
 
-def after_upgrade(t):
-    with Ensemble(t.server_class, settings=SETTINGS, start=False) as e:
-        e[3].own = {"entryLevel": 2}
-        for server in e:
-            server.start()
-        e.wait_whole()
-        line = "server.0=127.0.0.1:%d:observer" % pandotest.free_port()
-        with e[1].client() as c:
-            t.eq(c.err("reconfig", line), BADARGUMENTS, "refused while a member is at the old level")
-        e[3].terminate()
-        e[3].own = {}
-        e[3].start()
-        wait_until(lambda: e.wait_whole().metric("zk_pando_entry_level") >= 3, "the new level")
-        zero = e.add(0).start()
-        with e[1].client() as c:
-            c.must("reconfig", "server.0=" + zero.line())
-        e.wait_whole()
-        write_everywhere(t, e, "/with-0")
-        with e[1].client() as c:
-            t.ok(b"server.0=" not in c.must("reconfig", None, "0")[0], "it can be removed again")
-
-
 def main():
     options, server_class = pandotest.arguments(__doc__)
     if server_class.real:
         pandotest.skip("feature versions are pando's own")
     runner = pandotest.Runner(options, server_class)
     runner.run("members numbered from 0 lead, follow, resync and restart", from_zero)
-    runner.run("member 0 can be added once all members are upgraded", after_upgrade)
     runner.finish()
 
 

@@ -89,17 +89,11 @@ def client_addresses_in_files(t):
         with server.client() as c:
             return config(c).count(";")
 
-    with Ensemble(t.server_class, settings={**SETTINGS, "entryLevel": 8}, start=False) as e:
+    with Ensemble(t.server_class, settings=SETTINGS, start=False) as e:
         e[3].own.update(clientPort=e[3].port, clientPortAddress=e[3].host)
         for server in e:
             server.own["server.3"] = e[3].line().split(";")[0]
         e.mend()
-        expect(t, add(e, "server.1=" + e[1].line()), 0, "Curator will use only those", "entryLevel")
-        del e.settings["entryLevel"]
-        for server in e:
-            t.eq(shown(server), 2, "the old rule holds until the last member is upgraded")
-            server.terminate()
-            e.mend()
         pandotest.wait_until(lambda: not any(map(shown, e)), "the addresses to go")
         with e[1].client() as c:
             t.eq(len({config(c) for _ in range(100)}), 1, "versions of the list from then on")
@@ -143,12 +137,6 @@ def order_of_checks(t, e):
             t.eq(config(c), before, "nothing has changed")
 
 
-def older_leader(t):
-    with Ensemble(t.server_class, settings={**SETTINGS, "entryLevel": 2}) as e:
-        with e.others(e.wait_whole())[0].client() as c:
-            t.eq(c.err("reconfig", "some thing"), NOAUTH, "the follower refuses it itself")
-
-
 def first_session(t):
     with Ensemble(t.server_class, start=False) as e:
         for server in e:
@@ -174,8 +162,7 @@ def main():
         runner.run("what a configuration file may not say is refused", refusals, e)
         runner.run("checks come in ZooKeeper's order", order_of_checks, e)
         runner.run("client addresses are shown only if every participant has one", client_addresses, e)
-    runner.run("an upgrade hides the client addresses of a part of the members", client_addresses_in_files)
-    runner.run("an older leader is not sent a request without permission", older_leader)
+    runner.run("the client addresses of a part of the members are hidden", client_addresses_in_files)
     runner.run("no session of a new ensemble sees an empty member list", first_session)
     runner.finish()
 

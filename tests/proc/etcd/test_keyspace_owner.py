@@ -116,13 +116,10 @@ def leases_of_readers(t):
         return [s.etcd(login, "lease/" + call, ID=lease, TTL=600, **fields).status for call in calls]
 
     for restrict in read_only_by_role, read_only_by_acl:
-        with Server({"entryLevel": 9}) as s:
+        with Server({}) as s:
             s.kv(OWNER, "PUT", "kv/k")
             t.eq(statuses(OWNER, 7, "grant"), [200], "a writer's lease")
             t.eq({status for status, _ in restrict(s)}, {0}, restrict.__name__)
-            t.eq(statuses(READER, 8, "grant"), [403], "while older members may take part")
-            del s.settings["entryLevel"]
-            s.restart()
             pandotest.wait_until(lambda: statuses(READER, 8, "grant") == [200], "a reader's lease")
             t.eq(statuses(TYPO, 8, "leases", "timetolive", "keepalive", "revoke", "grant"), [403] * 5, "a stranger")
             t.eq(s.etcd(READER, "kv/put", key=b64(b"/app/k"), lease=8).status, 403, "a reader's key")

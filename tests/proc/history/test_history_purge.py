@@ -204,21 +204,6 @@ def reaches_every_member(t):
                 ensemble.wait_whole()
 
 
-def needs_version_6(t):
-    with t.server({**SETTINGS, "entryLevel": 5}) as server:
-        expect(t, purge(server, "/a"), FAILED, "feature version 6")
-        _, zxid = leak(server, "/a")
-        with server.client() as client:
-            client.must("create", LIST, zkwire.i64(zxid + 9) + zkwire.i64(0) + zkwire.text("/"))
-            t.eq(hw.changes(client, "/a").changes[-1].after, b"rotated", "a client's node of that name purges nothing")
-        server.terminate()
-        del server.settings["entryLevel"]
-        server.start()
-        expect(t, purge(server, "/a"), FAILED, "a client has created " + LIST)
-        expect(t, pando(server, "delete", LIST), 0)
-        expect(t, purge(server, "/a"), 0)
-
-
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     server = runner.server(SETTINGS, start=False)
@@ -232,7 +217,7 @@ def main():
         for test in erases_values_and_keeps_authors, a_move_from_a_purged_path_is_kept, only_a_purge_writes_the_list:
             runner.run(test.__name__.replace("_", " "), test, server)
     for test in (a_replay_brings_nothing_back, pruned_and_thinned_values_go_too, a_member_that_missed_too_many,
-                 reaches_every_member, needs_version_6):
+                 reaches_every_member):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
 

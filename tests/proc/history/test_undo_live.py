@@ -75,18 +75,6 @@ def no_version_falls(t, server, client):
     t.eq([state(server, path)[1] for path in ("/moved", "/moved/db", "/copied/db")], [3, 6, 0], "mv and cp")
 
 
-def an_older_ensemble(t, server, client):
-    at = build(client, "/app")
-    expect(t, pando(server, "delete", "-r", "/app"), 0)
-    lock(client, "/app", CONTAINER)
-    expect(t, pando(server, "undo", "-y", "/app"), 0, "the server deletes it", "not kept: the versions of 2 nodes")
-    t.eq(state(server, "/app"), ("v", 1, True), "the value is back all the same")
-    client.must("delete", "/app/db")
-    t.eq(server.api.post("/history/restore/app?at=%d" % at)["lostVersions"], 1, "over HTTP")
-    build(client, "/old")
-    expect(t, pando(server, "mv", "/old", "/new"), 0, "not kept: the versions of 2 nodes")
-
-
 def the_application_has_written(t, server, client):
     build(client, "/app")
     expect(t, pando(server, "delete", "-r", "/app"), 0)
@@ -201,7 +189,7 @@ def the_rules_of_amend(t, server, client):
 
 def on_a_new_server(t, case):
     port = web.Port()
-    more = {an_older_ensemble: {"entryLevel": 7}, a_team: roles.SETTINGS}.get(case, {})
+    more = {a_team: roles.SETTINGS}.get(case, {})
     with httpapi.serve(t, {"unsafeNoFsync": "yes", "etcdAddress": port.address, **more}) as server:
         server.etcd, client = port, server.client(timeout=LONG)
         case(t, server, client)
@@ -210,7 +198,7 @@ def on_a_new_server(t, case):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (recreated_parents, no_version_falls, an_older_ensemble, the_application_has_written,
+    for case in (recreated_parents, no_version_falls, the_application_has_written,
                  the_command_for_the_accident, a_team, sessions_that_lost_nodes, keys, the_rules_of_amend):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()

@@ -62,7 +62,6 @@ CASES = [
 # The same, changed on all servers.
 CASES_OF_ALL = [
     ({"zk_pando_backup_age_ms": 48 * 3600000}, "backups", "warning", "48 hours"),
-    ({"zk_pando_entry_level": 2}, "versions", "warning", "feature version 2"),
     ({"unsafeNoFsync": "yes"}, "configuration", "failed", "not synced"),
     ({"skipACL": "yes"}, "security", "failed", "not checked"),
     ({"portUnification": "yes"}, "security", "warning", "peer port"),

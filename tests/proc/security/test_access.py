@@ -223,15 +223,8 @@ def is_confined(t, server, what):
 def ensemble(t):
     small_log = {"stateIntervalMs": 20, "logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0}
     with Ensemble(t.server_class, settings={**SETTINGS, **small_log}, start=False) as e:
-        e[3].own = {"entryLevel": 3}
         for server in e:
             server.start()
-        e.wait_whole()
-        t.ok("feature version 4" in run_as(t, e.hosts, "access mode enforce", 1), "not with a member at level 3")
-        e[3].terminate()
-        e[3].own = {}
-        e[3].start()
-        wait_until(lambda: metric(e.wait_whole(), "zk_pando_entry_level") >= 4, "the new level")
         late = e.others(e.wait_whole())[0]
         late.terminate()
         leader = e.wait_whole()
@@ -277,7 +270,7 @@ def main():
 
     runner.run("the pando command, four-letter commands and kazoo", standalone)
     runner.run("roles of certificates", certificates)
-    runner.run("roles need all members, and survive restarts and snapshots", ensemble)
+    runner.run("roles survive restarts and snapshots", ensemble)
     runner.finish()
 
 

@@ -11,12 +11,11 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import pandotest  # noqa: E402
 import pki  # noqa: E402
-from accounts import MARKING, PATH, basic, client, password, store, token  # noqa: E402
-from command import pando  # noqa: E402
+from accounts import basic, client, password, store, token  # noqa: E402
 from consul_cluster import b64  # noqa: E402
 from logins import digest_id  # noqa: E402
 from teams import TeamServer  # noqa: E402
-from zkwire import BADARGUMENTS, NOAUTH, NODEEXISTS, OK  # noqa: E402
+from zkwire import NOAUTH, NODEEXISTS, OK  # noqa: E402
 
 ROOT, NO_PASSWORD = "root:secret", {"no_password": True}
 
@@ -56,22 +55,6 @@ def invisible_characters(t):
         s.run("whoami", "ann", who="token:" + "x" * 20)
 
 
-def feature_version_7(t):
-    s = TeamServer(t, {"entryLevel": 7})
-    with s.server, s.server.client(timeout=600000):
-        s.run("user add -g ann", "below feature version 8", "pando user map")
-        for line in "token new ann ci", "user passwd -g --keep-old ann":
-            t.ok("warning" not in s.run(line), line)
-        t.ok(b"entryLevel" in s.call("auth/user/delete", ROOT, name="ann").body, "etcd's port refuses")
-        for line in "user passwd -g ann", "token revoke ann ci", "user delete ann", "access close -f":
-            s.run(line, "stop such clients", "remove entryLevel")
-        for line in "create /a", "set /a 1":
-            s.run(line)
-        s.run("mv /a /b", "resets versions", "remove entryLevel")
-        s.run("undo -y --by digest:root /a /b", "lower versions", "remove entryLevel")
-        t.ok("at feature version 7" in str(pando("-s", s.server.hosts, "doctor")), "the doctor")
-
-
 def grant(s, role, key, end):
     return s.call("auth/role/grant", ROOT, name=role,
                   perm={"permType": "READWRITE", "key": b64(key), "range_end": b64(end)})
@@ -109,24 +92,6 @@ def closed_keys_in_every_mode(t):
                 s.run("log /consul/shop/k=", status=0 if who == shop else 7, who=who)
             t.eq(client(s.server, shop).err("create", "/etcd/~"), NODEEXISTS, "a client makes sure of its path")
             t.eq(s.call("kv/put", other, key=b64(b"/other/d"), lease=shared).status, 403, "another's lease")
-
-
-def feature_version_8(t):
-    s = TeamServer(t, {"entryLevel": 8})
-    with s.server, client(s.server, ROOT) as root:
-        t.eq(root.err("create", PATH, b"mode optional\nuser a 1\ncertificate a\n", MARKING), BADARGUMENTS, "a new line")
-        s.run("access close --force")
-        shop = s.team("shop")
-        s.run("access load %s" % file_with(s, "mode enforce\nrange r r a b /etcd"), "feature version 9", status=1)
-        for reply in grant(s, "shop", b"/a", b"/b"), s.call("auth/user/add", ROOT, name="a", options=NO_PASSWORD):
-            t.ok(b"remove entryLevel" in reply.body, reply.body)
-        s.run("access mode dry-run", "would lose /etcd", "remove entryLevel", status=1)
-        t.eq(s.writes(shop, "shop"), [True] * 4, "after the refusal")
-        s.run("access mode off", "role:any admits nobody")
-        t.eq(s.writes(shop, "shop")[:3], [False] * 3, "as an older member applies them")
-        del s.server.settings["entryLevel"]
-        s.server.restart()
-        t.eq(s.writes(shop, "shop"), [True] * 4, "after the remedy")
 
 
 def ranges_on_other_ports(t):
@@ -218,8 +183,8 @@ def who_is_shut_out(t):
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (an_unchanged_password, invisible_characters, feature_version_7, closed_keys_in_every_mode,
-                 feature_version_8, ranges_on_other_ports, common_names, the_super_users_name, computed_acls,
+    for case in (an_unchanged_password, invisible_characters, closed_keys_in_every_mode,
+                 ranges_on_other_ports, common_names, the_super_users_name, computed_acls,
                  who_is_shut_out):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()

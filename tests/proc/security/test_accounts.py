@@ -198,15 +198,10 @@ def many_logins(t):
 
 
 def own_identities(t):
-    with t.server({**QUICK, "entryLevel": 7}) as server:
+    with t.server(QUICK) as server:
         store(server, "user ann 1", password("secret"), password("next"), "user bob 1", password("bob"))
         ann = client(server, "ann:secret")
         ann.must("create", "/solr", b"", [(31, "digest", "ann:" + ANN_HASH)])
-        t.eq([ann.err("create", "/solr/a"), ann.err("create", "/r", b"", [(31, "role", "any")])],
-             [NOAUTH, zkwire.INVALIDACL], "as an older member applies them")
-        del server.settings["entryLevel"]
-        server.restart()
-        ann = client(server, "ann:secret")
         t.eq([c.err("create", "/solr/a", b"", [(31, "auth", "")]) for c in (ann, client(server, "ann:next"))],
              [OK, NOAUTH], "only the password that was proved")
         t.eq(admin(t, server, "acl get /solr/a"), "user:ann:cdrwa\n", "auth does not stand for it")
@@ -363,25 +358,10 @@ def retry_during_a_rotation(t):
         t.eq([number(who) - first for who in ("bob:bob", "eve:one", "eve:two", "eve:one")], [1, 2, 3, 2], "others")
 
 
-def old_level(t):
-    with t.server({**QUICK, "entryLevel": 6}) as server:
-        for line in ("user mode required", "access bind app user:ann"):
-            t.ok("feature version 7" in admin(t, server, line, status=1), line)
-        with server.client() as c:
-            t.eq(c.err("create", "/a", b"", [(31, "user", "ann")]), zkwire.INVALIDACL, "an ACL")
-            c.must("create", PATH, b"mode required\n")
-        del server.settings["entryLevel"]
-        server.restart()
-        t.eq(identities(server, "bob:any"), {"digest:bob"}, "an ordinary node of that name has no effect")
-        t.ok("delete it first" in admin(t, server, "user list", status=1), "and is pointed out")
-        admin(t, server, "delete " + PATH)
-        admin(t, server, "user mode required")
-
-
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (passwords, copies, mapping, requiring, side_doors, a_revoked_client_ends, retry_during_a_rotation,
-                 sessions, many_logins, own_identities, the_unsalted_hash, wrong_passwords, slow_hashes, old_level):
+                 sessions, many_logins, own_identities, the_unsalted_hash, wrong_passwords, slow_hashes):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

@@ -156,13 +156,6 @@ def kazoo_keeps_its_session(t, server):
     client.close()
 
 
-def feature_version(t):
-    with t.server({**SETTINGS, "entryLevel": 5}) as server:
-        load(t, server)
-        Tool(t, server).fails(1, "limits need pandod with feature version 6", *ROOT, "access", "limit", "shop",
-                              "sessions", "1")
-
-
 def main():
     options, server_class = pandotest.arguments(__doc__)
     if server_class.real:
@@ -178,7 +171,6 @@ def main():
     if importlib.util.find_spec("kazoo"):
         runner.run("kazoo keeps its session", alone, kazoo_keeps_its_session)
     runner.run("HTTP memory that other requests hold", http_memory_of_others)
-    runner.run("limits need feature version 6", feature_version)
     runner.finish()
 
 

@@ -273,7 +273,6 @@ def who_may(t):
         expect(t, backup(server, "b", "--auth", "digest:super:secret"), 0)
     with restored(t, "b", settings=SUPER) as client:
         t.eq(client.err("get", "/private"), zkwire.NOAUTH, "the access policy is restored")
-    expect(t, restore("data", "b", "--set", "entryLevel=2"), 1, "entryLevel")
 
 
 def zeros(chunks, claimed_chunks):

@@ -10,7 +10,6 @@ import errno
 import os
 import shutil
 import signal
-import struct
 import subprocess
 import sys
 import tempfile
@@ -20,7 +19,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 
 import pandotest  # noqa: E402
-from datadir import BUSY, LAZY, MIB, SYSTEMERROR, check, log_files, run, serve_options  # noqa: E402
+from datadir import BUSY, LAZY, MIB, SYSTEMERROR, check, run, serve_options  # noqa: E402
 from disks import Faults, small_disk, spawn  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
 from zkwire import NODEEXISTS, OK, PATIENCE, Closed  # noqa: E402
@@ -53,24 +52,6 @@ def power_loss_garbles_a_block(t):
              "and again, in the first write of the next start")
         s.start()
         t.eq(children(s), acknowledged, "acknowledged nodes")
-
-
-def entry_level_keeps_the_old_format(t):
-    def formats(server):
-        found = []
-        for path in log_files(server.data):
-            with open(path, "rb") as segment:
-                found += struct.unpack_from(">I", segment.read(16), 12)
-        return found
-    with t.server(dict(LAZY, entryLevel=2)) as s:
-        with s.client() as c:
-            names = create_nodes(c, 3)
-        s.restart()
-        t.eq(formats(s), [1], "with entryLevel=2")
-        del s.settings["entryLevel"]
-        s.restart()
-        t.eq(children(s), names, "the nodes")
-        t.eq(formats(s), [1, 2], "without it")
 
 
 def lone_writes_are_recycled(t):
@@ -237,7 +218,7 @@ def main():
         tests = [no_size_is_not_full, full_btrfs, scattered_deletes_on_a_full_btrfs,
                  a_copy_on_write_state_file_is_converted]
     else:
-        tests = [power_loss_garbles_a_block, entry_level_keeps_the_old_format, lone_writes_are_recycled,
+        tests = [power_loss_garbles_a_block, lone_writes_are_recycled,
                  overwriting_needs_space, parents_are_synced, quarantine_is_synced]
     for test in tests:
         t.run(test.__name__.replace("_", " "), test)

@@ -459,24 +459,6 @@ def wedged_by_the_old_release(t, count):
         recovers(t, servers, filler)
 
 
-def snapshots_between_releases(t, old_sends):
-    old = releases.pandod(t, OLD)
-    sender, receiver = (old, Pandod.path) if old_sends else (Pandod.path, old)
-    with members_on_disks(3, 64, [sender, sender, receiver]) as servers:
-        filler = Filler(servers[0])
-        for _ in range(12):
-            wait(filler.write, "a write")
-        filler.remove_half()
-        wait(lambda: all(metric(server, "zk_pando_log_recycled") > 0 for server in servers), "shorter logs")
-        refill(t, servers, servers[2])
-        filler.server = servers[2]
-        filler.remove(t)
-        wait(lambda: state_bytes(servers[2]) < 2 * MIB or filler.client.call("set", "/", os.urandom(99999)) is None,
-             "the receiver's file to shrink")
-        t.eq(servers[2].terminate(PATIENCE), 0, "exit status")
-        check(t, servers[2].data, 0, "the receiver", ["all is well"])
-
-
 def remedies(options):
     for case in itertools.starmap(Case, itertools.product(*CHOICES)) if options.all else SOME:
         if not (options.no_etcd and case.removal in KEY_REMOVALS):
@@ -502,8 +484,6 @@ def ordinary_cases(options):
 def old_cases():
     for count in (1, 3):
         yield "old release: wedged, %d members" % count, wedged_by_the_old_release, count
-    yield "old release: sends a snapshot", snapshots_between_releases, True
-    yield "old release: receives a snapshot", snapshots_between_releases, False
 
 
 def main():

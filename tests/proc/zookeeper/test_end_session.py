@@ -171,12 +171,6 @@ def in_an_ensemble(t):
             t.ok(exists(wiped, "/long"), "the other still waits")
 
 
-def needs_version_6(t):
-    with t.server({**SETTINGS, "entryLevel": 5}) as server, owner(server, "/kept", LONG_MS) as client:
-        expect(t, end(server, client), FAILED, "feature version 6")
-        t.eq(client.err("exists", "/kept"), 0, "the session is unharmed")
-
-
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     server = runner.server(SETTINGS, start=False)
@@ -189,7 +183,7 @@ def main():
         server.start()
         for test in refusals, waits_across_a_restart, expires_after_its_timeout, a_stuck_holder, kazoo_is_told:
             runner.run(test.__name__.replace("_", " "), test, server)
-    for test in in_an_ensemble, needs_version_6:
+    for test in in_an_ensemble:
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
 

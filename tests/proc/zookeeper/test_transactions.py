@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Transactions through the pando command, under roles, at the server's limits, and during an upgrade."""
+"""Transactions through the pando command, under roles, and at the server's limits."""
 
 import contextlib
 import os
@@ -14,12 +14,10 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 import pandotest  # noqa: E402
 from behaviour.limits import SYSTEMERROR  # noqa: E402
 from behaviour.once import Once, results  # noqa: E402
-from behaviour.transactions import FEATURE, create_all, run  # noqa: E402
+from behaviour.transactions import create_all, run  # noqa: E402
 from command import Tool  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
-from pandotest import wait_until  # noqa: E402
 from roles import ANN, ROOT, SETTINGS, confine_ann, run_as  # noqa: E402
-from zkwire import (BADARGUMENTS, EPHEMERAL, MARSHALLING, NOAUTH, NONODE, OK, UNIMPLEMENTED, Closed,  # noqa: E402
+from zkwire import (BADARGUMENTS, EPHEMERAL, NOAUTH, NONODE, OK, Closed,  # noqa: E402
                     Malformed)
 
 NODE_BYTES = 1000000
@@ -143,47 +141,13 @@ def memory(t: Any) -> None:
              [SYSTEMERROR, OK], "a listing needs room, and a recursive delete none")
 
 
-def upgrade(t: Any) -> None:
-    ops = [("create_parents", "/u/a/b"), ("check_not_exists", "/none")]
-    with Ensemble(t.server_class, start=False) as e:
-        old = e[3]
-        old.own = {"entryLevel": 4}
-        for member in e:
-            member.start()
-        e.wait_whole()
-        session, number = {}, 1
-        for member in e:
-            with member.client() as plain:
-                t.eq([plain.err("create_parents", "/u/a"), plain.err("multi", ops),
-                      plain.err("multi", [("if", [], 0)])],
-                     [UNIMPLEMENTED, MARSHALLING, MARSHALLING], "a plain connection")
-            with Once(member.address, **session) as c:
-                t.eq((c.features & FEATURE, c.last_number), (0, number - 1), "the handshake")
-                c.number = number
-                t.eq([c.err("multi", ops), c.err("set", "/", b"x")], [MARSHALLING, OK], "no gap in the numbers")
-                session, number = {"session": c.session.id, "password": c.session.password}, c.number
-        tool = Tool(t, e[1])
-        tool.must("create", "-p", "/old/a/b")
-        tool.fails(1, "feature version 5", "delete", "-r", "--atomic", "/old")
-        tool.fails(1, "feature version 5", "multi", data=b"if exists /old\n")
-        tool.must("delete", "-r", "/old")
-
-        old.terminate()
-        old.own = {}
-        old.start()
-        wait_until(lambda: e.wait_whole().metric("zk_pando_entry_level") >= 5, "feature version 5")
-        with Once(old.address) as c:
-            t.ok(c.features & FEATURE, "now they are offered")
-            t.eq(c.must("multi", ops)[1], (501, None), "and applied")
-
-
 def main() -> None:
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     with runner.server(SETTINGS) as server:
         for test in create_and_delete, multi, roles:
             runner.run(test.__name__, test, server)
-    for alone in large_answers, memory, upgrade:
+    for alone in large_answers, memory:
         runner.run(alone.__name__, alone)
     runner.finish()
 

@@ -19,6 +19,7 @@ static void start_empty(struct admit *a, uint32_t id)
 {
 	static const uint8_t none[MEET_ID_BYTES];
 	struct admit_config config = { .server_id = id,
+		.level = DISK_LEVEL,
 		.life = id,
 		.wait_ms = WAIT_MS,
 		.line_count = 3,
@@ -150,4 +151,14 @@ TEST(test_a_server_that_would_bootstrap_joins_any_caller)
 	start_empty(&second, 2);
 	ck_assert_int_eq(hear_member(3, "other:2888", MEMBER_ID_NONE), 0);
 	ck_assert_int_eq(answer_after(WAIT_MS), MEET_JOIN);
+}
+
+TEST(test_a_member_below_the_oldest_level_is_refused)
+{
+	static struct admit other;
+	start_empty(&other, 1);
+	other.config.level = DISK_OLDEST_LEVEL - 1;
+	ck_assert_int_eq(greet(&other, 1), PANDO_EINVAL);
+	other.config.level = DISK_OLDEST_LEVEL;
+	ck_assert_int_eq(greet(&other, 1), 0);
 }

@@ -24,6 +24,7 @@ static void begin(void)
 {
 	static const uint8_t id[MEET_ID_BYTES] = { 1 };
 	struct admit_config config = { .server_id = 1,
+		.level = DISK_LEVEL,
 		.line_count = 3,
 		.hooks = { .hello = hello,
 			.dial = dial,
@@ -97,7 +98,7 @@ static struct hello own_hello(void)
 	node_status(node, &status);
 	rt_buf_init(&bytes, 4096);
 	hello_write(&admit, &status, &bytes);
-	ck_assert(hello_read(&admit, rt_slice_of(bytes.p, bytes.len), true, &said));
+	ck_assert(hello_read(&admit, rt_slice_of(bytes.p, bytes.len), &said));
 	rt_buf_done(&bytes);
 	return said;
 }

@@ -278,10 +278,8 @@ TEST(test_reconfig_by_the_released_version_is_not_undone)
 	expect_list("1 2 3 5l");
 }
 
-TEST(test_id_zero_needs_its_level)
+TEST(test_id_zero_is_added)
 {
 	all_run("123", "0 1 2 3");
-	expect_wait(NODE_LINES_ID_ZERO, 0);
-	view.allows_id_zero = true;
 	expect_list("0l 1 2 3");
 }

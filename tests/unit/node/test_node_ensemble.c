@@ -295,7 +295,7 @@ static void say_state(bool last)
 static void take_state(void)
 {
 	say_state(true);
-	struct feed_mark mark = { .zxid = 10, .term = 1, .level = 2 };
+	struct feed_mark mark = { .zxid = 10, .term = 1, .level = DISK_LEVEL };
 	feed_clear(&fb);
 	state_free(node_install(n, state_with_members(), &mark, &fb));
 	step((struct node_event){ .kind = NODE_TICK });
@@ -393,7 +393,7 @@ TEST(test_state_of_another_server_brings_the_level_that_it_needs)
 	take_state();
 	node_status(n, &st);
 	ck_assert_uint_eq(st.applied, 10);
-	ck_assert_uint_eq(st.level, 2);
+	ck_assert_uint_eq(st.level, DISK_LEVEL);
 }
 
 static void commit_with_server_1(void)
@@ -402,17 +402,6 @@ static void commit_with_server_1(void)
 	node_status(n, &st);
 	say_has(st.term, st.last_index);
 	commit();
-}
-
-/* At level 1 there are no containers, without which Curator elects nobody. */
-TEST(test_a_member_that_was_never_met_counts_as_the_oldest_release)
-{
-	join_three();
-	lead();
-	step((struct node_event){ .kind = NODE_TICK });
-	struct node_status st;
-	node_status(n, &st);
-	ck_assert_uint_eq(st.level, 2);
 }
 
 /* Another leader, who has not met everybody, would give a forwarded write the old level. */
@@ -436,7 +425,7 @@ TEST(test_shards_hear_of_a_raised_level_once_an_entry_has_it)
 		step((struct node_event){ .kind = NODE_TICK });
 		commit_with_server_1();
 		ck_assert_int_eq(fb.last_zxid, 2 + round); /* no client has made the second */
-		ck_assert_uint_eq(fb.mark.level, round == 0 ? 1 : DISK_LEVEL);
+		ck_assert_uint_eq(fb.mark.level, round == 0 ? DISK_OLDEST_LEVEL : DISK_LEVEL);
 	}
 }
 
@@ -720,6 +709,29 @@ TEST(test_leader_corrects_lines_with_equal_ports_that_an_earlier_version_logged)
 	step((struct node_event){ .kind = NODE_TICK });
 	ck_assert(node_member_at(n, 2, &id, &line));
 	ck_assert(rt_slice_is(line, "host:2881:3881:participant"));
+}
+
+static uint32_t level_after_a_tick(void)
+{
+	struct node_status st;
+	step((struct node_event){ .kind = NODE_TICK });
+	node_status(n, &st);
+	return st.level;
+}
+
+TEST(test_a_new_ensemble_does_not_wait_for_its_last_member)
+{
+	join_three();
+	lead();
+	ck_assert_uint_eq(level_after_a_tick(), DISK_LEVEL);
+}
+
+TEST(test_a_member_that_has_taken_part_counts_as_the_oldest_release_until_it_is_met)
+{
+	join_three();
+	say_folder(0, 1);
+	lead();
+	ck_assert_uint_eq(level_after_a_tick(), DISK_OLDEST_LEVEL);
 }
 
 static void meet_folder(uint8_t folder)

@@ -5,7 +5,7 @@
 #define PROBE_EVERY_MS 5000 /* while they are not answered */
 #define LONG_MS 600000
 
-enum speech { SILENT = 0, BYTES = 1, HEARS = 2, DEAF = 4, OLD_PROBES = 8, ACKS = 16, LEADS = 32 };
+enum speech { SILENT = 0, BYTES = 1, HEARS = 2, DEAF = 4, ACKS = 8, LEADS = 16 };
 
 static struct node_redial redial;
 static bool reported_deaf; /* in the node's latest probe to server 1 */
@@ -32,8 +32,7 @@ static void deliver_probe(unsigned speech)
 	uint8_t bytes[200];
 	struct rt_writer w = rt_writer_of(bytes + PEER_HEADER_BYTES, 100);
 	peer_probe_encode(&w, &(struct peer_probe){ now_ms });
-	if (!(speech & OLD_PROBES))
-		peer_probe_more_encode(&w, &(struct peer_probe_more){ speech & DEAF });
+	peer_probe_more_encode(&w, &(struct peer_probe_more){ speech & DEAF });
 	say(PEER_MESSAGE_PROBE, 0, bytes, &w);
 }
 
@@ -56,7 +55,7 @@ static int64_t redial_ms(unsigned speech)
 			say_appended(0);
 		if (speech & LEADS)
 			deliver_heartbeat();
-		if ((speech & (HEARS | DEAF | OLD_PROBES)) && ms % PROBE_EVERY_MS == 0)
+		if ((speech & (HEARS | DEAF)) && ms % PROBE_EVERY_MS == 0)
 			deliver_probe(speech);
 		tick_and_listen();
 		if (fx.redial_count > 0) {
@@ -97,25 +96,7 @@ TEST(test_a_backlog_in_either_direction_is_waited_for)
 	ck_assert(!reported_deaf);
 	ck_assert_int_eq(redial_ms(LEADS), LONG_MS);
 	ck_assert_int_eq(redial_ms(HEARS), LONG_MS);
-	ck_assert_int_eq(redial_ms(OLD_PROBES | ACKS), LONG_MS);
-}
-
-TEST(test_an_older_leader_is_given_time_for_forwarded_writes)
-{
-	static const uint8_t data[400000];
-	ck_assert_int_eq(redial_ms(OLD_PROBES | LEADS), 3 * (int64_t)PROBE_EVERY_MS);
-	step((struct node_event){ .kind = NODE_CONNECTED, .peer = 1 });
-	struct rt_buf b;
-	rt_buf_init(&b, 2 * sizeof data);
-	make_request(&b, 0,
-		&(struct disk_entry_request){
-			.session_id = 7, .number = 1, .op = WIRE_OP_SET_DATA },
-		rt_slice_of(data, sizeof data));
-	propose(0, &b);
-	rt_buf_done(&b);
-	int64_t ms = redial_ms(OLD_PROBES | LEADS);
-	ck_assert_int_gt(ms, 100000);
-	ck_assert_int_lt(ms, LONG_MS);
+	ck_assert_int_eq(redial_ms(ACKS), LONG_MS);
 }
 
 TEST(test_the_nodes_own_pause_is_no_silence_of_its_peer)

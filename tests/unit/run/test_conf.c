@@ -291,8 +291,6 @@ static const struct bad {
 			"HOST:PORT[:PORT][:participant|observer][;[ADDRESS:]CLIENTPORT]" },
 	{ "server.1=", "zoo.cfg:1: server.1=: missing address; ..." },
 	{ "server.256=a:1", "zoo.cfg:1: server.256: the server id must be from 0 to 255" },
-	{ "server.0=a:1\nentryLevel=2",
-		"zoo.cfg:1: server.0 needs entryLevel=3 or higher, but it is 2 (zoo.cfg:2); ..." },
 	{ "server.99999999999999999999=a:1",
 		"zoo.cfg:1: server.99999999999999999999: the server id ..." },
 	{ "server.1=a:2888\nserver.2=b:2888",

@@ -74,22 +74,6 @@ TEST(test_writes_outlast_an_election_and_the_limit_of_sessions)
 	ck_heard(ann, "OK\n");
 }
 
-TEST(test_an_old_ensemble_refuses_writes)
-{
-	keys_begin_with((struct inproc_config){ .level_max = DISK_KEYSPACE_LEVEL - 1 });
-	keys_send_put(ann, "/k", "x");
-	keys_send_grant(ann, 1, 1000);
-	keys_send_range(ann, &(struct keys_range){ .span = ALL_KEYS });
-	ck_heard(ann, "OLD_ENSEMBLE\nOLD_ENSEMBLE\nOK of 0\n");
-
-	/* Only after a barrier. */
-	keys_send_put(ann, "/k", "x");
-	while (inproc_io(p, 0))
-		continue;
-	ck_assert_str_eq(keys_received(ann), "");
-	ck_heard(ann, "OLD_ENSEMBLE\n");
-}
-
 TEST(test_a_socket_may_only_open_a_keyspace)
 {
 	struct zk_client *c = zk_session(p, 0);
@@ -169,11 +153,8 @@ TEST(test_a_clients_connections_share_one_turn)
 	ck_assert_int_lt(meanwhile, 2 * WRITES);
 }
 
-TEST(test_nothing_holds_a_renewal_back, .to = 2)
+TEST(test_nothing_holds_a_renewal_back)
 {
-	bool in_log = _i == 0;
-	if (in_log)
-		keys_begin_with((struct inproc_config){ .level_max = DISK_RENEWAL_LEVEL - 1 });
 	struct keys_client *eve = caller("eve", EVE), *renewer = caller("eve", EVE);
 	keys_send_grant(ann, 7, 60000);
 	ck_heard(ann, "OK\n");
@@ -190,15 +171,10 @@ TEST(test_nothing_holds_a_renewal_back, .to = 2)
 	p->given.audit_pressure = AUDIT_BEHIND;
 	for (int i = 0; i < 4; i++)
 		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_iterations(), in_log ? 1 : 0);
+	ck_assert_uint_eq(in_flight_after_iterations(), 0);
 	ck_heard(renewer, "OK\nOK\nOK\nOK\n");
 	keys_send_put(ann, "/k", "x");
 	ck_heard(ann, "SYSTEM_ERROR\n");
-
-	p->given.stop_writes = false;
-	for (uint32_t i = 0; i < 2 * LIMIT_LEASE_RENEWALS; i++)
-		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_iterations(), in_log ? LIMIT_LEASE_RENEWALS : 0);
 }
 
 TEST(test_a_lease_is_replaced_while_its_renewals_wait)

@@ -6,7 +6,6 @@
 #include "tools/pando/access/own_digests.h"
 #include "tools/pando/access/team.h"
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/cross_check.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/secrets/secret_input.h"
@@ -448,11 +447,6 @@ static int user_add(struct app *a, const struct call *c)
 	r = edit_finish(a, &edit, r, add_account);
 	if (r != OK)
 		return r;
-	if (!call_has(c, OPT_NO_PASSWORD) && !call_has(c, 'm'))
-		(void)level_warn_below_8(a,
-			"the account cannot write where an ACL names the digest of its password; "
-			"pando user map gives it that identity");
-	users_warn_of_kept_sessions(a);
 	struct rt_buf text;
 	struct account_entry added = { .key = rt_slice_str(c->args[0]), .number = edit.generation };
 	print_added(a, &edit, users_identity(&added, &text));
@@ -513,10 +507,7 @@ static int user_map(struct app *a, const struct call *c)
 {
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
-	r = edit_finish(a, &edit, r == OK ? put_map(a, &edit, c->args[1]) : r, add_map);
-	if (r == OK)
-		users_warn_of_kept_sessions(a);
-	return r;
+	return edit_finish(a, &edit, r == OK ? put_map(a, &edit, c->args[1]) : r, add_map);
 }
 
 static int user_unmap(struct app *a, const struct call *c)

@@ -2,7 +2,6 @@
 
 #include "common/policy/acl_list.h"
 #include "common/text/path.h"
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/cross_check.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/keyspace/ports.h"
@@ -195,9 +194,6 @@ static void create_keyspace(struct app *a, const struct keyspace *ks)
 
 void team_create_keyspaces(struct app *a)
 {
-	if (level_warn_below_8(a, "a team cannot write the first key of etcd's or Consul's port; "
-				  "run pando keyspace create for each port that has none"))
-		return;
 	struct four *servers;
 	int count, r = four_ask(a, "conf", NULL, &servers, &count) ?: keyspaces_load(a, &a->main);
 	for (size_t i = 0; r == OK && i < sizeof dialects / sizeof dialects[0]; i++) {

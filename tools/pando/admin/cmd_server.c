@@ -12,7 +12,6 @@
 #include "tools/pando/admin/voters.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/layout.h"
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/cons.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -304,8 +303,8 @@ static void explain_transfer(struct app *a, int status, int result, const char *
 {
 	if (result == PANDO_BAD_ARGUMENTS)
 		app_fail(a, status,
-			"server %s is not a voter (see `pando members`), or the leader is ZooKeeper "
-			"or pando 0.1.0, which cannot transfer leadership on request",
+			"server %s is not a voter (see `pando members`), or the leader is ZooKeeper, "
+			"which cannot transfer leadership on request",
 			id);
 	else
 		app_fail(a, status,
@@ -365,7 +364,7 @@ static int change_members(struct app *a, const struct pando_members *m, struct a
 	if (list_contains(shown, ";"))
 		app_warn(a,
 			"only some lines have a client port, and Curator will use only those servers; "
-			"give one to all or to none, or " LEVEL_REMEDY);
+			"give one to all or to none");
 	else if (r == OK)
 		app_warn(a,
 			"a participant has no client port, so /zookeeper/config shows none, and Curator keeps the "

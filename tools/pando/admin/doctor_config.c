@@ -7,7 +7,6 @@
 #include <time.h>
 
 #include "tools/pando/admin/mismatch.h"
-#include "tools/pando/cli/level.h"
 
 enum { VALUE_BYTES = 256, LIST_BYTES = 4096 };
 enum { CERTIFICATE_WARN_DAYS = 30 };
@@ -66,14 +65,6 @@ static void add_to_list(struct rt_buf *list, const struct doctor *d, int server,
 		d->health.servers[server].server);
 }
 
-/* The most important guarantee that a feature version lacks; NULL for the newest. */
-static const char *lacking_at(double level)
-{
-	return level < 8   ? "revoking a password ends no session, so a lock can get two holders"
-	       : level < 9 ? "role:any admits nobody unless roles are enforced"
-			   : NULL;
-}
-
 static void check_feature_version(struct doctor *d)
 {
 	double used, lowest = 0, highest = 0;
@@ -89,11 +80,6 @@ static void check_feature_version(struct doctor *d)
 			"upgrade all members, and give them the same entryLevel; see docs/operate/upgrading.md",
 			"the ensemble uses feature version %.0f, although a member supports %.0f",
 			lowest, highest);
-	else if (lowest > 0 && lacking_at(lowest) != NULL)
-		doctor_note(d, VERDICT_WARNING, -1,
-			"once you need no way back, " LEVEL_REMEDY
-			"; docs/operate/upgrading.md lists what each version adds",
-			"at feature version %.0f, %s", lowest, lacking_at(lowest));
 }
 
 static void check_zookeeper_version(struct doctor *d, int server)
@@ -362,8 +348,8 @@ static void check_certificate(struct doctor *d, int i, const char *port)
 		"run `pando setup DIR --renew` and DIR/install, or replace its files" SEE_SECURITY);
 	check_expiry(d, i, port, "ca", "trusted CA",
 		"the server's log names it; renew it, or remove it if it is unused" SEE_SECURITY);
-	check_expiry(d, i, port, "crl", "CRL",
-		"issue a new one, and replace its file" SEE_SECURITY);
+	check_expiry(
+		d, i, port, "crl", "CRL", "issue a new one, and replace its file" SEE_SECURITY);
 }
 
 void check_security(struct doctor *d)

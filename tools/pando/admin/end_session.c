@@ -15,9 +15,7 @@ static int explain(struct app *a, int result, const char *session)
 	case PANDO_BAD_ARGUMENTS:
 		return app_fail(a, FAILED, "session %s is this command's own", session);
 	case PANDO_UNIMPLEMENTED:
-		return app_fail(a, FAILED,
-			"ending a session needs pandod at feature version 6; upgrade all members and "
-			"remove entryLevel");
+		return app_fail(a, FAILED, "ending a session needs pandod as the server");
 	default:
 		return app_refused(a, result, NULL);
 	}

@@ -22,7 +22,6 @@ struct keyspaces {
 	int result;       /* of the last read; PANDO_NO_NODE or PANDO_OK if the list is complete */
 	bool is_denied;   /* the caller may not read the list */
 	bool is_chrooted; /* the list is outside its chroot */
-	bool hides_flags; /* the server hides Consul's flags, and the user has been warned */
 };
 
 /* Whether the link's server and ensemble have keyspaces. */

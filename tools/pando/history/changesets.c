@@ -242,10 +242,10 @@ int changesets_find(struct app *a, struct changeset_search *s)
 
 /* ---- Ids ---- */
 
-/* An older server can only list everybody's changes, and so can one with a gap that may hide some of the writer's. */
-static enum pando_history_scope scope_of(struct app *a, const struct past_extent *e)
+/* A server with a gap that may hide some of the writer's changes can only list everybody's. */
+static enum pando_history_scope scope_of(const struct past_extent *e)
 {
-	if (e->has_gap_elsewhere || !(pando_features(a->main.client) & PANDO_COMMANDS))
+	if (e->has_gap_elsewhere)
 		return PANDO_SCOPE_SUBTREE;
 	return e->id.is_command ? PANDO_SCOPE_COMMAND : PANDO_SCOPE_WRITER;
 }
@@ -253,7 +253,7 @@ static enum pando_history_scope scope_of(struct app *a, const struct past_extent
 static int answer_query(struct app *a, struct past_extent *e)
 {
 	struct history_scan scan = { .query = { .path = e->query.path,
-					     .scope = scope_of(a, e),
+					     .scope = scope_of(e),
 					     .session_id = e->query.key,
 					     .from = position_after(e->query.after_zxid),
 					     .to = position_after(e->query.last_zxid) },

@@ -28,8 +28,7 @@ static int explain(struct app *a, int result, const char *path)
 		return app_fail(a, FAILED,
 			"a client has created /zookeeper/purges, where the servers keep purges; delete it");
 	case PANDO_UNIMPLEMENTED:
-		return app_fail(a, FAILED,
-			"purging needs pandod at feature version 6; upgrade all members and remove entryLevel");
+		return app_fail(a, FAILED, "purging needs pandod as the server");
 	default:
 		return app_refused(a, result, path);
 	}

@@ -28,12 +28,11 @@ static int read_present(struct restore_run *run)
 	return r;
 }
 
-/* An older server can only list everybody's changes. */
-static enum pando_history_scope scope_of(const struct restore_run *run, enum past_scope scope)
+static enum pando_history_scope scope_of(enum past_scope scope)
 {
 	if (scope == PAST_OF_NODE)
 		return PANDO_SCOPE_NODE;
-	if (scope == PAST_OF_SUBTREE || !(pando_features(run->app->main.client) & PANDO_COMMANDS))
+	if (scope == PAST_OF_SUBTREE)
 		return PANDO_SCOPE_SUBTREE;
 	return scope == PAST_OF_COMMAND ? PANDO_SCOPE_COMMAND : PANDO_SCOPE_WRITER;
 }
@@ -42,7 +41,7 @@ static struct pando_history_query query_of(
 	const struct restore_run *run, const struct past_read *read)
 {
 	struct pando_history_query query = { .path = read->path,
-		.scope = scope_of(run, read->scope),
+		.scope = scope_of(read->scope),
 		.session_id = read->key,
 		.flags = (read->with_values ? PANDO_WITH_DATA | PANDO_WITH_ACL : 0U) |
 			 (read->is_survey ? PANDO_NEWEST_FIRST | PANDO_PARTIAL : 0U) };
@@ -249,10 +248,6 @@ static int fail_changed(const struct restore_run *run)
 static int fail_refused(struct app *a, const struct past_restore *x)
 {
 	const struct past_step *step = x->failed_step;
-	if (x->result == PANDO_UNIMPLEMENTED)
-		return app_fail(a, FAILED,
-			"restore needs conditional transactions; "
-			"upgrade every member, so that entryLevel is at least 5");
 	if (step != NULL && past_lease_refusal(step, x->result) != NULL)
 		return app_fail(a, BAD_VERSION, "%s: %s; try again", step->path,
 			past_lease_refusal(step, x->result));

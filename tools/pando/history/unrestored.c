@@ -1,6 +1,5 @@
 #include "tools/pando/history/unrestored.h"
 
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/cons.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -103,9 +102,6 @@ void unrestored_show(struct app *a, struct out *o, const struct past_restore *x)
 {
 	struct losses losses = { .count[LOSS_VERSION] = x->lost_versions,
 		.example[LOSS_VERSION] = x->lost_version };
-	if (x->lost_versions > 0)
-		(void)level_warn_below_8(a,
-			"nodes come back with lower versions, and a stale version check can pass");
 	if (o->json) {
 		js_put_i64(o, "lostVersions", (int64_t)x->lost_versions);
 		js_key(o, "lostEphemerals");

@@ -10,7 +10,6 @@
 #include "common/history/past.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/history/record.h"
 #include "tools/pando/lib/keyspace/spelling.h"
@@ -518,9 +517,6 @@ static int run(struct app *a, const struct call *c, bool moves)
 	for (size_t i = 0; i < x.count; i++)
 		if (has_versions(&x, &x.nodes[i].stat) && !can_amend(&x, x.nodes[i].to))
 			losses_add(&x.losses, LOSS_VERSION, x.nodes[i].from);
-	if (r == OK && x.losses.count[LOSS_VERSION] > 0)
-		(void)level_warn_below_8(
-			a, "a move resets versions, and a stale version check can pass");
 	if (r == OK)
 		report(&x, call_has(c, 'n'));
 	for (size_t i = 0; i < x.count; i++) {

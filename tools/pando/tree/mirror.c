@@ -196,8 +196,7 @@ static int wait_for(struct app *a, struct ask *k, const char *path)
 	int r = k->answered ? OK : ask_wait(a, k, PANDO_OK, path);
 	if (!k->answered)
 		return r;
-	return k->result == PANDO_OK || k->result == PANDO_NO_NODE ||
-			       keyspace_hides_flags(&a->other, k->result)
+	return k->result == PANDO_OK || k->result == PANDO_NO_NODE
 		       ? OK
 		       : app_refused(a, k->result, path);
 }

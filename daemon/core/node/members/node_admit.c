@@ -4,6 +4,7 @@
 
 #include "daemon/base/member.h"
 #include "daemon/core/node/members/node_hello.h"
+#include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 
 #define GUEST_MS 5000
@@ -250,7 +251,7 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 	uint32_t *ret_from, struct rt_err *ret_err)
 {
 	struct hello h;
-	if (!hello_read(a, hello, dialled == MEMBER_ID_NONE, &h))
+	if (!hello_read(a, hello, &h))
 		return rt_err_set(ret_err, PANDO_EPROTO,
 			"the other end is not a pandod that this one can talk to; "
 			"check the ports in the server.N lines");
@@ -264,6 +265,11 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"another server has this server's id, %u: give one of them another myid",
 			from);
+	if (h.base.level < DISK_OLDEST_LEVEL)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"server %u is at feature version %u: upgrade all members to 0.11.0 first, without an "
+			"entryLevel below 10, or stop them all and upgrade them together",
+			from, (unsigned)h.base.level);
 	if (dialled == MEMBER_ID_NONE && is_misdirected(a, &h))
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"the server.N lines of server %u and of the empty server %u have no host in common: "

@@ -8,7 +8,6 @@
 /* Election timeouts for which the conditions must hold before the leader acts, so that a member
  * that is only restarting still has a say. */
 #define STEADY_TIMEOUTS 6
-#define FOLLOWS_LEVEL 3u /* a leader that knows it also follows edits */
 
 static uint32_t find_file(const struct node_files *f, uint32_t id)
 {
@@ -101,8 +100,7 @@ static struct lines_view view_of(
 	return (struct lines_view){ .members = members,
 		.servers = servers,
 		.count = count,
-		.reconfig_enabled = n->config.reconfig_enabled,
-		.allows_id_zero = n->level >= MEMBER_ID_ZERO_LEVEL };
+		.reconfig_enabled = n->config.reconfig_enabled };
 }
 
 void files_note_reconfig(const struct node *n, const struct list *before, struct list *after)
@@ -174,7 +172,4 @@ void files_status(const struct node *n, struct node_status *st)
 					      differs(n, st->members[i].server_id);
 	if (n->leads && n->files.term == n->now.term)
 		st->lines = n->files.status;
-	else if (st->lines_differ && !n->leads && n->now.has_leader &&
-		 members_level_of(n, n->now.leader) < FOLLOWS_LEVEL)
-		st->lines = (struct node_lines_status){ NODE_LINES_OLD_LEADER, n->now.leader };
 }

@@ -55,7 +55,7 @@ static void read_more(const struct admit *a, const struct peer_hello_more *more,
 		h->counts_me = h->counts_me || founder.life == a->config.life;
 }
 
-bool hello_read(const struct admit *a, struct rt_slice bytes, bool called, struct hello *ret)
+bool hello_read(const struct admit *a, struct rt_slice bytes, struct hello *ret)
 {
 	struct rt_reader r = rt_reader_of(bytes.p, bytes.len);
 	struct peer_hello_more more;
@@ -64,16 +64,9 @@ bool hello_read(const struct admit *a, struct rt_slice bytes, bool called, struc
 		h.base.from > MEMBER_ID_MAX)
 		return false;
 	read_lines(a, &h);
-	if (rt_left(&r) == 0) {
-		/* Release 0.1.0 calls only its members, and expects everybody to follow its founding. */
-		h.may_found = true;
-		h.lists_me = called;
-		h.counts_me = !h.base.formed && !h.base.mending;
-	} else if (peer_hello_more_decode(&r, &more) == 0) {
-		read_more(a, &more, &h);
-	} else {
+	if (peer_hello_more_decode(&r, &more) != 0)
 		return false;
-	}
+	read_more(a, &more, &h);
 	*ret = h;
 	return true;
 }

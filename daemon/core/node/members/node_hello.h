@@ -21,8 +21,8 @@ struct hello {
 	bool other_hosts;
 };
 
-/* Decodes a hello that `a` has received; false if it is malformed. called: the sender made the connection. */
-bool hello_read(const struct admit *a, struct rt_slice bytes, bool called, struct hello *ret);
+/* Decodes a hello that `a` has received; false if it is malformed.  */
+bool hello_read(const struct admit *a, struct rt_slice bytes, struct hello *ret);
 
 /* Appends a's own hello. st: its node's status, NULL while it has no node. */
 void hello_write(const struct admit *a, const struct node_status *st, struct rt_buf *out);

@@ -451,8 +451,6 @@ static void plan_members(struct planner *p)
 		trim_outdated(&p->plan->next, 0);
 	} else if (is_outdated(p, &target)) {
 		wait_for(p, NODE_LINES_OUTDATED, 0);
-	} else if (target.id[0] == 0 && !p->view->allows_id_zero) {
-		wait_for(p, NODE_LINES_ID_ZERO, 0);
 	} else {
 		plan_change(p, &target);
 	}

@@ -24,7 +24,6 @@ struct lines_view {
 	const struct lines_server *servers; /* the leader first */
 	uint32_t count;
 	bool reconfig_enabled;
-	bool allows_id_zero;
 };
 
 struct lines_plan {

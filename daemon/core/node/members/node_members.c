@@ -24,9 +24,6 @@
 #define TELL_MS 1000         /* so often it is told what it has not answered: both can be lost */
 #define GIVE_UP_MS 3000      /* without a leader: whoever asked should ask somebody else */
 #define ANSWERS_KEPT 16u     /* of changes, for servers that ask again in the same term */
-#define CHECK_LEVEL 3u       /* from which a leader understands RECONFIG_CHECK */
-/* Every release supports this level, which has ZooKeeper's containers, TTLs and quotas. */
-#define OLDEST_LEVEL 2u
 
 static bool list_read(const struct node *n, struct list *ret)
 {
@@ -189,32 +186,35 @@ static bool put_folders(const struct node *n, struct list *l)
 	return changed;
 }
 
-/* Entries use only what every member supports, so that old and new releases can serve side by side. A member that this
- * server has not met since it started may run the oldest release. */
-uint32_t members_agreed_level(const struct node *n)
+/* What that server's hello said; 0 if it has not been met. */
+static uint32_t level_of(const struct node *n, uint32_t server_id)
 {
-	const struct node_changes *c = &n->changes;
-	uint32_t level = n->config.level_max, met = 0;
-	for (uint32_t i = 0; i < n->member_count; i++)
-		for (uint32_t k = 0; k < c->met_count; k++) {
-			if (c->met[k].server_id != n->members[i])
-				continue;
-			met++;
-			level = c->met[k].level < level ? c->met[k].level : level;
-		}
-	if (met < n->member_count && level > OLDEST_LEVEL)
-		level = OLDEST_LEVEL;
-	return level > n->level ? level : n->level;
+	for (uint32_t i = 0; i < n->changes.met_count; i++)
+		if (n->changes.met[i].server_id == server_id)
+			return n->changes.met[i].level;
+	return 0;
 }
 
-static void raise_level(struct node *n)
+/* C2: a member that has no folder yet has never taken part. */
+static bool has_taken_part(const struct node *n, uint32_t server_id)
 {
-	n->level = members_agreed_level(n);
-	/* An older version cannot work with a member 0. The level makes it stop and say why. */
-	bool has_zero = n->member_count > 0 && (n->config.server_id == 0 || n->members[0] == 0);
-	if (has_zero && n->level < MEMBER_ID_ZERO_LEVEL &&
-		n->config.level_max >= MEMBER_ID_ZERO_LEVEL)
-		n->level = MEMBER_ID_ZERO_LEVEL;
+	uint8_t folder_id[16];
+	return node_folder_of(n, server_id, folder_id);
+}
+
+/* Entries use only what every member supports, so that old and new releases can serve side by side. A member that this
+ * server has not met since it started may run the oldest release. But a new ensemble does not wait for its last member,
+ * or its first nodes would get the oldest rules. */
+uint32_t members_agreed_level(const struct node *n)
+{
+	uint32_t level = n->config.level_max;
+	for (uint32_t i = 0; i < n->member_count; i++) {
+		uint32_t of_member = level_of(n, n->members[i]);
+		if (of_member == 0 && has_taken_part(n, n->members[i]))
+			of_member = DISK_OLDEST_LEVEL;
+		level = of_member != 0 && of_member < level ? of_member : level;
+	}
+	return level > n->level ? level : n->level;
 }
 
 /* Shards learn of a raised level from an entry. A new session makes one, but one whose writes are refused for the old
@@ -393,7 +393,7 @@ static bool join_all(struct list *l, const struct list *before, struct rt_slice 
 static bool hides_client_addresses(const struct node *n, const struct list *l)
 {
 	struct member m;
-	for (uint32_t i = 0; n->level >= MEMBER_CLIENTS_LEVEL && i < l->count; i++)
+	for (uint32_t i = 0; i < l->count; i++)
 		if (member_parse(l->extra[i].address, &m, NULL) == 0 && !m.observer && m.client_port < 0)
 			return true;
 	return false;
@@ -446,8 +446,7 @@ static bool ids_are_usable(const struct node *n, const struct list *l, const str
 {
 	for (uint32_t i = 0; i < l->count; i++) {
 		uint32_t id = l->v[i].id;
-		if (is_changed(l, i, before) &&
-			(id > MEMBER_ID_MAX || (id == 0 && n->level < MEMBER_ID_ZERO_LEVEL)))
+		if (is_changed(l, i, before) && id > MEMBER_ID_MAX)
 			return false;
 	}
 	return true;
@@ -587,14 +586,6 @@ static void send_answer(struct node *n, const struct node_change *x)
 	peer_reconfigured_encode(&w, &m);
 }
 
-uint32_t members_level_of(const struct node *n, uint32_t server_id)
-{
-	for (uint32_t i = 0; i < n->changes.met_count; i++)
-		if (n->changes.met[i].server_id == server_id)
-			return n->changes.met[i].level;
-	return 0;
-}
-
 /* At a server that does not lead. */
 static void tell_leader(struct node *n)
 {
@@ -607,10 +598,6 @@ static void tell_leader(struct node *n)
 			/* later it would be a stale wish, whose client has gone: this may be no member for days */
 			if (waited_ms >= GIVE_UP_MS)
 				answer(x, ZK_CONNECTION_LOSS, 0);
-			continue;
-		}
-		if (x->denied && members_level_of(n, n->now.leader) < CHECK_LEVEL) {
-			answer(x, ZK_NO_AUTH, 0);
 			continue;
 		}
 		x->told = true;
@@ -672,10 +659,9 @@ void members_tick(struct node *n)
 	answer_transfers(n);
 	files_tick(n);
 	if (n->leads)
-		raise_level(n); /* at once: the key ports' probes pass as soon as the hellos agree */
+		n->level = members_agreed_level(n);
 	/* On followers too, since a new leader may complete a joint change before its first tick. */
-	if (n->level >= MEMBER_CLIENTS_LEVEL)
-		raft_set_members_level(n->raft, MEMBER_CLIENTS_LEVEL);
+	raft_set_members_level(n->raft, MEMBER_CLIENTS_LEVEL);
 	if (!n->leads) {
 		tell_leader(n);
 		return;
@@ -710,7 +696,7 @@ void members_tick(struct node *n)
 		return; /* a server alone, which no configuration names: its log is its own, and needs no list */
 	bool first = n->now.members_index == 0;
 	if (put_folders(n, &now) || first || list_needs_completion(&now) ||
-		(n->level >= MEMBER_CLIENTS_LEVEL && state_shows_partial_addresses(n->state)) ||
+		state_shows_partial_addresses(n->state) ||
 		(!files_follow(n, &now) && give_vote(n, &now)))
 		(void)list_propose(n->raft, &now); /* whatever hinders it, the next tick tries again */
 }

@@ -14,9 +14,7 @@
  * a time, whoever sends them, so that is the most that a quiet client finds ahead of it.
  *
  * Q1  window.in_flight is the cost of the writes in flight that are marked `windowed`
- * Q2  fair.quiet has the quiet connections that have written, the latest last
- *
- * Members of release 0.2.0 or older neither restrain their floods nor report their quiet clients. */
+ * Q2  fair.quiet has the quiet connections that have written, the latest last */
 #include "daemon/core/server/srv_int.h"
 
 /* How long a connection counts as flooding, and as a quiet client that may write again. One that has only completed its

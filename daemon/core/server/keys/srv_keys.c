@@ -80,8 +80,6 @@ static enum served serve_with_view(
 static bool waits_for_barrier(const struct key_request *q)
 {
 	int32_t op = q->header->op;
-	if (q->refusal == KEYS_STATUS_OLD_ENSEMBLE)
-		return true; /* this member may have missed the end of the upgrade */
 	return (q->space.flags & KEYS_SPACE_FLAG_STALE) == 0 &&
 	       (op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES ||
 		       op == WIRE_OP_PANDO_KEYS_WATCH);
@@ -132,8 +130,7 @@ static enum served serve_write(struct srv *s, struct srv_conn *c, struct key_req
 	size_t frame_bytes, const struct state *view)
 {
 	struct write_request w = write_request_of(s, c, q->header, q->body);
-	q->refusal = s->level < DISK_KEYSPACE_LEVEL ? KEYS_STATUS_OLD_ENSEMBLE
-						    : w.survey.keys_status;
+	q->refusal = w.survey.keys_status;
 	if (q->refusal != KEYS_STATUS_OK)
 		return serve_locally(s, c, q, frame_bytes, view);
 	size_t i = closed_root_of(s, &q->space);
@@ -226,8 +223,7 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 		conn_keys_begin(s, c);
 	if (c->for_caller)
 		c->caller.keys_api = q.space.dialect == KEYS_DIALECT_ETCD ? "etcd" : "consul";
-	if (op_def(h->op)->route != OP_ROUTE_WRITE ||
-		(h->op == WIRE_OP_PANDO_KEYS_RENEW && s->level >= DISK_RENEWAL_LEVEL))
+	if (op_def(h->op)->route != OP_ROUTE_WRITE || h->op == WIRE_OP_PANDO_KEYS_RENEW)
 		return serve_locally(s, c, &q, frame_bytes, view);
 
 	/* The carrier is found first, because a shard that has a carrier also knows the ensemble's level. */

@@ -136,7 +136,7 @@ static void answer(const struct lease_read *read, const struct key_pass *pass, i
 static enum served find_remaining(struct lease_read *read, struct key_pass *pass,
 	const struct wire_request_header *h, struct keys_lease_state *state)
 {
-	if (pass->s->level < DISK_RENEWAL_LEVEL || pass->space->dialect != KEYS_DIALECT_ETCD ||
+	if (pass->space->dialect != KEYS_DIALECT_ETCD ||
 		(pass->space->flags & KEYS_SPACE_FLAG_STALE) != 0)
 		return SERVED;
 	if (read->timed != state->revision) {

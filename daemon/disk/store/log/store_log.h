@@ -51,8 +51,7 @@
 /* Recycling keeps so many files for the changes of segment to come; the rest is removed. */
 #define STORE_LOG_SPARES_MAX 4u
 
-/* The newest format that every release with this feature version (key entryLevel) can read. */
-static inline uint32_t store_log_format_for(int64_t level) { return level <= 2 ? 1 : 2; }
+#define STORE_LOG_FORMAT 2u /* of new segments */
 
 struct store_log;
 

@@ -87,8 +87,7 @@ export async function request(url, { signal, timeoutMs = TIMEOUT_MS, tolerate, .
 export async function write(url, options) {
   const { unconfirmed } = login, name = JSON.stringify([url, { ...options, body: String(options.body) }]);
   const headers = { ...options.headers, 'Idempotency-Key': unconfirmed.get(name) ?? randomId() };
-  let { value, failure } = await attempt(request(url, { ...options, headers }));
-  if (failure?.code === 'upgrade_needed') ({ value, failure } = await attempt(request(url, options)));
+  const { value, failure } = await attempt(request(url, { ...options, headers }));
   if (!failure || failure.code === 'already_applied') {
     unconfirmed.delete(name);
     return value ?? { body: {} };
@@ -157,15 +156,8 @@ export const isLeased = (path, owner) => path.endsWith('=') && /^0x7f[0-9a-f]{14
 export const ownerKind = (path, stat) => isLeased(path, stat.ephemeralOwner) ? 'leased' : 'ephemeral';
 
 /** Sets or deletes a node only if it is still the one that was read as {path, etag, stat}. */
-export async function writeIfUnchanged(node, options) {
-  const url = urlOf('nodes', node.path);
-  try {
-    return await write(url, { ...options, headers: { 'If-Match': node.etag } });
-  } catch (failure) {
-    if (failure.code !== 'upgrade_needed') throw failure;
-    return write(url, { ...options, query: { ...options.query, version: node.stat.version } });
-  }
-}
+export const writeIfUnchanged = (node, options) =>
+  write(urlOf('nodes', node.path), { ...options, headers: { 'If-Match': node.etag } });
 
 /** The value of a promise as {value}, or its Failure as {failure}. Other errors are bugs, and pass. */
 export const attempt = promise => promise.then(value => ({ value }), failure => {

@@ -40,7 +40,7 @@ def rolling_upgrade(t):
     t.only_pandod()
     with t.ensemble(start=False) as e:
         for server in e:
-            server.own = {"entryLevel": "1"}  # as an older version has it
+            server.own = {"entryLevel": "10"}  # as an older version has it
             server.start()
         e.wait_whole()
         with Load(e) as load:

@@ -337,7 +337,7 @@ def versions(t):
     t.only_pandod()
     with t.ensemble(start=False) as e:
         for server in e:
-            server.own = {"entryLevel": "1"}
+            server.own = {"entryLevel": "10"}
             server.start()
         e.wait_whole()
 
@@ -349,11 +349,11 @@ def versions(t):
                 e.wait_whole()
                 load.moves_on()
         with Load(e) as load:
-            roll(list(e)[:2], "2")
-            t.eq({level(server) for server in e}, {1}, "one does not know the new rules")
-            roll(list(e)[:2], "1")
-            t.eq({level(server) for server in e}, {1}, "and all the way back")
-            roll(e, "2")
-            wait_until(lambda: {level(server) for server in e} == {2}, "the new rules everywhere")
+            roll(list(e)[:2], "11")
+            t.eq({level(server) for server in e}, {10}, "one does not know the new rules")
+            roll(list(e)[:2], "10")
+            t.eq({level(server) for server in e}, {10}, "and all the way back")
+            roll(e, "11")
+            wait_until(lambda: {level(server) for server in e} == {11}, "the new rules everywhere")
             load.moves_on()
         load.judge(t)

@@ -18,7 +18,6 @@ def fixture(t):
         for member in ensemble:
             member.api = httpapi.Api(pandotest.free_port())
             member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
-        ensemble[1].own["entryLevel"] = 3
         for member in ensemble:
             member.start()
         settle(ensemble)
@@ -31,46 +30,11 @@ def settle(ensemble):
         member.api.wait_ready()
 
 
-def upgrade(ensemble):
-    """Ends the pin to feature version 3, unless an earlier case has."""
-    if "entryLevel" in ensemble[1].own:
-        ensemble[1].terminate()
-        del ensemble[1].own["entryLevel"]
-        ensemble[1].start()
-        settle(ensemble)
-    for member in ensemble.running():
-        wait_until(lambda api=member.api: api.put("/nodes/old") and api.put("/nodes/old", b"", key("k")).status == 200,
-                   "version 4")
-
-
-def test_an_older_feature_version_keeps_the_acl_etags_of_its_release(t, ensemble):
-    acl = {"acl": ["world:anyone:cdrwa"]}
-    persist(lambda: ensemble[1].api.put("/nodes/tagged"))
-    for version, member in enumerate(ensemble):
-        tag = {"If-Match": persist(lambda api=member.api: api.get("/nodes/tagged?acl&consistency=linearizable")).etag}
-        t.eq(tag["If-Match"], '"%d"' % version, "the ETag")
-        t.eq([member.api.put("/nodes/tagged?acl", acl, tag).status for _ in range(2)], [200, 412], "used twice")
-
-
-def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
-    for member in ensemble:
-        made = persist(lambda api=member.api: api.put("/nodes/old", b""))
-        t.ok(made.status < 300, "a plain write")
-        for headers in {"If-Match": made.etag}, key("k"):
-            t.eq(persist(lambda api=member.api, h=headers: api.put("/nodes/old", b"new", h)).outcome,
-                 (501, "upgrade_needed"), repr(headers))
-    t.eq(persist(lambda: ensemble[1].api.put("/nodes/old/t?ttl=1s")).outcome, (501, "ttl_disabled"), "a TTL")
-    api = ensemble[2].api
-    t.eq(persist(lambda: api.txn({"op": "check", "path": "/none", "absent": True})).outcome, (501, "upgrade_needed"),
-         "a check for absence")
-    t.ok(persist(lambda: api.put("/nodes/old/a/b/c?parents")).status < 300, "parents, one by one")
-    persist(lambda: api.delete("/nodes/old/a?recursive"))
-    t.eq(persist(lambda: api.get("/nodes/old/a?consistency=linearizable")).status, 404, "a subtree, by listing it")
-    upgrade(ensemble)
+def test_ttls_can_be_switched_off(t, ensemble):
+    t.eq(persist(lambda: ensemble[1].api.put("/nodes/t?ttl=1s")).outcome, (501, "ttl_disabled"), "a TTL")
 
 
 def test_callers_may_change_members_at_every_step(t, ensemble):
-    upgrade(ensemble)
     one, two, three = (member.api for member in ensemble)
     index = persist(lambda: one.put("/nodes/roam", b"1")).index
     t.eq(persist(lambda: two.get("/nodes/roam?raw&consistency=linearizable")).body, b"1", "a linearizable read")
@@ -82,7 +46,6 @@ def test_callers_may_change_members_at_every_step(t, ensemble):
 
 
 def test_a_read_sees_a_write_at_another_member(t, ensemble):
-    upgrade(ensemble)
     leader = ensemble.wait_whole()
     behind = ensemble.others(leader)[0]
     persist(lambda: leader.api.put("/nodes/fresh", b"0"))
@@ -112,7 +75,6 @@ def test_a_read_only_member_marks_its_reads(t, _):
 
 
 def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
-    upgrade(ensemble)
     leader = ensemble.wait_whole()
     one, two = (member.api for member in ensemble.others(leader))
     a, b = leader.api.session(), leader.api.session()
@@ -130,7 +92,6 @@ def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
 
 
 def test_a_member_without_a_leader_stops_answering(t, ensemble):
-    upgrade(ensemble)
     for spare in list(ensemble.running())[2:]:  # unless an earlier case has killed one
         spare.kill9()
     last = ensemble.wait_leader()

@@ -6,7 +6,7 @@
 
 #define DIGEST "digest:"
 
-static const struct super_node_kind kind = { POLICY_PATH, "roles", "pando-access(1)", POLICY_LEVEL,
+static const struct super_node_kind kind = { POLICY_PATH, "roles", "pando-access(1)",
 	POLICY_EMPTY_TEXT };
 
 static int read_node(struct app *a, struct super_node *ret_node, struct policy_draft *ret)
@@ -35,9 +35,8 @@ static int write_text(
 	struct policy *checked = policy_parse(text, &error);
 	if (checked == NULL)
 		return app_fail(a, REFUSED, "%s", error.what);
-	uint32_t level = policy_level(checked);
 	policy_free(checked);
-	return super_node_write(a, old, text, level, ret_raced);
+	return super_node_write(a, old, text, ret_raced);
 }
 
 int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct policy **ret)
@@ -50,9 +49,7 @@ int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct pol
 		rt_buf_init(&text, SIZE_MAX);
 		int r = read_node(a, &node, &roles);
 		if (r == OK)
-			r = edit(a, &roles, arg)
-				    ?: shut_out_check_mode(
-					       a, policy_mode(roles.policy), roles.mode);
+			r = edit(a, &roles, arg);
 		if (r == OK) {
 			policy_draft_print(&roles, &text);
 			r = write_text(a, &node, rt_slice_of(text.p, text.len), &raced);

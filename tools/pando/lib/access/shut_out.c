@@ -1,6 +1,5 @@
 #include "tools/pando/lib/access/shut_out.h"
 
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/path_set.h"
@@ -188,32 +187,4 @@ void shut_out_by_acl(struct app *a, const char *path, bool is_recursive, struct 
 	policy_draft_done(&roles);
 	ask_free(before);
 	ask_free(after);
-}
-
-static bool is_left_to_roles(struct app *a, const char *root)
-{
-	struct ask *k = shut_out_read_acl(a, root);
-	bool found = false;
-	for (size_t i = 0; k != NULL && i < k->reply->acl_count; i++)
-		found |= strcmp(k->reply->acl[i].scheme, POLICY_ROLE_SCHEME) == 0;
-	ask_free(k);
-	return found;
-}
-
-int shut_out_check_mode(struct app *a, enum policy_mode before, enum policy_mode after)
-{
-	if (before != POLICY_ENFORCE || after == POLICY_ENFORCE || !level_is_8(a))
-		return OK;
-	const char *lack = "at feature version 8, role:any admits nobody unless roles are enforced";
-	/* Turning roles off is a way out of an emergency, so that is never refused. */
-	int r = keyspaces_load(a, &a->main);
-	for (size_t i = 0; r == OK && after == POLICY_DRY_RUN && i < a->main.keyspaces->count; i++)
-		if (is_left_to_roles(a, a->main.keyspaces->all[i].root))
-			r = app_fail(a, FAILED,
-				"%s, so the teams would lose %s and their leases; first " LEVEL_REMEDY,
-				lack, a->main.keyspaces->all[i].root);
-	if (r == OK)
-		app_warn(a, "%s, so teams lose the nodes and keys with such an ACL; " LEVEL_REMEDY,
-			lack);
-	return r;
 }

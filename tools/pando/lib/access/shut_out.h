@@ -5,9 +5,6 @@
 
 #include "tools/pando/lib/access/cross_check.h"
 
-/* Call this before changing the mode. OK, or a status after a message if a dry run would shut the teams out. */
-int shut_out_check_mode(struct app *a, enum policy_mode before, enum policy_mode after);
-
 /* These warn after a change of the roles, or of the accounts' digest identities. */
 void shut_out_by_roles(struct app *a, const struct policy *before, const struct policy *after);
 void shut_out_by_accounts(struct app *a, const struct accounts *before);

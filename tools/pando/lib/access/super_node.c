@@ -5,23 +5,15 @@
 static const struct pando_acl marking_acl[] = { { PANDO_ALL, POLICY_SUPER, "" },
 	{ 0, NULL, NULL } };
 
-/* level: the feature version that the text needs. */
-static int refused(struct app *a, const struct super_node_kind *kind, int result, uint32_t level)
+static int refused(struct app *a, const struct super_node_kind *kind, int result)
 {
 	if (result == PANDO_NO_AUTH)
 		return app_fail(a, NOT_ALLOWED,
 			"only the super user may read or change %s; configure one on the servers and "
 			"log in as it (see %s)",
 			kind->what, kind->page);
-	if (result == PANDO_INVALID_ACL || (result == PANDO_BAD_ARGUMENTS && level > kind->level))
-		return app_fail(a, FAILED,
-			"%s need pandod with feature version %u on all members; start any that is down, "
-			"upgrade them, remove entryLevel, and check zk_pando_entry_level",
-			level == POLICY_LEVEL          ? "roles"
-			: level == POLICY_LIMITS_LEVEL ? "limits"
-			: level == POLICY_RANGES_LEVEL ? "ranges"
-						       : "accounts",
-			level);
+	if (result == PANDO_INVALID_ACL)
+		return app_fail(a, FAILED, "%s need pandod as the server", kind->what);
 	return app_refused(a, result, kind->path);
 }
 
@@ -31,7 +23,7 @@ static int wait_for(struct app *a, const struct super_node_kind *kind, struct as
 	int r = ask_wait(a, k, accepted, kind->path);
 	if (k->result == PANDO_NO_NODE)
 		return OK;
-	return k->result != PANDO_OK ? refused(a, kind, k->result, kind->level) : r;
+	return k->result != PANDO_OK ? refused(a, kind, k->result) : r;
 }
 
 int super_node_read(struct app *a, const struct super_node_kind *kind, struct super_node *ret)
@@ -64,7 +56,7 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 				"effect; delete it first",
 				kind->path, kind->what);
 		else if (ret->text.len == 0) /* as others see it */
-			r = refused(a, kind, PANDO_NO_AUTH, kind->level);
+			r = refused(a, kind, PANDO_NO_AUTH);
 	}
 	ask_free(sync);
 	ask_free(acl);
@@ -80,8 +72,8 @@ int super_node_unparsable(struct app *a, const struct super_node *node, struct p
 		node->kind->path, error.line, error.what);
 }
 
-int super_node_write(struct app *a, const struct super_node *old, struct rt_slice text,
-	uint32_t level, bool *ret_raced)
+int super_node_write(
+	struct app *a, const struct super_node *old, struct rt_slice text, bool *ret_raced)
 {
 	const char *path = old->kind->path;
 	struct pando_node node = { .data = text.p, .data_len = text.len, .acl = marking_acl };
@@ -97,7 +89,7 @@ int super_node_write(struct app *a, const struct super_node *old, struct rt_slic
 	*ret_raced = k->result == PANDO_BAD_VERSION || k->result == PANDO_NODE_EXISTS ||
 		     k->result == PANDO_NO_NODE;
 	if (k->result != PANDO_OK && !*ret_raced)
-		r = refused(a, old->kind, k->result, level);
+		r = refused(a, old->kind, k->result);
 	ask_free(k);
 	return r;
 }

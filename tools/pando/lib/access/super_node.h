@@ -11,7 +11,6 @@
 struct super_node_kind {
 	const char *path;
 	const char *what, *page; /* for messages: a plural, and its manual page */
-	uint32_t level;          /* the first feature version that has it */
 	const char *empty_text;  /* stands for a missing node */
 };
 
@@ -28,10 +27,9 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 void super_node_done(struct super_node *node);
 /* Says that this program cannot parse the node's text. */
 int super_node_unparsable(struct app *a, const struct super_node *node, struct policy_error error);
-/* Writes a text that needs that feature version, unless the node has it already. *ret_raced: somebody else was first,
- * and nothing was written. */
-int super_node_write(struct app *a, const struct super_node *old, struct rt_slice text,
-	uint32_t level, bool *ret_raced);
+/* Writes the text, unless the node has it already. *ret_raced: somebody else was first, and nothing was written. */
+int super_node_write(
+	struct app *a, const struct super_node *old, struct rt_slice text, bool *ret_raced);
 
 /* Whether this command is logged in as the super user; unless `name` is NULL, with a password for that name. */
 bool super_user_is_caller(struct app *a, const char *name);

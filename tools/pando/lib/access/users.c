@@ -1,11 +1,10 @@
 #include "tools/pando/lib/access/users.h"
 
-#include "tools/pando/cli/level.h"
 #include "tools/pando/lib/access/shut_out.h"
 #include "tools/pando/lib/keyspace/leases.h"
 
 static const struct super_node_kind kind = { ACCOUNTS_PATH, "accounts", "pando-user(1)",
-	ACCOUNTS_LEVEL, ACCOUNTS_EMPTY_TEXT };
+	ACCOUNTS_EMPTY_TEXT };
 
 static int read_node(struct app *a, struct super_node *ret_node, struct accounts_draft *ret)
 {
@@ -32,25 +31,14 @@ static int write_users(
 	rt_buf_init(&text, SIZE_MAX);
 	const char *wrong = accounts_draft_print(u, &text);
 	int r = wrong != NULL ? app_fail(a, REFUSED, "%s", wrong)
-			      : super_node_write(a, node, rt_slice_of(text.p, text.len),
-					ACCOUNTS_LEVEL, ret_raced);
+			      : super_node_write(a, node, rt_slice_of(text.p, text.len), ret_raced);
 	rt_buf_done(&text);
 	return r;
 }
 
-void users_warn_of_kept_sessions(struct app *a)
-{
-	(void)level_warn_below_8(a,
-		"a client whose login is now refused is not told that its session ends, and Curator goes on leading "
-		"after its lock has passed to another; stop such clients now");
-}
-
 static void warn_of_effects(struct app *a, const struct accounts_draft *u)
 {
-	bool revokes = accounts_draft_revokes(u);
-	if (revokes || (u->required && !accounts_are_required(u->accounts)))
-		users_warn_of_kept_sessions(a);
-	if (revokes)
+	if (accounts_draft_revokes(u))
 		leases_warn_of_endless(a);
 	bool unmaps = false;
 	for (uint32_t i = 0; i < u->count; i++)

@@ -13,8 +13,6 @@ typedef int users_edit_fn(struct app *a, struct accounts_draft *u, void *arg);
 /* Reads, edits and writes the accounts, again if somebody else has changed them meanwhile. */
 int users_change(struct app *a, users_edit_fn *edit, void *arg);
 int users_set_mode(struct app *a, bool required);
-/* After a change that refuses logins which worked before: warns if the ensemble is too old to end their sessions. */
-void users_warn_of_kept_sessions(struct app *a);
 
 /* An account's SCHEME:ID. Initialises *ret, which holds the text. */
 const char *users_identity(const struct account_entry *account, struct rt_buf *ret);

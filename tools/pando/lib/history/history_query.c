@@ -156,26 +156,14 @@ static int ask_once(struct app *a, struct pando *client, struct question *q)
 	return r;
 }
 
-/* An older server refuses the flags that it does not know. False if that cannot be the cause. */
-static bool drop_newest_flag(struct question *q)
-{
-	if (q->result != PANDO_BAD_ARGUMENTS || q->query == NULL)
-		return false;
-	unsigned flag = (q->query->flags & PANDO_SKIP_LOCKS) ?: q->query->flags & PANDO_PARTIAL;
-	q->query->flags &= ~flag;
-	return flag != 0;
-}
-
 /* Returns the status of the wait; the server's verdict is q->result. */
 static int ask_member(struct app *a, struct pando *client, struct question *q)
 {
 	int64_t give_up_ms = app_now() + a->timeout_ms;
 	int r;
 	while ((r = ask_once(a, client, q)) == OK &&
-		(q->result == PANDO_SESSION_EXPIRED || drop_newest_flag(q) ||
+		(q->result == PANDO_SESSION_EXPIRED ||
 			(q->result == PANDO_THROTTLED_OP && app_now() < give_up_ms))) {
-		if (q->result == PANDO_BAD_ARGUMENTS)
-			continue;
 		/* The server has less space for queries that wait, so wait here instead. */
 		int wait_ms = q->query != NULL ? q->query->wait_ms : 0;
 		if (wait_ms > 0)

@@ -36,18 +36,6 @@ int keyspace_ask_flags(const struct link *l, const char *path, pando_done_fn *do
 	return accepted;
 }
 
-bool keyspace_hides_flags(struct link *l, int result)
-{
-	if (result != PANDO_UNIMPLEMENTED)
-		return false;
-	if (!l->keyspaces->hides_flags)
-		app_warn(l->app,
-			"%s does not tell Consul's flags, so they are lost in a copy from there; upgrade it",
-			l->servers);
-	l->keyspaces->hides_flags = true;
-	return true;
-}
-
 const char *dialect_name(enum pando_dialect dialect)
 {
 	return dialect == PANDO_DIALECT_ETCD ? "etcd" : "consul";

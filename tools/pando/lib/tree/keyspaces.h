@@ -8,8 +8,6 @@
 bool keyspace_has_flags(const struct link *l, const char *path);
 /* pando_keyspace_flags_async for such a path. */
 int keyspace_ask_flags(const struct link *l, const char *path, pando_done_fn *done, void *arg);
-/* Whether keyspace_ask_flags's result means that the server is too old to report flags. Warns of that once. */
-bool keyspace_hides_flags(struct link *l, int result);
 
 /* "etcd" or "consul". */
 const char *dialect_name(enum pando_dialect dialect);

@@ -53,7 +53,7 @@ int node_parents(struct app *a, struct link *l, const char *path);
 bool link_has_transactions(struct link *l);
 
 /* What to say when a server has answered one of those with PANDO_UNIMPLEMENTED. */
-#define NEEDS_TRANSACTIONS "needs pandod with feature version 5 on all members"
+#define NEEDS_TRANSACTIONS "needs pandod as the server"
 /* The same for a recursive delete and PANDO_NOT_EMPTY. */
 #define SUBTREE_TOO_LARGE "the subtree is above --limit, or above 10,000 nodes or 4 MiB of paths"
 

@@ -292,8 +292,6 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 		s->maybe = s->maybe || s->stage == CREATE;
 		return next(o, s, s->stage);
 	}
-	if (s->stage == COMPARE_FLAGS && keyspace_hides_flags(o->put->link, r->result))
-		return next(o, s, COMPARE_ACL);
 	if (s->stage == RAISE)
 		return raised(o, s, t, r);
 	if (s->stage == CREATE && r->result == PANDO_OK) {

@@ -455,11 +455,6 @@ static void on_flags(struct pando *c, const struct pando_reply *r, void *arg)
 	struct got *g = arg;
 	struct walk *w = g->walk;
 	bool freed = w->freed;
-	static const struct pando_reply none;
-	if (!freed && keyspace_hides_flags(w->link, r->result)) {
-		g->has_flags = false;
-		r = &none;
-	}
 	if (take(g, r))
 		g->flags = (uint64_t)r->number;
 	if (!freed)
