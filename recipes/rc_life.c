@@ -73,7 +73,8 @@ int rc_asked(struct rc_calls *calls, int result)
 bool rc_answered(struct rc_calls *calls)
 {
 	bool wanted = calls->skip == 0;
-	assert(!wanted || __atomic_load_n(&calls->owner->count, __ATOMIC_RELAXED) > 1); /* L2 */
+	/* L2: nothing enters a freed object */
+	assert(!wanted || __atomic_load_n(&calls->owner->count, __ATOMIC_RELAXED) > 1);
 	calls->waiting--;
 	calls->skip -= !wanted;
 	rc_unref(calls->owner);
@@ -206,7 +207,7 @@ void rc_object_on_event(struct pando *c, const struct pando_event *event, void *
 
 bool rc_object_sent(struct rc_object *object, int result)
 {
-	assert(!object->freed); /* L2 */
+	assert(!object->freed); /* L2: nothing enters a freed object */
 	if (rc_asked(&object->calls, result) == PANDO_OK)
 		return true;
 	rc_object_fail(object, result);

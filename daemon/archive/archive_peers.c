@@ -50,7 +50,8 @@ void archive_hear_peer(struct archive *a, struct rt_slice message, struct rt_buf
 		return;
 	if (m.entries.p == NULL) {
 		lend(a, m.last, out);
-	} else if (m.floor < s->sketch_floor && m.last >= s->sketch_floor) { /* A3 */
+		/* A3: the sketch has every change after its floor */
+	} else if (m.floor < s->sketch_floor && m.last >= s->sketch_floor) {
 		sketch_merge(&s->sketch, m.entries, s->sketch_floor);
 		s->sketch_floor = m.floor;
 		a->is_summary_stale = true;

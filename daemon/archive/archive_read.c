@@ -92,7 +92,7 @@ void archive_read(struct archive *a, struct key_page *page)
 		page->next = (struct key_place){ 2, 0 };
 	if (page->next.revision > s->sketch_floor && key_place_precedes(page->next, s->sketched) &&
 		sketch_last_change(&s->sketch, page->span) < page->next.revision)
-		page->next = earlier(s->sketched, end); /* A3 */
+		page->next = earlier(s->sketched, end); /* A3: the sketch ends at `sketched` */
 	if (!key_place_precedes(page->next, end))
 		return;
 	if (key_place_precedes(page->next, archive_first(a))) {

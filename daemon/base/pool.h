@@ -66,7 +66,7 @@ struct pool_claim {
 	uint64_t granted_bytes;
 	/* Since it last moved POOL_STEP_BYTES. stalled_ms is the part of slow_ms in which others waited for it. */
 	uint32_t moved_bytes, slow_ms, stalled_ms;
-	bool is_latecomer; /* M9 */
+	bool is_latecomer; /* M9: it came during a surplus of sockets */
 };
 
 /* The last three save the process (M8, M9), and the others keep the pool within its limit. */

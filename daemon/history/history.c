@@ -138,7 +138,7 @@ void history_resume(struct history *h)
 	h->created_ms = h->wall_ms;
 	h->is_dirty = true;
 	index_load(h);
-	write_policy(h, h->meta.zxid); /* H4 */
+	write_policy(h, h->meta.zxid); /* H4: every zxid has a policy */
 	history_commit(h);
 }
 
@@ -397,7 +397,7 @@ static void record_policy(struct history *h, const struct history_item *item)
 static void begin_entry(struct history *h, const struct wire_history_change *first)
 {
 	h->meta.zxid = first->zxid - 1;
-	if (h->uncommitted_bytes >= prune_wal_bytes(h) / 2) { /* H5 */
+	if (h->uncommitted_bytes >= prune_wal_bytes(h) / 2) { /* H5: commit only between entries */
 		block_write(h);
 		while (prune_step(h))
 			continue;

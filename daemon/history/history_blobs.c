@@ -18,7 +18,7 @@ static bool is_taken(const struct blobs *b, uint32_t page)
 
 static void take(struct blobs *b, uint32_t page)
 {
-	ASSERT(page < PAGES_MAX && !is_taken(b, page)); /* B3 */
+	ASSERT(page < PAGES_MAX && !is_taken(b, page)); /* B3: a page is one blob's alone */
 	while (b->words <= page / 64) {
 		b->taken = rt_array_grow(b->taken, b->words, sizeof *b->taken);
 		b->taken[b->words++] = 0;
@@ -52,7 +52,7 @@ void blobs_committed(struct blobs *b, struct history_file *f)
 {
 	if (b->freed_count == 0)
 		return;
-	file_sync_commits(f); /* B2 */
+	file_sync_commits(f); /* B2: a freed page is reused only after a sync */
 	for (size_t i = 0; i < b->freed_count; i++) {
 		struct disk_history_extent e = b->freed[i];
 		for (uint32_t page = e.page; page < e.page + e.count; page++)
@@ -144,7 +144,7 @@ static void write_pages(struct blobs *b, struct history_file *f, const uint8_t *
 		size_t whole = part - part % PAGE_BYTES;
 		file_values_write(f, e.page * PAGE_BYTES, p, whole);
 		if (whole < part) {
-			uint8_t last[PAGE_BYTES] = { 0 }; /* B3 */
+			uint8_t last[PAGE_BYTES] = { 0 }; /* B3: a page is one blob's alone */
 			memcpy(last, p + whole, part - whole);
 			file_values_write(f, e.page * PAGE_BYTES + whole, last, sizeof last);
 		}

@@ -118,7 +118,7 @@ static bool get(struct history *h, int64_t id, enum file_seek seek,
 	if (file_get(h->file, TABLE_BLOCKS, seek, id, ret_row) &&
 		disk_history_block_decode(&ret_row->head, ret_head) == 0)
 		return true;
-	file_corrupt(h->file, TABLE_BLOCKS, id); /* H2 */
+	file_corrupt(h->file, TABLE_BLOCKS, id); /* H2: no block is missing */
 	return false;
 }
 

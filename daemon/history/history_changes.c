@@ -293,7 +293,7 @@ static int32_t plan(struct history *h, struct history_query *q, struct page *p)
 	int32_t err = avoid_gaps(h, p);
 	if (err != ZK_OK || is_empty(s))
 		return err;
-	ASSERT(h->file != NULL); /* H1 */
+	ASSERT(h->file != NULL); /* H1: no change is missing */
 	avoid_policy_changes(h, q, p);
 	return ZK_OK;
 }

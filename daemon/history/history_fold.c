@@ -71,7 +71,7 @@ static uint64_t author_of(uint64_t seed, const struct wire_history_change *c)
 		c->identities.p, c->identities.bytes, rt_hash(c->address.p, c->address.len, seed));
 }
 
-/* F3 */
+/* F3: what decides access is never folded */
 static bool is_foldable(const struct wire_history_change *c, bool is_new)
 {
 	if (rt_slice_is(c->path, POLICY_PATH) || command_of_change(c, NULL))
@@ -145,6 +145,7 @@ bool fold_add(struct fold_slot *slot, const struct wire_history_change *c,
 	}
 	fold->count += added.count + !is_first;
 	fold->has_other_authors |= added.has_other_authors;
-	ASSERT(fold->since_zxid <= fold->zxid && fold->zxid <= fold->last_zxid); /* F2 */
+	ASSERT(fold->since_zxid <= fold->zxid &&
+		fold->zxid <= fold->last_zxid); /* F2: it covers its span */
 	return !is_first;
 }

@@ -262,7 +262,7 @@ static void load_sealed(struct history *h)
 	}
 	x->open_block = h->meta.open_block;
 	if (covered < x->open_block || h->meta.next_block - x->open_block >= SEGMENT_BLOCKS)
-		file_corrupt(h->file, TABLE_SEGMENTS, covered); /* H3 */
+		file_corrupt(h->file, TABLE_SEGMENTS, covered); /* H3: a segment has every block */
 }
 
 void index_load(struct history *h)
@@ -390,7 +390,8 @@ static void find_any(struct history *h, int64_t block, int64_t lowest, const str
 	const struct segment *s = sealed_segment_of(&h->index, block);
 	ret->first_block = s != NULL ? s->first_block : h->index.open_block;
 	ret->used_end_block = ret->end_block = s != NULL ? s->end_block : h->meta.next_block;
-	ASSERT(ret->first_block <= block && block < ret->end_block); /* H3 */
+	ASSERT(ret->first_block <= block &&
+		block < ret->end_block); /* H3: a segment has every block */
 	memset(ret->bits, keys->count == 0 ? 0xff : 0, sizeof ret->bits);
 	if (s != NULL)
 		ret->used_end_block = s->used_end_block;

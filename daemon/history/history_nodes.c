@@ -231,7 +231,7 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 		err = ZK_HISTORY_GAP;
 	/* A query of the present is answered from the live nodes and policy alone. */
 	if (err == ZK_OK && request.zxid < q->zxid) {
-		ASSERT(h->file != NULL); /* H1 */
+		ASSERT(h->file != NULL); /* H1: no change is missing */
 		query_set_policy(h, q, request.zxid);
 		err = overlay_open(h, &request, q->zxid, now_ms, &m.overlay);
 	}

@@ -28,7 +28,7 @@ int64_t query_set_policy(struct history *h, struct history_query *q, int64_t zxi
 	struct file_row row;
 	rt_buf_clear(&q->policy);
 	if (!file_get(h->file, TABLE_POLICIES, SEEK_AT_OR_BEFORE, zxid, &row)) {
-		file_corrupt(h->file, TABLE_POLICIES, zxid); /* H4 */
+		file_corrupt(h->file, TABLE_POLICIES, zxid); /* H4: every zxid has a policy */
 		return 0;
 	}
 	q->has_policy = rt_get_bool(&row.head);

@@ -102,7 +102,7 @@ static void rewrite(struct thinning *t)
 	h->unpacked_block = 0;
 	if (!history_is_usable(h))
 		return;
-	ASSERT(next > s->first_block); /* F1 */
+	ASSERT(next > s->first_block); /* F1: a fold's first change stays */
 	file_delete_range(h->file, TABLE_BLOCKS, next, s->used_end_block);
 	s->used_end_block = next;
 	index_write_postings(h, s, &t->postings, bytes);

@@ -13,7 +13,7 @@
 
 static int64_t now_ms(const struct replica *r) { return r->hooks.now_us(r->arg) / 1000; }
 
-/* R5 */
+/* R5: apply waits while captured reads exceed a turn's replies */
 static bool has_many_captures(const struct replica *r)
 {
 	return r->captured_bytes > LIMIT_TURN_REPLY_BYTES;
@@ -25,7 +25,7 @@ static bool reclaim_batches(struct replica *r)
 	uint64_t tail = atomic_load(&r->tail), seen = tail;
 	for (uint32_t i = 0; i < r->shard_count; i++)
 		seen = min_u64(seen, atomic_load(&r->shards[i]->fed));
-	ASSERT(tail - r->cleared <= LIMIT_FEED_BATCHES); /* R2 */
+	ASSERT(tail - r->cleared <= LIMIT_FEED_BATCHES); /* R2: no batch is reused early */
 	for (; r->cleared < seen; r->cleared++) {
 		struct feed_batch *b = &r->batches[r->cleared % LIMIT_FEED_BATCHES];
 		atomic_fetch_sub(&r->feed_bytes, feed_bytes(b));
@@ -99,7 +99,7 @@ static void apply_batch(struct replica *r, bool is_snapshot, bool is_short_of_me
 	atomic_store(&r->sessions, counts_of(r).sessions);
 	atomic_fetch_add(&r->feed_bytes, feed_bytes(b));
 	r->captured_bytes += b->captured_bytes;
-	atomic_store(&r->tail, tail + 1); /* R1 */
+	atomic_store(&r->tail, tail + 1); /* R1: published under the write lock */
 	r->hooks.end_batch(r->arg, b);
 	wake_concerned(r, b, tail + 1);
 	if (!is_snapshot)
@@ -110,7 +110,7 @@ static void apply_batch(struct replica *r, bool is_snapshot, bool is_short_of_me
 		node_applied_many(r->node, now_ms(r));
 }
 
-/* R4 */
+/* R4: a mass deletion waits until the pool has made space */
 static bool may_apply(struct replica *r, bool *ret_is_short_of_memory)
 {
 	uint64_t bytes = node_next_surge_bytes(r->node);

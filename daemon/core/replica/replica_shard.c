@@ -95,7 +95,8 @@ static bool finish(struct replica_shard *sh, bool is_inline)
 	bool is_flushed = r->hooks.flush(sh, is_inline);
 	route_from_shard(sh);
 	srv_clock_us(sh->srv, r->hooks.now_us(r->arg));
-	atomic_store(&sh->watching, srv_has_watches(sh->srv)); /* R3 */
+	atomic_store(
+		&sh->watching, srv_has_watches(sh->srv)); /* R3: stored before `tail` is loaded */
 	return !is_flushed || srv_has_work(sh->srv) || sh->due_probes != NULL ||
 	       atomic_load(&sh->fed) != atomic_load(&r->tail);
 }
@@ -116,7 +117,7 @@ bool shard_run(struct replica_shard *sh)
 		if (pool_surge_bytes(&r->pool, sh->given.now_us / 1000) > 0)
 			(void)r->hooks.flush(sh, false);
 		r->hooks.read_lock(sh, true);
-		drain_feed(sh); /* R1 */
+		drain_feed(sh); /* R1: only then has it seen every change */
 		srv_work(sh->srv, node_state(r->node));
 		r->hooks.read_lock(sh, false);
 	}

@@ -31,7 +31,7 @@ static struct queued_login *login_of(struct rt_list *link)
 
 static int64_t earlier(int64_t a, int64_t b) { return a < b ? a : b; }
 
-/* Q1 */
+/* Q1: a wrong password counts against its address, once */
 static void count_guess(
 	struct auth_queue *q, const struct queued_login *login, enum guess_state state)
 {
@@ -74,7 +74,8 @@ static bool settle_without_hash(struct auth_queue *q, struct queued_login *login
 	if (compared || login->names_super_user)
 		count_guess(q, login, GUESS_COUNTED);
 	rt_list_each (&q->hashing, link, next) {
-		if (guess_is_same(&login_of(link)->guess, &login->guess)) { /* Q2 */
+		if (guess_is_same(
+			    &login_of(link)->guess, &login->guess)) { /* Q2: hashed only once */
 			rt_list_append(&login_of(link)->repeats, &login->link);
 			return true;
 		}
@@ -95,7 +96,7 @@ static void check(struct auth_queue *q, struct queued_login *login)
 			guess_of(q->guesses, login->credential, rt_slice_of(stored, sizeof stored));
 	if (!login->account.is_checked)
 		conclude(q, login, &why);
-	else if (!settle_without_hash(q, login)) /* Q3 */
+	else if (!settle_without_hash(q, login)) /* Q3: it waits for no hash */
 		throttle_submit_slow(
 			&q->throttle, &login->attempt, source_of(login).text, q->now_ms);
 }

@@ -207,7 +207,7 @@ static void make_newest(struct list *l, struct disk_change_made record)
 			remove_record(l, i);
 	list_add_record(l, &record);
 	trim_outdated(l, OUTDATED_KEPT);
-	ASSERT(list_has_record(l, &record)); /* L2 */
+	ASSERT(list_has_record(l, &record)); /* L2: outdated lines are never followed */
 }
 
 static void note_outdated(struct list *l, const struct roster *now, const struct roster *old)
@@ -339,7 +339,7 @@ static bool has_duplicate_address(const struct list *l)
 	return false;
 }
 
-/* L4 */
+/* L4: with reconfig, only addresses follow */
 static void plan_addresses(struct planner *p)
 {
 	for (uint32_t i = 0; i < p->now.count; i++) {
@@ -351,7 +351,8 @@ static void plan_addresses(struct planner *p)
 		m.observer = p->now.line[i].observer;
 		put_member(p, id, is_voter(p->view->members, id), &m);
 	}
-	ASSERT(p->plan->next.count == p->view->members->count); /* L4 */
+	ASSERT(p->plan->next.count ==
+		p->view->members->count); /* L4: with reconfig, only addresses follow */
 	if (p->plan->propose && has_duplicate_address(&p->plan->next))
 		p->plan->propose = false;
 }
@@ -410,9 +411,9 @@ static void plan_learners(struct planner *p, const struct roster *target)
 
 static void plan_change(struct planner *p, const struct roster *target)
 {
-	ASSERT(majority_names(p, MEMBER_ID_NONE)); /* L1 */
-	ASSERT(!is_outdated(p, target));           /* L2 */
-	ASSERT(!p->view->reconfig_enabled);        /* L4 */
+	ASSERT(majority_names(p, MEMBER_ID_NONE)); /* L1: a majority has these lines */
+	ASSERT(!is_outdated(p, target));           /* L2: outdated lines are never followed */
+	ASSERT(!p->view->reconfig_enabled);        /* L4: with reconfig, only addresses follow */
 	uint32_t voters = 0, ready = 0;
 	for (uint32_t i = 0; i < target->count; i++) {
 		voters += !target->line[i].observer;

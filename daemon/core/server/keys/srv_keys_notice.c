@@ -1,4 +1,6 @@
-/* Builds a watch's notices: its next events, read from the key history or the archive, or why there are none. */
+/* A watch may start far in the past, and one revision may have thousands of events, but a shard has to go on serving
+ * others. So a watch gets its events in notices of bounded size. This builds the next one, from the key history or the
+ * archive, or says why there is none. */
 #include "daemon/core/server/keys/srv_keys_watch.h"
 
 /* A notice ends between two revisions once its events reach the first size, and within a revision at the second. */
@@ -137,7 +139,7 @@ static enum key_outcome peek(struct key_watch *w, struct key_pass *pass, struct 
 {
 	const struct key_history *history = pass->s->config.key_history;
 	uint32_t id = pass->info.id;
-	if (has_hits(w)) { /* K1 */
+	if (has_hits(w)) { /* K1: hits come before the history */
 		*ret = key_history_at(
 			history, id, key_history_seek(history, id, w->hits[w->hits_taken]));
 		ASSERT(*ret != NULL && (*ret)->number == w->hits[w->hits_taken].number);

@@ -95,7 +95,7 @@ static void schedule_watch(struct srv *s, struct key_watch *w)
 {
 	if (!rt_list_empty(&w->due))
 		return;
-	rt_list_append(&w->conn->keys->due_watches, &w->due); /* K2 */
+	rt_list_append(&w->conn->keys->due_watches, &w->due); /* K2: it owes a notice */
 	schedule_conn(s, w->conn->keys);
 }
 

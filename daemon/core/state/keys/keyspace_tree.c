@@ -81,7 +81,7 @@ static struct index_item item_of(const struct znode *n)
 static void count_in_lease(const struct keyspace *ks, const struct znode *n, int64_t id, int sign)
 {
 	struct lease *l = lease_find(ks, id);
-	ASSERT(l != NULL); /* K2 */
+	ASSERT(l != NULL); /* K2: a key's lease exists */
 	l->keys += (uint32_t)sign;
 	l->key_bytes += (uint64_t)sign * lease_key_bytes(l, n->parent, znode_name(n).len);
 }
@@ -183,7 +183,7 @@ const struct change_key *keyspace_note_change(const struct op_context *c, enum c
 		return key;
 	key->revision = revision_at(ks, c->zxid);
 	if (revision_of(ks) != key->revision)
-		op_set_counter(c, ks->listing, key->revision); /* K3 */
+		op_set_counter(c, ks->listing, key->revision); /* K3: the counter is the revision */
 	return key;
 }
 
@@ -205,7 +205,8 @@ static void check_item(
 	struct index_place from = { number, f->key, f->is_directory ? INDEX_DIRECTORY : INDEX_KEY };
 	struct index_place to = { number, f->key, f->is_directory ? INDEX_KEY : INDEX_AFTER };
 	struct index_item found = key_index_summary(index, &from, &to).item, item = item_of(n);
-	ASSERT(found.block == item.block && found.change == item.change); /* K1 */
+	ASSERT(found.block == item.block &&
+		found.change == item.change); /* K1: the index has exactly the keys */
 	ASSERT(found.acl == item.acl && found.keys == item.keys);
 }
 
@@ -278,12 +279,13 @@ void keyspaces_check(const struct state *s)
 		/* Invariant K2. */
 		ASSERT(ks->leases_by_id.count == znode_kids(tree_at(s, ks->leases))->count);
 		ASSERT(ks->stored.compacted <= revision_of(ks));
-		ASSERT(revision_of(ks) <= revision_at(ks, s->zxid)); /* K3 */
+		ASSERT(revision_of(ks) <=
+			revision_at(ks, s->zxid)); /* K3: the counter is the revision */
 		uint32_t at = 0;
 		for (const struct lease *l; (l = rt_set_each(&ks->leases_by_id, &at)) != NULL;)
 			check_lease(ks, l, &path);
 	}
-	ASSERT(items == 0 && leased == 0); /* K1 */
+	ASSERT(items == 0 && leased == 0); /* K1: the index has exactly the keys */
 	ASSERT(keys == s->counts.keyspace_keys && leases == s->counts.leases);
 	rt_buf_done(&path);
 }

@@ -90,7 +90,7 @@ void job_reap(struct job *job)
 		siginfo_t child = { 0 };
 		if (waitid(P_ALL, 0, &child, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) != 0 &&
 			errno == ECHILD)
-			s->empty = true; /* J2 */
+			s->empty = true; /* J2: no children are left */
 		pid_t pid = child.si_pid;
 		if (pid == 0)
 			return;
@@ -113,7 +113,7 @@ bool job_is_over(const struct job *job)
 	return job->shared->empty || (!job->guarded && job->shared->pid[JOB_COMMAND] == 0);
 }
 
-/* J1 */
+/* J1: the job is the descendants of the innermost helper */
 static pid_t innermost_supervisor(const struct job *job)
 {
 	pid_t pid = 0;

@@ -150,7 +150,8 @@ static void supervise(struct helper *h)
 				job_stop(job, 0);
 			job_stop_for_pando(job);
 			if (job->guarded && !job_is_over(job))
-				wait_ms = job_enforce(job, WATCH_MS); /* J3 */
+				wait_ms = job_enforce(
+					job, WATCH_MS); /* J3: SIGKILL at the deadline */
 			if (orphaned)
 				thaw(h);
 			else if (job->guarded)
@@ -208,7 +209,7 @@ static void pass_barrier(const int barrier[2])
 /* True in the child. */
 static bool fork_role(struct job *job, enum job_role role)
 {
-	prctl(PR_SET_CHILD_SUBREAPER, 1UL); /* J1 */
+	prctl(PR_SET_CHILD_SUBREAPER, 1UL); /* J1: orphans stay within the job */
 	pid_t pid = fork();
 	/* Both parent and child record the pid, in case one of them is killed. */
 	if (pid < 0)

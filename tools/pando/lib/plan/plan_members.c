@@ -281,7 +281,7 @@ static bool check_restarts(const struct change *c)
 	return costs_quorum && !c->f->force;
 }
 
-/* P2 */
+/* P2: a quorum is given up only with consent */
 static void ask(const struct change *c, bool has_outage)
 {
 	bool has_asked = false;

@@ -354,7 +354,7 @@ static bool needs_only_start(struct restore r)
 	return !new_tree_is_gone(&r) && (!has_lost_more || member_in(&r, HOST_SERVING) != NULL);
 }
 
-/* P2 */
+/* P2: a serving tree is given up only with consent */
 static void ask_to_begin(const struct restore *r)
 {
 	const struct plan_facts *f = r->f;

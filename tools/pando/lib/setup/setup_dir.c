@@ -279,7 +279,7 @@ int setup_dir_create_key(struct setup_dir *dir, const char *name)
 
 static int create_shared_keys(struct setup_dir *dir)
 {
-	ASSERT(dir->is_new); /* D3 */
+	ASSERT(dir->is_new); /* D3: hosts may be using the present one */
 	int r = setup_dir_create(dir);
 	if (r == OK && !exists(setup_path_of(dir, NULL, "ca.crt").text))
 		r = cert_create_ca(dir->app, dir->path);
@@ -298,7 +298,7 @@ static int ensure_certificate(struct setup_dir *dir, const struct setup_host *ho
 	const char *stem = host != NULL ? "server" : "admin";
 	if (cert_finish(dir->app, setup_path_of(dir, host, "").text, stem) != OK)
 		return FAILED;
-	if (exists(cert.text) != exists(key.text)) /* D1 */
+	if (exists(cert.text) != exists(key.text)) /* D1: no key is lost */
 		return app_fail(dir->app, FAILED,
 			"one of %s and %s is missing; restore it, or remove the other to get new ones",
 			cert.text, key.text);
@@ -320,7 +320,7 @@ static int copy_to_host(
 	struct tls_file file = { 0 };
 	int r = setup_dir_load(dir, from.text, &file);
 	struct rt_slice bytes = rt_slice_of(file.bytes, file.len);
-	if (r == OK && is_key && exists(to.text) && !holds(to.text, bytes)) /* D1 */
+	if (r == OK && is_key && exists(to.text) && !holds(to.text, bytes)) /* D1: no key is lost */
 		r = app_fail(dir->app, FAILED,
 			"%s differs from %s; move it away, and keep it for the files that it opens",
 			to.text, from.text);
@@ -505,7 +505,7 @@ int setup_dir_write(struct setup_dir *dir)
 		r = write_script(dir, NULL, "restore", "restore.sh");
 	if (r == OK)
 		r = admin_env_write(dir);
-	if (r == OK) /* D2 */
+	if (r == OK) /* D2: ensemble.conf comes last */
 		r = write_file(
 			dir, NULL, "ensemble.conf", rt_slice_of(conf->text.p, conf->text.len));
 	return r;

@@ -1,3 +1,5 @@
+/* A setup directory can be lost, or outdated by a colleague's copy, and installing from it would then undo settings and
+ * revocations. The hosts have everything that was installed, so this rebuilds the directory from them. */
 #include "tools/pando/lib/setup/setup_pull.h"
 
 #include <dirent.h>
@@ -26,7 +28,7 @@ static bool is_file(const char *path)
 	return lstat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > 0;
 }
 
-/* P2 */
+/* P2: what is replaced goes to retired/ first */
 static int replace(struct setup_dir *dir, const struct setup_host *host, const char *name,
 	struct rt_slice bytes)
 {
@@ -336,7 +338,7 @@ static int update(struct fetched *f, struct rt_slice running)
 	if (r != OK)
 		return r;
 	dir->is_new = false;
-	r = copy_revisions(f); /* P3 */
+	r = copy_revisions(f); /* P3: the revisions come last */
 	if (r == OK)
 		r = setup_dir_write(dir);
 	return r == OK ? forget_edits(dir) : r;

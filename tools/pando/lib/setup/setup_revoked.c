@@ -136,9 +136,10 @@ int setup_revoked_apply(struct setup_dir *dir, struct crl_file *list)
 		if (r == OK)
 			r = each_retired(dir, "*.crt", extend_to_key, &sweep);
 	}
-	if (r == OK) /* R1 */
+	if (r == OK) /* R1: all else follows from crl.pem */
 		r = setup_revoked_save(dir, list);
-	return r == OK ? setup_certs_each(dir, retire_if_revoked, &sweep) : r; /* R2 */
+	return r == OK ? setup_certs_each(dir, retire_if_revoked, &sweep)
+		       : r; /* R2: no revoked key stays */
 }
 
 /* ---- The command ---- */

@@ -214,7 +214,7 @@ static int use_tls_from_now_on(struct setup_dir *dir)
 int setup_secure(struct setup_dir *dir)
 {
 	int r = check_shared(dir) ?: setup_dir_prepare(dir);
-	if (r == OK) /* S1 */
+	if (r == OK) /* S1: only after the step before is installed */
 		r = roll_out(dir, "Checking that all members have the present settings");
 	if (r == OK && (!clients_can_use_tls(dir) ||
 			       (!is_on(dir, "sslQuorum") && !is_on(dir, "portUnification"))))
