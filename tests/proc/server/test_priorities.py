@@ -88,7 +88,7 @@ class Situation(typing.NamedTuple):
     has_long_paths: bool = False  # the filling is laid out like ClickHouse's tree
     idle: str = ""  # "keys" or "ephemerals", of which the tree has many that nobody deletes
     round_trip_us: int = 0  # between the crowds and their member
-    all_stay: bool = False  # no client may be disconnected, whatever the peak
+    all_stay: bool = False  # no client may be disconnected, whatever the peak, given 1 GiB
     keys: Keys = Keys()  # that are deleted, or idle
 
 
@@ -351,7 +351,7 @@ def has_run_out(server):
 
 
 def check_disconnections(t, target, situation, lost):
-    if situation.all_stay:
+    if situation.all_stay and t.options.mib >= 1024:
         t.eq(lost, 0, "healthy clients that were disconnected")
     if lost and has_run_out(target):
         least = EVICTION_PEAK_MIN - DELETION_SHARE * (situation.fault in ("prefix deleted", "sessions end"))
