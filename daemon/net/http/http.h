@@ -107,7 +107,7 @@ bool http_query_has(const struct http_request *req, const char *name, const char
 const char *http_query_text(const struct http_request *req);
 /* The name of a query parameter that is not in `known`, which ends with NULL; else NULL. */
 const char *http_unknown_query(const struct http_request *req, const char *const *known);
-/* The whole body, which is valid until http_park. */
+/* The whole body. Neither this call nor its result is valid after http_park. */
 struct rt_slice http_body(struct http_request *req);
 
 /* ---- Replying ---- */

@@ -166,6 +166,7 @@ struct http_request {
 	size_t reserved;
 	size_t unadmitted_bytes; /* the copies of a body that needed no admission */
 	size_t admitted_bytes;   /* of the body; 0 once the request is parked */
+	bool has_freed_body;     /* by http_park */
 	bool streaming, is_finite, has_own_chunks, is_sized;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;

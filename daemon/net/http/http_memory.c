@@ -284,6 +284,7 @@ void http_park(struct http_request *req)
 	if (body_bytes == 0)
 		return;
 	rt_buf_done(&req->message.body);
+	req->has_freed_body = true;
 	http_memory_end_serving(req);
 	if (req->admitted_bytes > 0) {
 		pool_add(req->server->options.pool, POOL_FORWARDED, 0 - (uint64_t)req->reserved);

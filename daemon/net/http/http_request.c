@@ -95,7 +95,11 @@ const char *http_unknown_query(const struct http_request *req, const char *const
 	return NULL;
 }
 
-struct rt_slice http_body(struct http_request *req) { return rt_buf_view(&req->message.body); }
+struct rt_slice http_body(struct http_request *req)
+{
+	ASSERT(!req->has_freed_body);
+	return rt_buf_view(&req->message.body);
+}
 
 bool http_closed(const struct http_request *req)
 {
