@@ -1,5 +1,6 @@
 #include "daemon/base/member.h"
 
+#include "common/text/host_port.h"
 #include "schema/errors_gen.h"
 
 #define FORM "; expected HOST:PORT[:PORT][:participant|observer][;[ADDRESS:]CLIENTPORT]"
@@ -175,13 +176,6 @@ bool member_same_address(struct rt_slice line, struct rt_slice other_line)
 	return true;
 }
 
-static void print_at(struct rt_slice host, uint32_t port, struct rt_buf *out)
-{
-	bool six = memchr(host.p, ':', host.len) != NULL;
-	rt_buf_fmt(out, six ? "[%.*s]:%u" : "%.*s:%u", (int)host.len, (const char *)host.p,
-		(unsigned)port);
-}
-
 void member_print(const struct member *m, struct rt_buf *out)
 {
 	member_print_address(m, out);
@@ -191,13 +185,13 @@ void member_print(const struct member *m, struct rt_buf *out)
 	if (m->client_port < 0)
 		return;
 	rt_buf_char(out, ';');
-	print_at(m->client_host.p != NULL ? m->client_host : rt_slice_str("0.0.0.0"),
-		(uint32_t)m->client_port, out);
+	host_port_put(out, m->client_host.p != NULL ? m->client_host : rt_slice_str("0.0.0.0"),
+		(uint32_t)m->client_port);
 }
 
 void member_print_address(const struct member *m, struct rt_buf *out)
 {
-	print_at(m->host, m->peer_port, out);
+	host_port_put(out, m->host, m->peer_port);
 }
 
 bool member_is_anywhere(const struct member *m)

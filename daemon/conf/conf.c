@@ -15,6 +15,7 @@
 
 #include "common/pki/secret.h"
 #include "common/text/duration.h"
+#include "common/text/host_port.h"
 #include "common/text/path.h"
 #include "daemon/base/limits.h"
 #include "schema/errors_gen.h"
@@ -533,24 +534,21 @@ int run_conf_set(struct run_conf *conf, const char *assignment, struct rt_buf *n
 
 int run_conf_listen(struct run_conf *conf, const char *where, struct rt_err *ret_err)
 {
-	const char *colon = strrchr(where, ':');
+	struct host_port given;
 	const char *wrong = NULL;
-	size_t len = colon == NULL ? 0 : (size_t)(colon - where);
-	if (colon == NULL)
-		wrong = "missing port";
-	else if (memchr(where, ':', len) != NULL && !(where[0] == '[' && where[len - 1] == ']'))
-		wrong = "an IPv6 address must be in brackets";
+	if (!host_port_split(rt_slice_str(where), &given) || given.port.p == NULL)
+		wrong = given.has_brackets || strchr(where, ':') == NULL ? "missing port" : "an IPv6 address must be in brackets";
 	if (wrong != NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"--listen %.*s: %s; expected ADDR:PORT, [V6ADDR]:PORT or *:PORT",
 			CUT(where), wrong);
 	struct run_conf_match addr = run_conf_lookup("clientPortAddress", 17);
 	struct run_conf_match port = run_conf_lookup("clientPort", 10);
-	char *a = len == 0 ? run_conf_copy("*", 1) : run_conf_copy(where, len);
+	char *a = given.host.len == 0 ? run_conf_copy("*", 1) : run_conf_copy(where, (size_t)((const char *)given.port.p - 1 - where));
 	int r = run_conf_set_used(conf, addr.row, a, "--listen", ret_err);
 	rt_free(a);
 	if (r == 0)
-		r = run_conf_set_used(conf, port.row, colon + 1, "--listen", ret_err);
+		r = run_conf_set_used(conf, port.row, (const char *)given.port.p, "--listen", ret_err);
 	if (r == 0) {
 		run_conf_replace(&conf->set_at[addr.at], "--listen");
 		run_conf_replace(&conf->set_at[port.at], "--listen");

@@ -1,6 +1,8 @@
 /* The addresses at which etcd's clients reach the members, and the version that they are told. */
 #include "daemon/conf/conf_int.h"
 
+#include "common/text/host_port.h"
+
 #define SEPARATORS ", \t"
 #define HOST_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:"
 
@@ -53,8 +55,8 @@ static struct rt_slice next_item(const char **inout)
 
 static void put_url(bool tls, const char *host, uint16_t port, struct rt_buf *out)
 {
-	rt_buf_fmt(out, strchr(host, ':') != NULL ? "%s://[%s]:%u" : "%s://%s:%u",
-		tls ? "https" : "http", host, port);
+	rt_buf_str(out, tls ? "https://" : "http://");
+	host_port_put(out, rt_slice_str(host), port);
 }
 
 static bool put_listed_url(const struct run_conf *conf, uint32_t server_id, struct rt_buf *out)

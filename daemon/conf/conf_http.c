@@ -1,5 +1,6 @@
 #include "daemon/conf/conf_int.h"
 
+#include "common/text/host_port.h"
 #include "common/text/path.h"
 #include "daemon/base/limits.h"
 #include "daemon/base/minmax.h"
@@ -8,13 +9,10 @@
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 
-static bool take_host(const char *text, size_t len, struct conf_http_port *ret)
+static bool take_host(struct rt_slice host, struct conf_http_port *ret)
 {
-	bool bracketed = len > 2 && text[0] == '[' && text[len - 1] == ']';
-	if (bracketed) {
-		text++;
-		len -= 2;
-	}
+	const char *text = (const char *)host.p;
+	size_t len = host.len;
 	if (len == 1 && text[0] == '*')
 		len = 0;
 	if (len >= sizeof ret->host)
@@ -26,14 +24,14 @@ static bool take_host(const char *text, size_t len, struct conf_http_port *ret)
 
 bool run_conf_take_address(const char *text, struct conf_http_port *ret)
 {
-	const char *colon = strrchr(text, ':');
-	if (colon == NULL)
+	struct host_port given;
+	if (!host_port_split(rt_slice_str(text), &given) || given.port.len == 0)
 		return false;
-	size_t digits = strspn(colon + 1, "0123456789"), len = (size_t)(colon - text);
-	long port = strtol(colon + 1, NULL, 10);
+	const char *digits = (const char *)given.port.p;
+	long port = strtol(digits, NULL, 10);
 	ret->port = (uint16_t)port;
-	return digits > 0 && colon[1 + digits] == '\0' && port <= UINT16_MAX &&
-	       (text[0] == '[' || memchr(text, ':', len) == NULL) && take_host(text, len, ret);
+	return strspn(digits, "0123456789") == given.port.len && port <= UINT16_MAX &&
+	       take_host(given.host, ret);
 }
 
 struct ports {
@@ -65,7 +63,9 @@ static void add_monitoring(
 			   : run_conf_has_plain_port(conf) ? conf->client_addr
 							   : conf->secure_addr;
 	port.monitoring = true;
-	if (text == NULL || take_host(text, strlen(text), &port))
+	struct host_port given;
+	if (text == NULL || (host_port_split(rt_slice_str(text), &given) && given.port.p == NULL &&
+				    take_host(given.host, &port)))
 		ports->all[ports->count++] = port;
 	else if (ports->report != NULL && host != NULL)
 		run_conf_fail(ports->report,

@@ -4,10 +4,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <iconv.h>
 #include <unistd.h>
 
 #include "common/text/properties.h"
+#include "common/text/utf16.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -25,18 +25,7 @@ int run_conf_decode(
 		rt_buf_slice(out, text);
 		return 0;
 	}
-	/* Windows PowerShell writes this by default. */
-	char *from = (char *)(uintptr_t)(text.p + 2);
-	size_t from_left = text.len - 2, to_left = 2 * (size_t)text.len;
-	char *to = (char *)rt_buf_grow(out, to_left);
-	ASSERT(to != NULL);
-	iconv_t converter = iconv_open("UTF-8", little ? "UTF-16LE" : "UTF-16BE");
-	bool converted = converter != (iconv_t)-1;
-	if (converted) {
-		converted = iconv(converter, &from, &from_left, &to, &to_left) != (size_t)-1;
-		iconv_close(converter);
-	}
-	out->len -= to_left;
+	bool converted = utf16_to_utf8(little ? "UTF-16LE" : "UTF-16BE", rt_slice_of(text.p + 2, text.len - 2), out);
 	if (!converted || memchr(out->p, 0, out->len) != NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"%.*s: the file has a UTF-16 byte order mark but cannot be read as UTF-16; "

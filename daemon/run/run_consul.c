@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "schema/runtime/rt_mem.h"
 
 static bool has_leader(void *arg)
@@ -40,7 +41,7 @@ static void each_peer(void *arg, consul_peer_fn *add, void *sink)
 		const char *host = member->host[0] != '\0' ? member->host : source->host_name;
 		struct rt_buf address;
 		rt_buf_init(&address, SIZE_MAX);
-		rt_buf_fmt(&address, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
+		host_port_put(&address, rt_slice_str(host),
 			member->peer_port != 0 ? member->peer_port : source->port);
 		add(sink, rt_slice_of(address.p, address.len),
 			status.not_serving == NULL &&

@@ -3,6 +3,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "daemon/admin/admin.h"
 #include "daemon/admin/admin_health.h"
 #include "daemon/base/contact.h"
@@ -82,10 +83,10 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 		struct rt_buf peer, client;
 		rt_buf_init(&peer, SIZE_MAX);
 		rt_buf_init(&client, SIZE_MAX);
-		if (all[i].host[0] != '\0')
-			rt_buf_fmt(&peer,
-				strchr(all[i].host, ':') != NULL ? "tcp://[%s]:%u" : "tcp://%s:%u",
-				all[i].host, all[i].peer_port);
+		if (all[i].host[0] != '\0') {
+			rt_buf_str(&peer, "tcp://");
+			host_port_put(&peer, rt_slice_str(all[i].host), all[i].peer_port);
+		}
 		run_conf_etcd_url(source->run->conf,
 			&(struct conf_etcd_member){ .server_id = all[i].server_id,
 				.host = all[i].client_host,

@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "daemon/admin/admin_monitor.h"
 #include "daemon/base/minmax.h"
 #include "daemon/front/page/page.h"
@@ -212,14 +213,13 @@ static int listen_on(
 static int open_port(struct run_http *h, const struct conf_http_port *port, struct rt_err *ret_err)
 {
 	const char *host = port->host[0] != '\0' ? port->host : NULL;
-	bool v6 = strchr(port->host, ':') != NULL;
 	uint16_t bound = port->port;
 	struct rt_err err;
 	int fd;
 	int rc = tr_bind(host, port->port, (int)h->run->conf->listen_backlog, &fd, &bound, &err);
 	struct rt_buf where;
 	rt_buf_init(&where, 2 * sizeof port->host);
-	rt_buf_fmt(&where, v6 ? "[%s]:%u" : "%s:%u", host != NULL ? host : "*", bound);
+	host_port_put(&where, rt_slice_str(host != NULL ? host : "*"), bound);
 	rt_buf_char(&where, '\0');
 	if (rc == 0)
 		say(RUN_CONF_INFO, "listening for %s on %s%s", protocol_of(port), where.p,

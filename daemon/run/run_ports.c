@@ -3,6 +3,8 @@
 
 #include <fcntl.h>
 
+#include "common/text/host_port.h"
+
 static int bind_port(struct run *r, const char *host, int64_t number, struct run_port *ret,
 	struct rt_err *ret_err)
 {
@@ -59,9 +61,9 @@ static void describe(const struct run_port *port, const char *remark, struct rt_
 {
 	if (port->fd < 0)
 		return;
-	bool v6 = port->host != NULL && strchr(port->host, ':') != NULL;
-	rt_buf_fmt(out, v6 ? "%s[%s]:%u%s" : "%s%s:%u%s", out->len > 0 ? " and " : "",
-		port->host != NULL ? port->host : "*", (unsigned)port->number, remark);
+	rt_buf_str(out, out->len > 0 ? " and " : "");
+	host_port_put(out, rt_slice_str(port->host != NULL ? port->host : "*"), port->number);
+	rt_buf_str(out, remark);
 }
 
 void ports_describe(const struct run *r, struct rt_buf *out)

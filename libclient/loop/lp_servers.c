@@ -4,33 +4,25 @@
 
 #include "libclient/loop/lp.h"
 
+#include "common/text/host_port.h"
+
 #define BLANKS " \t\r\n"
 
 /* One server, in place: [ADDRESS]:PORT, HOST:PORT, or either without a port. */
 static int server_parse(char *text, struct lp_server *ret)
 {
-	char *colon;
+	struct host_port given;
 	text += strspn(text, BLANKS);
 	char *blank = text + strcspn(text, BLANKS);
 	if (blank[strspn(blank, BLANKS)] != '\0')
 		return PANDO_INVALID;
 	*blank = '\0';
-	*ret = (struct lp_server){ .host = text, .port = "2181" };
-	if (text[0] == '[') {
-		char *end = strchr(text, ']');
-		if (end == NULL || (end[1] != '\0' && end[1] != ':'))
-			return PANDO_INVALID;
-		*end = '\0';
-		ret->host++;
-		colon = end[1] == ':' ? end + 1 : NULL;
-	} else {
-		colon = strchr(text, ':');
-		if (colon != NULL && strchr(colon + 1, ':') != NULL)
-			colon = NULL; /* an IPv6 address alone */
-	}
-	if (colon != NULL) {
-		*colon = '\0';
-		ret->port = colon + 1;
+	if (!host_port_split(rt_slice_str(text), &given))
+		return PANDO_INVALID;
+	*ret = (struct lp_server){ .host = text + given.has_brackets, .port = "2181" };
+	text[given.has_brackets + given.host.len] = '\0';
+	if (given.port.p != NULL) {
+		ret->port = blank - given.port.len;
 		size_t digits = strspn(ret->port, "0123456789");
 		if (digits == 0 || digits > 5 || ret->port[digits] != '\0')
 			return PANDO_INVALID;

@@ -1,10 +1,10 @@
 /* What all formats have in common: the encoding, limits, keys, and documents for profiles. */
 #include "tools/config_file/config_file_int.h"
 
-#include <iconv.h>
 #include <stdlib.h>
 
 #include "common/text/latin1.h"
+#include "common/text/utf16.h"
 #include "common/text/utf8.h"
 #include "schema/errors_gen.h"
 #include "tools/pando/cli/text.h"
@@ -248,17 +248,7 @@ static bool convert(const char *encoding, struct rt_slice text, struct rt_buf *o
 		out->len -= room - used;
 		return true;
 	}
-	iconv_t converter = iconv_open("UTF-8", encoding);
-	if ((intptr_t)converter == -1)
-		return false;
-	char *copy = copy_of(text.p, text.len), *from = copy;
-	size_t from_left = text.len, to_left = 2 * (size_t)text.len + 1;
-	char *to = (char *)rt_buf_grow(out, to_left);
-	bool good = iconv(converter, &from, &from_left, &to, &to_left) != (size_t)-1;
-	out->len -= to_left;
-	iconv_close(converter);
-	rt_free(copy);
-	return good;
+	return utf16_to_utf8(encoding, text, out);
 }
 
 /* Spring reads all properties as Latin-1, which garbles those that were saved as UTF-8. */

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "common/text/base64.h"
+#include "common/text/host_port.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_hex.h"
 #include "schema/runtime/rt_mem.h"
@@ -152,13 +153,14 @@ static bool is_address(int family, const char *text, size_t len)
 
 bool http_host_allowed(const char *host, const char *list)
 {
-	const char *bracket = host[0] == '[' ? strchr(host, ']') : NULL;
-	size_t len = bracket != NULL ? (size_t)(bracket + 1 - host) : strcspn(host, ":");
-	const char *port = host + len;
-	if (*port != '\0' && (*port != ':' || port[1 + strspn(port + 1, "0123456789")] != '\0'))
+	struct host_port given;
+	if (!host_port_split(rt_slice_str(host), &given) ||
+		(given.port.p != NULL &&
+			strspn((const char *)given.port.p, "0123456789") != given.port.len))
 		return false;
-	if (bracket != NULL)
-		return is_address(AF_INET6, host + 1, len - 2);
+	size_t len = given.host.len;
+	if (given.has_brackets)
+		return is_address(AF_INET6, host + 1, len);
 	if (len > 1 && host[len - 1] == '.')
 		len--;
 	return is_address(AF_INET, host, len) || name_listed(host, len, "localhost") ||

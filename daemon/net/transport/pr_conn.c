@@ -13,6 +13,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
@@ -55,8 +56,7 @@ void conn_address(const struct sockaddr_storage *a, bool with_port, char *ret, s
 	struct rt_buf b;
 	rt_buf_init(&b, room - 1);
 	if (with_port)
-		rt_buf_fmt(&b, six && !mapped ? "[%s]:%u" : "%s:%u", text,
-			(unsigned)ntohs(six ? v6->sin6_port : v4->sin_port));
+		host_port_put(&b, rt_slice_str(text), ntohs(six ? v6->sin6_port : v4->sin_port));
 	else
 		rt_buf_str(&b, text);
 	memcpy(ret, b.p, b.len);

@@ -9,6 +9,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
@@ -53,13 +54,17 @@ static void forget_place(struct peer *e)
 	e->address_count = e->address_first = 0;
 }
 
+/* Up to the next comma. What is malformed fails when it is resolved. */
+static struct host_port split_place(const char *place)
+{
+	struct host_port split;
+	(void)host_port_split(rt_slice_of(place, strcspn(place, ",")), &split);
+	return split;
+}
+
 struct rt_slice peer_host_of(const char *place)
 {
-	size_t len = strcspn(place, ",");
-	const char *colon = memrchr(place, ':', len);
-	size_t host = colon != NULL ? (size_t)(colon - place) : len;
-	bool brackets = host > 2 && place[0] == '[' && place[host - 1] == ']';
-	return rt_slice_of(place + brackets, host - 2 * (size_t)brackets);
+	return split_place(place).host;
 }
 
 /* Up to the next comma. */
@@ -67,12 +72,9 @@ static void take_place(struct peer *e, const char *place)
 {
 	forget_place(e);
 	e->place = place;
-	struct rt_slice host = peer_host_of(place);
-	const char *end = place + strcspn(place, ",");
-	const char *colon = memrchr(place, ':', (size_t)(end - place));
-	const char *port = colon != NULL ? colon + 1 : end;
-	e->host = copy((const char *)host.p, host.len);
-	e->port = copy(port, (size_t)(end - port));
+	struct host_port split = split_place(place);
+	e->host = copy((const char *)split.host.p, split.host.len);
+	e->port = copy(split.port.p != NULL ? (const char *)split.port.p : "", split.port.len);
 }
 
 static bool has_places(const struct peer *e) { return strchr(e->where, ',') != NULL; }

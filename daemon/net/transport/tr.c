@@ -25,6 +25,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "daemon/base/minmax.h"
 #include "daemon/net/socket/receive_buffer.h"
 #include "daemon/net/tls/tls_handshaker.h"
@@ -390,7 +391,7 @@ static void peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
 			inet_ntop(AF_INET, &in->sin6_addr.s6_addr[12], text, sizeof text);
 		else
 			inet_ntop(AF_INET6, &in->sin6_addr, text, sizeof text);
-		rt_buf_fmt(&b, mapped ? "%s:%u" : "[%s]:%u", text, port);
+		host_port_put(&b, rt_slice_str(text), port);
 	}
 	memcpy(ret->address, text, sizeof text);
 	size_t n = b.len < sizeof ret->name ? b.len : sizeof ret->name - 1;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/net/lookup.h"
+#include "common/text/host_port.h"
 #include "libclient/tls/tls_connect.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/tls_options.h"
@@ -27,15 +28,10 @@ enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 /* HOST:PORT, HOST or [ADDRESS]:PORT in two parts. */
 static void split_server(const char *server, char *host, size_t size, const char **ret_port)
 {
-	const char *colon = strrchr(server, ':'), *end = server + strlen(server);
-	bool bracket = server[0] == '[' && strchr(server, ']') != NULL;
-	if (bracket)
-		end = strchr(server, ']');
-	else if (colon != NULL && strchr(server, ':') == colon)
-		end = colon;
-	*ret_port = colon != NULL && colon >= end && colon[1] != 0 ? colon + 1 : "2181";
-	server += bracket;
-	snprintf(host, size, "%.*s", (int)(end - server), server);
+	struct host_port given;
+	(void)host_port_split(rt_slice_str(server), &given); /* what is malformed fails when it is resolved */
+	*ret_port = given.port.len > 0 ? (const char *)given.port.p : "2181";
+	snprintf(host, size, "%.*s", (int)given.host.len, (const char *)given.host.p);
 }
 
 static void fail(struct four *f, const char *what)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/text/host_port.h"
 #include "common/text/properties.h"
 
 #define DIGITS "0123456789"
@@ -326,8 +327,7 @@ void ensemble_conf_add_api(struct ensemble_conf *conf, enum setup_api api)
 
 void setup_host_address(const struct setup_host *host, int64_t port, struct rt_buf *out)
 {
-	rt_buf_fmt(
-		out, strchr(host->name, ':') != NULL ? "[%s]:%d" : "%s:%d", host->name, (int)port);
+	host_port_put(out, rt_slice_str(host->name), (uint32_t)port);
 }
 
 void setup_host_line(const struct setup_host *host, struct rt_buf *out)
