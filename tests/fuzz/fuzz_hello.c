@@ -2,6 +2,7 @@
  * of server lines, then steps: a hello of any bytes, or time that passes. The server starts empty,
  * and gets a node when admission finds it an ensemble. A refusal has to come with a reason, an
  * accepted peer is a possible other server, and the server's own hello always reads back. */
+#include "schema/disk_gen.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* Whom an empty server counts as present while it waits to bootstrap. */
+#include "schema/disk_gen.h"
 #include "tests/unit/unit.h"
 
 #include "daemon/base/member.h"
