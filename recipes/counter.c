@@ -13,9 +13,7 @@
 
 #define TEXT_BYTES 24u
 #define PAUSE_FIRST_MS 10
-#define PAUSE_MAX_MS 100
-/* Pauses favor a client that keeps winning, so a deadline must leave time for many attempts. */
-#define ATTEMPTS_MIN 64
+#define PAUSE_MAX_MS 50
 
 /* One change of a node's data. */
 struct update {
@@ -23,12 +21,14 @@ struct update {
 	char *path;
 	/* A ring of the client's updates of that path. The one whose turn it is stands in a tsearch(3) tree. */
 	struct update *before, *after; /* NULL until it has begun */
-	bool has_turn;
+	bool has_turn, has_paused;
 	bool creates; /* its latest write did */
 	/* What to write instead of old, which is NULL when there is no node; it has to stay valid until
 	 * it is sent. Else the result that the caller gets. */
 	int (*next)(struct update *u, const struct pando_reply *old, struct pando_node *ret);
 };
+
+static void update_read(struct pando *c, void *arg);
 
 static void update_written(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -40,10 +40,13 @@ static void update_written(struct pando *c, const struct pando_reply *reply, voi
 	} else if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE ||
 		   reply->result == PANDO_NODE_EXISTS) {
 		rc_op_pause(&u->op);
-		int left_ms = rc_op_left(&u->op);
-		rc_backoff_start(&u->op.retry, left_ms > 0 && left_ms < ATTEMPTS_MIN * PAUSE_MAX_MS
-						       ? 1 + left_ms / ATTEMPTS_MIN
-						       : PAUSE_MAX_MS);
+		/* A client that wakes up reads while a busy winner's next write is under way, and loses again. Only an
+		 * attempt right after a conflict starts level with the winner, so every second one does. */
+		u->has_paused = !u->has_paused;
+		if (u->has_paused)
+			rc_backoff_start(&u->op.retry, PAUSE_MAX_MS);
+		else
+			update_read(c, u);
 	} else {
 		rc_op_finish(&u->op, reply->result);
 	}
@@ -62,12 +65,12 @@ static void update_seen(struct pando *c, const struct pando_reply *reply, void *
 	if (rc != PANDO_OK)
 		rc_op_finish(&u->op, rc);
 	else if (there)
-		rc_op_sent(
-			&u->op, pando_set_async(c, u->path, node.data, node.data_len,
-					reply->stat->version, rc_op_left(&u->op), update_written, u));
-	else
 		rc_op_sent(&u->op,
-			pando_create_async(c, u->path, &node, rc_op_left(&u->op), update_written, u));
+			pando_set_async(c, u->path, node.data, node.data_len, reply->stat->version,
+				rc_op_left(&u->op), update_written, u));
+	else
+		rc_op_sent(&u->op, pando_create_async(c, u->path, &node, rc_op_left(&u->op),
+					   update_written, u));
 }
 
 static void update_read(struct pando *c, void *arg)
@@ -87,8 +90,8 @@ static bool update_join(struct update *u)
 {
 	struct pando *c = u->op.client;
 	u->op.retry = (struct rc_backoff){ pando_timer_new(c, update_read, u), PAUSE_FIRST_MS / 2 };
-	struct update **first =
-		u->op.retry.timer != NULL ? tsearch(u, pando_guard_slot(c), by_path) : NULL;
+	struct update **first = u->op.retry.timer != NULL ? tsearch(u, pando_guard_slot(c), by_path)
+							  : NULL;
 	if (first == NULL)
 		return false;
 	u->has_turn = *first == u;
