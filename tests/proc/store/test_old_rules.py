@@ -51,12 +51,12 @@ def write(server, level, gateway):
     client.call("create", "/any", acl=[(ALL, "role", "any")])  # 8
     client.call("create", "/template", flags=TEMPLATE)  # 11
     if level >= 8:
-        for line in "grant team all /any", "bind team ip:127.0.0.1", "mode dry-run":
+        for line in "grant team all /any", "grant team all /etcd", "bind team ip:127.0.0.1", "mode dry-run":
             as_super("access " + line)
         assert (client.err("create", "/any/child") == OK) == (level >= 9)
         pandotest.wait_until(lambda: accepts("kv/put", key="YQ=="), "a key")
         as_super("acl set -R /etcd world:anyone:r")
-        assert not accepts("lease/grant", TTL=86400) or level >= 10
+        assert accepts("lease/grant", TTL=86400) == (level >= 10)
     client.must("create", "/last", acl=acl_world(READ))
     return client
 
