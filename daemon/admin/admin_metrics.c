@@ -110,7 +110,8 @@ VALUE(followers, count_members(in->status, true, CONNECTED))
 VALUE(synced_followers, count_members(in->status, true, SYNCED))
 VALUE(synced_observers, count_members(in->status, false, SYNCED))
 VALUE_IF(backup_age_ms, in->report->counters.has_backup, in->report->counters.backup_age_ms)
-VALUE_IF(backup_interval_ms, in->report->conf->backup_dir != NULL, (uint64_t)in->report->conf->backup_interval_ms)
+VALUE_IF(backup_interval_ms, in->report->conf->backup_dir != NULL,
+	(uint64_t)in->report->conf->backup_interval_ms)
 VALUE_IF(history_gap_age_ms, in->report->counters.history.last_gap_ms != 0,
 	in->report->counters.history_gap_age_ms)
 VALUE(fsync_sum_ms, in->report->counters.fsync_us / 1000)

@@ -15,7 +15,10 @@
 #define STORE(place, value) __atomic_store_n(&(place), value, __ATOMIC_RELAXED)
 #define ADD(place, value) __atomic_add_fetch(&(place), value, __ATOMIC_RELAXED)
 
-static inline uint64_t less(uint64_t bytes, uint64_t taken) { return bytes - min_u64(bytes, taken); }
+static inline uint64_t less(uint64_t bytes, uint64_t taken)
+{
+	return bytes - min_u64(bytes, taken);
+}
 
 static inline uint64_t sum(const uint64_t bytes[POOL_USES])
 {

@@ -116,7 +116,8 @@ static bool next_member(struct rt_slice *rest, uint32_t *ret_id, struct rt_slice
 	const uint8_t *end = rest->len > 0 ? memchr(rest->p, '\n', rest->len) : NULL;
 	const uint8_t *equals = end != NULL ? memchr(rest->p, '=', (size_t)(end - rest->p)) : NULL;
 	if (equals == NULL || equals <= rest->p + prefix ||
-		!member_parse_id(rt_slice_of(rest->p + prefix, (size_t)(equals - rest->p) - prefix), ret_id))
+		!member_parse_id(
+			rt_slice_of(rest->p + prefix, (size_t)(equals - rest->p) - prefix), ret_id))
 		return false;
 	*ret_line = rt_slice_of(equals + 1, (size_t)(end - equals) - 1);
 	*rest = rt_slice_of(end + 1, rest->len - (size_t)(end + 1 - rest->p));
@@ -130,7 +131,8 @@ static bool is_member(const struct run_conf_member *configured, uint32_t id, str
 	struct member own, other;
 	return configured->id == id &&
 	       (member_same_address(text, line) ||
-		       (member_parse(text, &own, NULL) == 0 && member_parse(line, &other, NULL) == 0 &&
+		       (member_parse(text, &own, NULL) == 0 &&
+			       member_parse(line, &other, NULL) == 0 &&
 			       (member_is_anywhere(&own) || member_is_anywhere(&other)) &&
 			       own.peer_port == other.peer_port));
 }
@@ -139,7 +141,8 @@ static bool is_member(const struct run_conf_member *configured, uint32_t id, str
  * Lines that have no member in common with the backup are a move to other hosts. */
 static int check_members(const struct restore *v, const struct data *r, struct rt_err *ret_err)
 {
-	const struct znode *node = state_find(node_state(r->node), rt_slice_str("/zookeeper/config"));
+	const struct znode *node =
+		state_find(node_state(r->node), rt_slice_str("/zookeeper/config"));
 	struct rt_slice rest = node != NULL ? state_node_data(node) : (struct rt_slice){ 0 }, line;
 	bool is_shared[RUN_CONF_MEMBERS_MAX] = { false }, has_shared = false;
 	struct rt_buf lines;
@@ -151,8 +154,8 @@ static int check_members(const struct restore *v, const struct data *r, struct r
 		if (i < r->conf->member_count)
 			has_shared = is_shared[i] = true;
 		else
-			rt_buf_fmt(&lines, "only in the backup: server.%u=%.*s\n", id, (int)line.len,
-				(const char *)line.p);
+			rt_buf_fmt(&lines, "only in the backup: server.%u=%.*s\n", id,
+				(int)line.len, (const char *)line.p);
 	}
 	for (size_t i = 0; i < r->conf->member_count; i++)
 		if (!is_shared[i])
@@ -162,11 +165,12 @@ static int check_members(const struct restore *v, const struct data *r, struct r
 	if (differs)
 		(void)fwrite(lines.p, 1, lines.len, stderr);
 	rt_buf_done(&lines);
-	return !differs ? 0
-			: rt_err_set(ret_err, PANDO_EINVAL,
-				  "%s: has other members than the configuration; put its lines into "
-				  "every member's file, or give --new-members to use those that are there",
-				  v->name);
+	return !differs
+		       ? 0
+		       : rt_err_set(ret_err, PANDO_EINVAL,
+				 "%s: has other members than the configuration; put its lines into "
+				 "every member's file, or give --new-members to use those that are there",
+				 v->name);
 }
 
 /* The node has the state that is staged, whose feature version is `level`. */

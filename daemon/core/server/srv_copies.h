@@ -20,8 +20,8 @@ bool copies_need_view(int32_t op, struct rt_slice body);
 
 /* Returns the node, which may be NULL. A record of a layer that the caller may not read is instead returned in `room`,
  * with an ACL that admits only the super user. */
-const struct node_image *copies_guard(
-	struct copies *k, struct rt_slice path, const struct node_image *n, struct node_image *room);
+const struct node_image *copies_guard(struct copies *k, struct rt_slice path,
+	const struct node_image *n, struct node_image *room);
 /* Whether past data of this path must be kept from the caller: it is such a record, or it has a clear value where the
  * tree now has a secret. */
 bool copies_hide_past(struct copies *k, struct rt_slice path, struct rt_slice data);

@@ -7,7 +7,7 @@
 
 struct api;
 
-#define API_CONTAINER_REMEDY \
+#define API_CONTAINER_REMEDY                                                                       \
 	"log in as someone with the write and admin permissions, which a container needs to become persistent"
 
 struct api_glance {

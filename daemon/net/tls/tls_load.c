@@ -160,8 +160,9 @@ static int read_crls(struct loader *l, STACK_OF(X509) * trusted, struct tls_bund
 			tls_crl_is_delta(crl) ? &l->made.delta_expiry_s : &l->made.crl_expiry_s,
 			tls_seconds_of(X509_CRL_get0_nextUpdate(crl)));
 		if (!tls_crl_is_delta(crl))
-			tls_keep_earlier(&l->made.crl_warning_s,
-				tls_due_s(X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_nextUpdate(crl)));
+			tls_keep_earlier(
+				&l->made.crl_warning_s, tls_due_s(X509_CRL_get0_lastUpdate(crl),
+								X509_CRL_get0_nextUpdate(crl)));
 		if (!l->first && X509_cmp_current_time(X509_CRL_get0_lastUpdate(crl)) > 0)
 			flaw = "has a CRL that is not valid yet; check the clocks";
 	}

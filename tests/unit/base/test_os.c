@@ -107,7 +107,8 @@ TEST(test_the_memory_limit_is_the_tightest_of_all_cgroups)
 	ck_assert_uint_eq(os_cgroup_memory(root), 2000);
 	put_file(root, "sys/fs/cgroup/memory/c/memory.limit_in_bytes", "1000\n");
 	ck_assert_uint_eq(os_cgroup_memory(root), 1000);
-	put_file(root, "sys/fs/cgroup/memory/memory.stat", "rss 1\nhierarchical_memory_limit 500\n");
+	put_file(
+		root, "sys/fs/cgroup/memory/memory.stat", "rss 1\nhierarchical_memory_limit 500\n");
 	ck_assert_uint_eq(os_cgroup_memory(root), 500);
 	snprintf(command, sizeof command, "rm -r %s", root);
 	ck_assert_int_eq(system(command), 0);
@@ -117,7 +118,8 @@ TEST(test_the_memory_limit_is_the_tightest_of_all_cgroups)
 TEST(test_a_buffer_of_256_kib_is_not_taken_for_a_fixed_one)
 {
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
-	ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){ 128 << 10 }, sizeof(int)), 0);
+	ck_assert_int_eq(
+		setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){ 128 << 10 }, sizeof(int)), 0);
 	ck_assert(!os_socket_buffer(fd).is_narrow);
 	ck_assert_uint_gt(os_socket_buffer(fd).grown_bytes, 0);
 	close(fd);

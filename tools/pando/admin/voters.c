@@ -101,8 +101,10 @@ static void put_client_address(const struct four *conf, long id, struct rt_buf *
 	at += strlen(key);
 	(void)snprintf(line, sizeof line, "%.*s", (int)strcspn(at, "\n"), at);
 	const char *client = strchr(line, ';');
-	const char *port = client != NULL ? strrchr(client, ':') ?: client : strrchr(conf->server, ':');
-	if (client != NULL && port != client && strncmp(client, ";0.0.0.0:", 9) != 0 && client[1] != '[') {
+	const char *port = client != NULL ? strrchr(client, ':') ?: client
+					  : strrchr(conf->server, ':');
+	if (client != NULL && port != client && strncmp(client, ";0.0.0.0:", 9) != 0 &&
+		client[1] != '[') {
 		rt_buf_fmt(out, ",%s", client + 1);
 	} else if (port != NULL) {
 		size_t host_len = *line == '[' ? strcspn(line, "]") + 1 : strcspn(line, ":");

@@ -37,7 +37,8 @@ static const char *doubt_of(const char *word, size_t len)
 	char quote = 0;
 	for (size_t at = 0; at < len; at++) {
 		char c = word[at], next = word[at + 1 < len ? at + 1 : at];
-		if (quote == 0 && c == '\\' && (isalnum((uint8_t)next) || is_among(next, "./-_:+@%=")))
+		if (quote == 0 && c == '\\' &&
+			(isalnum((uint8_t)next) || is_among(next, "./-_:+@%=")))
 			return "a backslash would be dropped; put the value in single quotes";
 		if (quote == 0 && is_bracketed && is_among(c, "'\""))
 			return "the quotes in a value that is not valid JSON would be dropped; correct it, "
@@ -62,9 +63,11 @@ void script_split(struct words *ret, const char *line, size_t len)
 			continue;
 		}
 		if (line[at] == '#') {
-			if (ret->n > 0 && at + 1 < len && !is_blank(line[at + 1]) && line[at + 1] != '#')
-				ret->doubt = "a word that begins with # would be dropped; quote it, or put a "
-					     "blank after the # of a comment";
+			if (ret->n > 0 && at + 1 < len && !is_blank(line[at + 1]) &&
+				line[at + 1] != '#')
+				ret->doubt =
+					"a word that begins with # would be dropped; quote it, or put a "
+					"blank after the # of a comment";
 			break;
 		}
 		size_t start = at, value = at + value_offset(line + at, len - at);

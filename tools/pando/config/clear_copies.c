@@ -67,7 +67,8 @@ static int write_record(struct app *a, const struct walk_node *n, struct layer *
 	MUST(text != NULL);
 	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
-		pando_set_async(a->main.client, n->path, text, len, n->stat->version, 0, ask_done, k),
+		pando_set_async(
+			a->main.client, n->path, text, len, n->stat->version, 0, ask_done, k),
 		n->path);
 	if (k->result != PANDO_OK)
 		r = k->result == PANDO_NO_NODE ? OK : app_refused(a, k->result, n->path);
@@ -104,13 +105,15 @@ int clear_copies_encrypt(struct app *a, const struct keyring *ring, const char *
 {
 	struct rewrite w = { a, ring, root, rt_calloc(count + 1, sizeof *w.properties), 0 };
 	for (size_t i = 0; i < count; i++)
-		if (edits[i].value != NULL && cipher_is_secret(edits[i].value, strlen(edits[i].value)))
+		if (edits[i].value != NULL &&
+			cipher_is_secret(edits[i].value, strlen(edits[i].value)))
 			w.properties[w.count++] =
 				(struct property){ .layer = edits[i].layer, .key = edits[i].key };
 	int r = OK;
 	if (w.count > 0 && ring->encrypting != NULL) {
 		int64_t zxid; /* the change came from another session, perhaps at another member */
-		a->hint = "the secret is stored, but the configuration's history may still have clear values";
+		a->hint =
+			"the secret is stored, but the configuration's history may still have clear values";
 		r = app_open(a, &a->main, a->servers) ?: tree_zxid(a, &a->main, &zxid);
 		r = r ?: rewrite_records(&w);
 		a->hint = NULL;

@@ -129,7 +129,8 @@ static int remove_key(struct app *a, const struct keyring_file *f, const struct 
 		return app_fail(
 			a, FAILED, "%s is the only key; delete the file instead", key->name);
 	char *retired = NULL;
-	int r = keyring_file_retire(a, f, key, &retired) ?: keyring_file_replace(a, f, key->line, "");
+	int r = keyring_file_retire(a, f, key, &retired)
+			?: keyring_file_replace(a, f, key->line, "");
 	if (r == OK && !a->out.json) {
 		out_str(&a->out, "moved the key to ");
 		out_name(&a->out, retired);
@@ -247,7 +248,8 @@ static const struct cmd cmds[] = {
 	{ "key list", "[FILE]", "list a ring's keys", NULL, key_list, CMD_OFFLINE | CMD_READS },
 	{ "key use", "NAME [FILE]", "make a key the one that encrypts", NULL, key_use,
 		CMD_OFFLINE },
-	{ "key remove", "NAME [FILE]", "move a key from a ring to FILE.retired", NULL, key_remove, CMD_OFFLINE },
+	{ "key remove", "NAME [FILE]", "move a key from a ring to FILE.retired", NULL, key_remove,
+		CMD_OFFLINE },
 	{ "key rotate", "PATH", "encrypt a subtree's secrets again, and list the keys still needed",
 		rotate_opts, key_rotate, CMD_OFFLINE | CMD_SLASH },
 	{ "key rebind", "PATH", "make secrets decrypt that were copied here from another path",

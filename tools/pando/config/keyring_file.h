@@ -23,8 +23,8 @@ int keyring_file_replace(
 	struct app *a, const struct keyring_file *f, struct keyring_line line, const char *lines);
 /* Adds a key of the ring to the ring of its retired keys, PATH.retired, which only its owner may read. Sets *ret_path
  * to that file's name, for free. OK, or a status after a message. */
-int keyring_file_retire(
-	struct app *a, const struct keyring_file *f, const struct keyring_key *key, char **ret_path);
+int keyring_file_retire(struct app *a, const struct keyring_file *f, const struct keyring_key *key,
+	char **ret_path);
 /* Unlocks the file, and overwrites the keys in memory. */
 void keyring_file_close(struct keyring_file *f);
 

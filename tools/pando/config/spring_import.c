@@ -296,7 +296,8 @@ static int write_change(struct plan *p, const struct step *steps, size_t count)
 				count_keys(step->before, step->after));
 		config_print_change(out, number);
 		p->changes++;
-		int r = clear_copies_encrypt(p->app, &import->ring, import->root, edits.v, edits.count);
+		int r = clear_copies_encrypt(
+			p->app, &import->ring, import->root, edits.v, edits.count);
 		p->copies_status = p->copies_status ?: r;
 	}
 	rt_free(edits.v);

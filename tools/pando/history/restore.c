@@ -204,8 +204,7 @@ static int review(struct restore_run *run)
 int restore_command(struct app *a, const struct call *c)
 {
 	if (!call_has(c, OPT_AT))
-		return app_fail(
-			a, USAGE,
+		return app_fail(a, USAGE,
 			"missing --at; say which state to restore, such as --at 10m; " RESTORE_FILE_ADVICE);
 	struct past_who by = { 0 };
 	struct past_restore_options options = { .paths = c->args,

@@ -211,7 +211,8 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 		if (!may_for_node(v, WIRE_PERM_READ, c))
 			return false;
 		is_admin = may_for_node(v, WIRE_PERM_ADMIN, c);
-		if (hides_data(v, c->path, c->before.data) || hides_data(v, c->path, c->after.data)) {
+		if (hides_data(v, c->path, c->before.data) ||
+			hides_data(v, c->path, c->after.data)) {
 			c->before.data = c->after.data = (struct rt_slice){ 0 };
 			c->marks |= WIRE_HISTORY_MARK_UNKNOWN;
 		}

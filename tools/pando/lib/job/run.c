@@ -168,9 +168,9 @@ static int follow_descendants(struct run *r, int limit_ms)
 	if (left_ms > 0)
 		return left_ms < limit_ms ? (int)left_ms : limit_ms;
 	r->has_named_descendants = true;
-	name_descendants(r, s->status == 0
-				    ? "exited, and the lock is held for as long as its descendants run"
-				    : "failed, so its descendants are stopped");
+	name_descendants(r,
+		s->status == 0 ? "exited, and the lock is held for as long as its descendants run"
+			       : "failed, so its descendants are stopped");
 	if (s->status != 0)
 		job_stop(&r->job, 0);
 	return limit_ms;

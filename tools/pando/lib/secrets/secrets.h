@@ -26,8 +26,8 @@ char *full_path(const char *chroot, const char *path);
 
 /* Reads a secret from `file` (- is standard input; NULL is that too, or a prompt if it is a terminal), and encrypts it
  * for that place. A property loses one final line ending. *ret_text is for free(). */
-int secret_ask(struct app *a, const struct keyring *ring, const char *file, struct cipher_place place,
-	char **ret_text);
+int secret_ask(struct app *a, const struct keyring *ring, const char *file,
+	struct cipher_place place, char **ret_text);
 
 /* Sets *ret to a node's clear text if its data is a secret; otherwise ret->p is NULL. */
 int secret_of_node(struct app *a, const struct keyring *ring, const char *path,

@@ -86,7 +86,8 @@ struct cert_expiry cert_expiry_of(const char *path)
 		if (i > 0 && tls_seconds_of(end) >= expiry.at_s)
 			continue;
 		expiry.at_s = tls_seconds_of(end);
-		expiry.is_near = tls_certificate_due_s(sk_X509_value(bundle.certificates, i)) <= now_s;
+		expiry.is_near = tls_certificate_due_s(sk_X509_value(bundle.certificates, i)) <=
+				 now_s;
 		expiry.is_over = expiry.at_s <= now_s;
 		(void)snprintf(expiry.text, sizeof expiry.text, "%.400s %s at %s", path,
 			expiry.is_over ? "expired" : "expires", cert_time(end, when));
