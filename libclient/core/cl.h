@@ -227,6 +227,8 @@ int cl_make_path(const struct cl_config *config, enum cl_path_op what, const cha
 	struct cl_request **ret);
 int cl_make_auth(const struct cl_config *config, const char *scheme, const void *credential,
 	size_t len, struct cl_request **ret);
+int cl_make_all_ephemerals(
+	const struct cl_config *config, const char *path, struct cl_request **ret);
 int cl_make_my_subtrees(const struct cl_config *config, struct cl_request **ret);
 int cl_make_who_am_i(const struct cl_config *config, struct cl_request **ret);
 int cl_make_backup(const struct cl_config *config, int64_t part, struct cl_request **ret);

@@ -456,6 +456,25 @@ int cl_make_path(const struct cl_config *config, enum cl_path_op what, const cha
 	return err;
 }
 
+int cl_make_all_ephemerals(
+	const struct cl_config *config, const char *path, struct cl_request **ret)
+{
+	struct temp t;
+	struct rt_writer w;
+	struct wire_get_ephemerals_request b;
+	int err = path_get(&t, config, path, &b.prefix_path);
+	if (err == 0)
+		err = request_new(config, WIRE_OP_GET_EPHEMERALS,
+			wire_get_ephemerals_request_size(&b) + WIRE_EPHEMERALS_SCOPE_BYTES, ret, &w);
+	if (err == 0) {
+		wire_get_ephemerals_request_encode(&w, &b);
+		wire_ephemerals_scope_encode(&w, &(struct wire_ephemerals_scope){ true });
+		(*ret)->needs = PANDO_ALL_EPHEMERALS;
+	}
+	temp_done(&t);
+	return err;
+}
+
 int cl_make_my_subtrees(const struct cl_config *config, struct cl_request **ret)
 {
 	struct rt_writer w;

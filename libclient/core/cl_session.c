@@ -345,6 +345,7 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 	       (bits & WIRE_FEATURE_AMEND ? PANDO_AMEND : 0u) |
 	       (bits & WIRE_FEATURE_MIXED_PIPELINES ? PANDO_MIXED_PIPELINES : 0u) |
 	       (bits & WIRE_FEATURE_TEMPLATES ? PANDO_TEMPLATES : 0u) |
+	       (bits & WIRE_FEATURE_ALL_EPHEMERALS ? PANDO_ALL_EPHEMERALS : 0u) |
 	       (bits & WIRE_FEATURE_ROLE_RANGES ? PANDO_ROLE_RANGES : 0u) |
 	       (bits & WIRE_FEATURE_COMMANDS ? PANDO_COMMANDS : 0u) |
 	       (bits & WIRE_FEATURE_KEYSPACES ? PANDO_KEYSPACES : 0u);

@@ -194,6 +194,22 @@ int pando_count_async(
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
+int pando_all_ephemerals(
+	struct pando *c, const char *path, int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply) ?: cl_make_all_ephemerals(&c->config, path, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_all_ephemerals_async(
+	struct pando *c, const char *path, int timeout_ms, pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_all_ephemerals(&c->config, path, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
 int pando_ephemerals(
 	struct pando *c, const char *prefix, int timeout_ms, struct pando_reply **ret_reply)
 {

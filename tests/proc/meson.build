@@ -124,7 +124,7 @@ proc_tests = {
   'undo-live': ['history/test_undo_live.py', ['quick', 'asan']],
   'undo-moves': ['history/test_undo_moves.py'],
   'undo-moves-gaps': ['history/test_undo_moves.py', ['slow'], ['--gaps', '--rounds', '12'] + bad_disk],
-  'history-large': ['history/test_history_large.py'],
+  'large-trees': ['command/test_large_trees.py'],
   'undo-whole': ['history/test_undo_whole.py'],
   'undo-whole-full': ['history/test_undo_whole.py', ['long'], ['--full', '--writes', '360000']],
   'history-purge': ['history/test_history_purge.py', ['quick']],

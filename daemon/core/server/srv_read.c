@@ -1,4 +1,5 @@
 /* Reads: answered from the tree or from a capture of it, in one atomic step with the watches that they leave. */
+#include "common/text/path.h"
 #include "daemon/core/server/srv_copies.h"
 #include "daemon/core/server/srv_int.h"
 
@@ -367,23 +368,22 @@ static void read_multi(const struct reading *q)
 	multi_read_serve(q->s, q->c, q->h, q->body, q->source);
 }
 
-/* A session's own ephemeral nodes, as far as they begin with the text. */
-struct own_list {
+/* The list of all sessions' ephemeral nodes is made in one hold of the tree's lock. */
+#define LISTED_SESSIONS_MAX 50000u
+#define LISTED_WORK_BYTES (8u << 20)
+#define LOOKUP_BYTES 64u /* what finding a node counts as, besides its path */
+
+struct ephemeral_list {
 	const struct reading *q;
 	struct rt_slice prefix;
 	struct rt_buf paths;
 	int32_t count;
+	int32_t err;
+	uint64_t last_turn_bytes; /* that the list of all sessions may reach */
 };
 
-static void put_own(void *arg, struct rt_slice path)
+static void put_path(struct ephemeral_list *l, struct rt_slice path)
 {
-	struct own_list *l = arg;
-	l->q->s->turn_bytes += path.len; /* it has been built, whether it is listed or not */
-	if (path.len < l->prefix.len ||
-		(l->prefix.len != 0 && memcmp(path.p, l->prefix.p, l->prefix.len) != 0))
-		return;
-	if (!access_allows(l->q->s, l->q->c, l->q->right, path))
-		return;
 	uint8_t *p = rt_buf_grow(&l->paths, rt_slice_size(path));
 	if (p == NULL)
 		return;
@@ -392,17 +392,90 @@ static void put_own(void *arg, struct rt_slice path)
 	l->count++;
 }
 
+/* Of the session's own nodes, those that begin with the text. */
+static void put_own(void *arg, struct rt_slice path)
+{
+	struct ephemeral_list *l = arg;
+	l->q->s->turn_bytes += path.len; /* it has been built, whether it is listed or not */
+	if (path.len < l->prefix.len ||
+		(l->prefix.len != 0 && memcmp(path.p, l->prefix.p, l->prefix.len) != 0))
+		return;
+	if (access_allows(l->q->s, l->q->c, l->q->right, path))
+		put_path(l, path);
+}
+
+static bool may_work(struct ephemeral_list *l, size_t path_bytes)
+{
+	l->q->s->turn_bytes += LOOKUP_BYTES + path_bytes;
+	if (l->err == ZK_OK && l->q->s->turn_bytes > l->last_turn_bytes)
+		l->err = ZK_SYSTEM_ERROR;
+	return l->err == ZK_OK;
+}
+
+/* A path names all its ancestors, so the caller must be able to find it by listing them. */
+static void put_if_listable(void *arg, struct rt_slice path)
+{
+	struct ephemeral_list *l = arg;
+	if (!may_work(l, path.len) || path.len == l->prefix.len || !path_is_within(path, l->prefix))
+		return;
+	for (struct rt_slice up = path_parent(path); up.len > l->prefix.len && may_work(l, up.len);
+		up = path_parent(up)) {
+		struct access access = read_access(l->q->s, l->q->c, WIRE_PERM_READ, up);
+		if (!access_decide(&access, WIRE_PERM_READ, find(l->q, up)->acl))
+			l->err = ZK_NO_AUTH;
+	}
+	put_path(l, path);
+}
+
+static bool put_session(void *arg, const struct state_session_info *session)
+{
+	struct ephemeral_list *l = arg;
+	if (session->ephemerals > 0)
+		state_each_own(l->q->source->view, session->id, put_if_listable, l);
+	return may_work(l, 0);
+}
+
+static void list_all_sessions(struct ephemeral_list *l)
+{
+	const struct reading *q = l->q;
+	const struct node_image *top = find(q, l->prefix);
+	struct state_counts counts;
+	state_counts(q->source->view, &counts);
+	l->last_turn_bytes = q->s->turn_bytes + LISTED_WORK_BYTES;
+	if (top == NULL)
+		l->err = ZK_NO_NODE;
+	else if (!permitted(q, top, WIRE_PERM_READ))
+		l->err = ZK_NO_AUTH;
+	else if (counts.sessions > LISTED_SESSIONS_MAX)
+		l->err = ZK_SYSTEM_ERROR;
+	else
+		state_list_sessions(q->source->view, INT64_MIN, put_session, l);
+}
+
 static void read_ephemerals(const struct reading *q)
 {
 	struct wire_get_ephemerals_request r;
+	struct wire_ephemerals_scope scope;
 	if (wire_get_ephemerals_request_decode(q->body, &r) != 0) {
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	struct own_list l = { .q = q, .prefix = r.prefix_path };
+	bool of_all = wire_ephemerals_scope_decode(q->body, &scope) == 0 && scope.of_all_sessions;
+	if (of_all && !state_path_valid(r.prefix_path)) {
+		refuse(q, ZK_BAD_ARGUMENTS);
+		return;
+	}
+	if (of_all && refused_by_roles(q, WIRE_PERM_READ, r.prefix_path))
+		return;
+	struct ephemeral_list l = { .q = q, .prefix = r.prefix_path };
 	rt_buf_init(&l.paths, q->s->config.reply_bytes - 4);
-	state_each_own(q->source->view, q->c->session_id, put_own, &l);
-	if (l.paths.overflow) {
+	if (of_all)
+		list_all_sessions(&l);
+	else
+		state_each_own(q->source->view, q->c->session_id, put_own, &l);
+	if (l.err != ZK_OK) {
+		refuse(q, l.err);
+	} else if (l.paths.overflow) {
 		reply_too_long(q->s, q->c, q->h, q->s->config.reply_bytes);
 	} else if (conn_admit_reply(q->s, q->c, 4 + l.paths.len)) {
 		struct rt_writer w = answer(q, 4 + l.paths.len);

@@ -343,7 +343,8 @@ enum pando_feature {
 	PANDO_COMMANDS = 512,       /* pando_set_command, and the history's queries about commands */
 	PANDO_ROLE_RANGES = 1024,   /* roles can have ranges of keys, and role:any works in every mode */
 	PANDO_MIXED_PIPELINES = 2048, /* writes do not wait for the reads that were sent before them */
-	PANDO_TEMPLATES = 4096        /* PANDO_TEMPLATE, and so locks that every library waits for */
+	PANDO_TEMPLATES = 4096,       /* PANDO_TEMPLATE, and so locks that every library waits for */
+	PANDO_ALL_EPHEMERALS = 8192   /* pando_all_ephemerals */
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);
@@ -507,6 +508,15 @@ int pando_sync_async(
 /* Counts a node's descendants. The reply contains `number`. It can fail with PANDO_NO_NODE. */
 int pando_count(struct pando *c, const char *path, int timeout_ms, struct pando_reply **ret_reply);
 int pando_count_async(
+	struct pando *c, const char *path, int timeout_ms, pando_done_fn *done, void *arg);
+
+/* Lists the ephemeral nodes of all sessions below a node, without the leased keys of a keyspace. The reply contains
+ * their paths in `names`, in no order. It can fail with PANDO_NO_NODE; with PANDO_NO_AUTH if the caller may not list
+ * that node, or one on the way to an ephemeral node; and with PANDO_SYSTEM_ERROR if the ensemble has too many sessions
+ * or ephemeral nodes for one request. Without PANDO_ALL_EPHEMERALS among the features, it gives PANDO_UNIMPLEMENTED. */
+int pando_all_ephemerals(
+	struct pando *c, const char *path, int timeout_ms, struct pando_reply **ret_reply);
+int pando_all_ephemerals_async(
 	struct pando *c, const char *path, int timeout_ms, pando_done_fn *done, void *arg);
 
 /* Lists the session's ephemeral nodes whose paths start with `prefix`. The reply contains their paths in `names`. */

@@ -30,6 +30,7 @@ REQUEST(pando_children_page, WATCH, client, NODE, &(struct pando_page){ .flags =
 	o->handle)
 REQUEST(pando_config, WATCH, client, o->handle)
 REQUEST(pando_count, NO_OBJECT, client, NODE)
+REQUEST(pando_all_ephemerals, NO_OBJECT, client, "/")
 REQUEST(pando_ephemerals, NO_OBJECT, client, "/")
 REQUEST(pando_get_acl, NO_OBJECT, client, NODE)
 REQUEST(pando_set_acl, NO_OBJECT, client, NODE, open_acl, PANDO_ANY_VERSION)

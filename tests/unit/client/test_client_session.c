@@ -247,8 +247,8 @@ TEST(test_each_announced_feature_is_passed_on_alone)
 	}
 	static const unsigned features[][2] = { FEATURE(PAGES), FEATURE(TRANSACTIONS),
 		FEATURE(GRACE), FEATURE(HISTORY), FEATURE(AMEND), FEATURE(ROLE_RANGES),
-		FEATURE(COMMANDS), FEATURE(KEYSPACES), FEATURE(MIXED_PIPELINES), { 1u << 31, 0 },
-		{ 0, 0 } };
+		FEATURE(COMMANDS), FEATURE(KEYSPACES), FEATURE(MIXED_PIPELINES),
+		FEATURE(ALL_EPHEMERALS), { 1u << 31, 0 }, { 0, 0 } };
 	p = peer_new(configure);
 	for (size_t i = 0; i < COUNT(features); i++) {
 		p->features = features[i][0];

@@ -287,10 +287,10 @@ static int ephemerals(struct app *a, const struct call *c)
 	const char *path = call_arg(c, 0, "/");
 	if (call_has(c, 'o'))
 		return own_ephemerals(a, path);
-	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
+	struct walk *w;
 	const struct walk_node *n;
-	int r, hidden = OK;
-	while ((r = walk_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
+	int r = walk_new_owned(a, path, &w), hidden = OK;
+	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
 		if (n->stat->ephemeral_owner != 0)
 			show_ephemeral(&a->out, n->path, n->stat->ephemeral_owner);
 		hidden = tree_whole(a, n) != OK ? NOT_ALLOWED : hidden;

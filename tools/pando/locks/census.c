@@ -83,10 +83,10 @@ static int find_locks(struct app *a, const char *top, struct path_list *ret, int
 	struct path_set locks, semaphores;
 	rt_set_init(&locks.set);
 	rt_set_init(&semaphores.set);
-	struct walk *w = walk_new(a, &a->main, top, 0, WALK_ALL_DEPTHS);
+	struct walk *w;
 	const struct walk_node *n;
 	struct candidates keys = { .count = 0 };
-	int r = OK;
+	int r = walk_new_owned(a, top, &w);
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
 		struct ask *lease = node_class_begin(a, n);
 		if (lease != NULL) {

@@ -32,6 +32,8 @@ enum {
 };
 
 enum { NAMES_PER_ANSWER = 32 };
+/* A smaller subtree costs the server less to walk than a look at all sessions may. */
+enum { OWNED_WALK_MIN = 10000 };
 /* Pages leave an index in the server, and in releases up to 0.10.0 that can make the tree full. */
 enum { UNPAGED_CHILDREN_MAX = 1000000 };
 
@@ -642,6 +644,64 @@ struct walk *walk_new(
 	return w;
 }
 
+static int by_path(const void *a, const void *b)
+{
+	return path_order(((const struct entry *)a)->name, ((const struct entry *)b)->name);
+}
+
+/* Walks the ephemeral nodes, and the keyspaces below the path, as if they were the root's children. */
+static struct walk *walk_of_owned(struct app *a, const char *path, const struct pando_reply *owned)
+{
+	const struct keyspaces *spaces = a->main.keyspaces;
+	const char **names = rt_calloc(owned->names_count + KEYS_SPACES, sizeof *names);
+	size_t count = 0;
+	for (size_t i = 0; i < owned->names_count; i++)
+		if (keyspace_of(&a->main, owned->names[i]) == NULL)
+			names[count++] = owned->names[i] + 1;
+	for (size_t i = 0; i < spaces->count; i++)
+		if (path_is_within(rt_slice_str(spaces->all[i].root), rt_slice_str(path)))
+			names[count++] = spaces->all[i].root + 1;
+
+	struct walk *w = rt_calloc(1, sizeof *w);
+	*w = (struct walk){ .app = a, .link = &a->main, .deepest = WALK_ALL_DEPTHS };
+	if (count > 0) {
+		w->at = dir_new(rt_strdup(""), 1, names, count);
+		qsort(w->at->entries, count, sizeof w->at->entries[0], by_path);
+		heap_add(w, w->at);
+		ask_more(w);
+	}
+	rt_free(names);
+	return w;
+}
+
+/* A refusal is no failure: the whole walk meets it again, or does without. */
+static int try_asking(struct app *a, struct ask *k, int accepted, const char *path)
+{
+	int r = ask_wait(a, k, accepted, path);
+	return k->result == PANDO_OK || app_interrupted() ? r : OK;
+}
+
+int walk_new_owned(struct app *a, const char *path, struct walk **ret)
+{
+	struct pando *c = a->main.client;
+	struct ask *size = ask_new_quiet(), *owned = ask_new_quiet();
+	bool is_quick = pando_features(c) & PANDO_ALL_EPHEMERALS;
+	int r = is_quick ? try_asking(a, size, pando_count_async(c, path, 0, ask_done, size), path) : OK;
+	is_quick = is_quick && r == OK && size->result == PANDO_OK &&
+		   size->reply->number >= OWNED_WALK_MIN && (r = keyspaces_load(a, &a->main)) == OK &&
+		   !keyspaces_are_hidden(&a->main) && keyspace_of(&a->main, path) == NULL;
+	if (is_quick)
+		r = try_asking(a, owned,
+			pando_all_ephemerals_async(a->main.client, path, 0, ask_done, owned), path);
+	*ret = r != OK ? NULL
+	       : is_quick && owned->result == PANDO_OK
+		       ? walk_of_owned(a, path, owned->reply)
+		       : walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
+	ask_free(size);
+	ask_free(owned);
+	return r;
+}
+
 void walk_may_miss(struct walk *w) { w->may_miss = true; }
 
 /* Waits for the answers of the entry whose turn it is. */
@@ -694,7 +754,7 @@ static void fill_node(struct walk *w, const struct entry *e)
 	w->node = (struct walk_node){
 		.path = w->path,
 		.path_len = len,
-		.name = w->path + len - strlen(e->name),
+		.name = strrchr(w->path, '/') + 1,
 		.depth = w->at->depth,
 		.last = w->at->given == w->at->count,
 		.stat = &g->stat,

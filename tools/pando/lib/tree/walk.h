@@ -47,6 +47,11 @@ struct walk_node walk_node_of_past(const struct pando_past_node *n);
 struct walk *walk_new(
 	struct app *a, struct link *l, const char *path, unsigned what, unsigned deepest);
 
+/* As walk_new with no flags and all depths, for a caller that wants only the nodes of sessions and leases. In a large
+ * subtree it leaves out most others, if the server can say where those are. `depth` and `last` are then unreliable.
+ * OK, or a status after a message; *ret is for walk_free in any case. */
+int walk_new_owned(struct app *a, const char *path, struct walk **ret);
+
 /* Waits for the next node, which lives until the next call; *ret is NULL at the end. OK, or a status after a
  * message: the walk is over then. That path does not exist is NO_NODE, unless walk_may_miss was called. */
 int walk_next(struct walk *w, const struct walk_node **ret);

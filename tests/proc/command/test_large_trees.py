@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""In a large subtree, a comparison or a restore reads only what has changed, and gives what it gives in a small one."""
+"""In a large subtree, a comparison, a restore or a search for locks reads only what matters to it, and gives what it
+gives in a small one."""
 
+import contextlib
 import pathlib
 import random
 import sys
@@ -9,6 +11,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
 
 import bulk  # noqa: E402
+import consul_cluster  # noqa: E402
 import httpapi  # noqa: E402
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
@@ -25,9 +28,10 @@ class Counter(Proxy):
     bytes = 0
 
     def _to_client(self, server, client):
-        while data := server.recv(65536):
-            self.bytes += len(data)
-            client.sendall(data)
+        with contextlib.suppress(OSError):
+            while data := server.recv(65536):
+                self.bytes += len(data)
+                client.sendall(data)
 
 
 def plant(client):
@@ -102,6 +106,32 @@ def an_excluded_subtree_is_not_overlooked(t):
         t.ok(status != 0 and b"incomplete" in said, said)
 
 
+def locks_are_found_without_a_walk(t):
+    consul = consul_cluster.Client()
+    with httpapi.serve(t, {"consulAddress": consul.address}) as server, server.client(timeout=600000) as client:
+        def cost_and_output(*words):
+            before = pandotest.metric(server, "zk_packets_received")
+            status, out, _ = Tool(t, server).run(*words)
+            return pandotest.metric(server, "zk_packets_received") - before, (status, out)
+        pandotest.wait_until(consul.serves, "Consul's port")
+        consul.put("leader", b"ann", acquire=consul.session())
+        bulk.write(client, "create", ["/a", "/a/b", "/a-b", "/pool", "/pool/leases", "/pool/locks"], b"")
+        for path in ("/a/b/lock-", "/a/b/lock-", "/a-b/lock-", "/a/member", "/pool/leases/a-lease-",
+                     "/pool/locks/b-lock-"):
+            client.must("create", path, b"me", zkwire.OPEN_ACL, zkwire.EPHEMERAL | zkwire.SEQUENTIAL)
+        walked = {name: cost_and_output(name)[1] for name in ("locks", "ephemerals")}
+        plant(client)
+        for name, wanted in walked.items():
+            requests, output = cost_and_output(name)
+            t.eq((output, requests < 200, b"/consul/leader=" in output[1]), (wanted, True, True), name)
+        t.eq(cost_and_output("ephemerals", "/large")[1], (0, b""), "none in the subtree")
+
+        client.must("create", "/large/closed", b"", [(4, "world", "anyone")])
+        client.must("create", "/large/closed/open")
+        client.must("create", "/large/closed/open/secret", b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)
+        t.eq(cost_and_output("ephemerals", "/large")[1], (NOT_ALLOWED, b""), "below a closed directory")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     with httpapi.serve(t) as server, server.client(timeout=600000) as client:
@@ -109,6 +139,7 @@ def main():
         for case in one_change_costs_little, as_in_a_small_subtree, a_hidden_change_is_not_overlooked:
             t.run(case.__name__, case, server, client)
     t.run("an_excluded_subtree_is_not_overlooked", an_excluded_subtree_is_not_overlooked)
+    t.run("locks_are_found_without_a_walk", locks_are_found_without_a_walk)
     t.finish()
 
 
