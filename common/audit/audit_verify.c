@@ -280,6 +280,7 @@ static void take_authentic(struct audit_verifier *v, const struct audit_line *li
 /* Drops a byte order mark and trailing blanks, which copying a log may add and which carry no information. */
 static struct rt_slice trimmed(struct rt_slice text)
 {
+	ASSERT(text.p != NULL || text.len == 0);
 	text = utf8_without_bom(text);
 	while (text.len > 0 && memchr(" \t\r", text.p[text.len - 1], 3) != NULL)
 		text.len--;

@@ -295,7 +295,7 @@ static bool has_foreign(struct lock_call *lock, const struct wire_children_page_
 			 details = rt_reader_of_vec(page->details);
 	for (int32_t i = 0; i < page->children.count; i++) {
 		struct rt_slice name = rt_get_slice(&names);
-		struct wire_child_detail child;
+		struct wire_child_detail child = { 0 };
 		MUST(wire_child_detail_decode(&details, &child) == 0);
 		lock->has_leases |= rt_slice_eq(name, rt_slice_str(RC_LEASES));
 		line_path(&lock->call, lock->in_leases ? RC_LEASES "/" : "", &lock->scratch);

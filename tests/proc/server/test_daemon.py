@@ -350,7 +350,8 @@ def set_aside(t):
 
 
 def json_log(t):
-    with t.server({"logFormat": "json", "logLevel": "debug", "bäume": 1}) as s:
+    with (tempfile.TemporaryDirectory(prefix="pando-test-bäume") as folder,
+          t.server({"logFormat": "json", "logLevel": "debug"}, folder=folder) as s):
         with s.client() as c:
             c.must("create", "/a\"\\b")
             c.close_session()
@@ -358,7 +359,7 @@ def json_log(t):
             c.handshake(session=5)  # refused, which is logged
         s.terminate(PATIENCE)
         lines = [line for line in s.output.lines if line]
-        t.ok(any("b\\u00e4ume" in line.lower() for line in lines), "the unknown setting is named, in UTF-8")
+        t.ok(any("b\\u00e4ume" in line.lower() for line in lines), "the directory is named, in UTF-8")
         for line in lines:
             try:
                 value = json.loads(line)

@@ -183,8 +183,7 @@ def main():
         server.start()
         for test in refusals, waits_across_a_restart, expires_after_its_timeout, a_stuck_holder, kazoo_is_told:
             runner.run(test.__name__.replace("_", " "), test, server)
-    for test in in_an_ensemble:
-        runner.run(test.__name__.replace("_", " "), test)
+    runner.run("in an ensemble", in_an_ensemble)
     runner.finish()
 
 

@@ -101,11 +101,11 @@ void history_prefetch(struct app *a, struct pando_history_query query, bool is_s
 static bool is_prefetch_of(const struct prefetch *f, const struct question *q)
 {
 	const struct pando_history_query *x = &f->query, *y = q->query;
-	return f->question.kind == q->kind && y->previous == NULL && x->scope == y->scope &&
-	       f->flags == y->flags && x->zxid == y->zxid && x->session_id == y->session_id &&
-	       x->from.zxid == y->from.zxid && x->from.index == y->from.index &&
-	       x->to.zxid == y->to.zxid && x->to.index == y->to.index &&
-	       strcmp(x->path, y->path) == 0;
+	return f->question.kind == q->kind && y != NULL && y->previous == NULL &&
+	       x->scope == y->scope && f->flags == y->flags && x->zxid == y->zxid &&
+	       x->session_id == y->session_id && x->from.zxid == y->from.zxid &&
+	       x->from.index == y->from.index && x->to.zxid == y->to.zxid &&
+	       x->to.index == y->to.index && strcmp(x->path, y->path) == 0;
 }
 
 /* Hands a matching request over to *q, with its answer if that has come. NULL if there is none. */
