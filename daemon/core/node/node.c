@@ -480,9 +480,6 @@ static void step_start(struct node *n, const struct node_event *ev)
 	n->readiness.current = n->first_members == NULL && n->tail_count == 0;
 	raft_begin(n, ev);
 	memory_judge(n);
-	/* No member is below the oldest level, so old data, imports and restores get it with their first entry. */
-	if (n->level < DISK_OLDEST_LEVEL && n->config.level_max >= DISK_OLDEST_LEVEL)
-		n->level = DISK_OLDEST_LEVEL;
 	/* who is alone need not wait for anybody */
 	if (n->first_members == NULL && n->config.level_max > n->level)
 		n->level = n->config.level_max;
@@ -491,6 +488,9 @@ static void step_start(struct node *n, const struct node_event *ev)
 /* What a new leader has in its log and has not applied says what entries need, too: that never goes back. */
 static void keep_level(struct node *n)
 {
+	/* No member is below the oldest level, so old data, imports and restores get it with their first entry. */
+	if (n->level < DISK_OLDEST_LEVEL && n->config.level_max >= DISK_OLDEST_LEVEL)
+		n->level = DISK_OLDEST_LEVEL;
 	for (uint64_t i = n->applied + 1; i <= n->now.last_index; i++) {
 		uint8_t level = raft_entry_at(n->raft, i)->payload.p[LEVEL_AT];
 		n->level = level > n->level ? level : n->level;

@@ -102,7 +102,7 @@ TEST(test_a_new_leader_keeps_the_level_of_its_unapplied_entries)
 	join_three();
 	say_append(1);
 	node_status(n, &st);
-	ck_assert_uint_lt(st.level, DISK_LEVEL);
+	ck_assert_uint_lt(st.level, DISK_OLDEST_LEVEL); /* a follower reports what is in use */
 
 	lead();
 	node_status(n, &st);
