@@ -13,8 +13,8 @@ struct host_port {
 	bool has_brackets;
 };
 
-/* A text with several colons and no brackets is an IPv6 address without a port. False if a bracket is not closed, or
- * is followed by something other than a port; the whole text is then the host. */
+/* A text with several colons and no brackets is an IPv6 address without a port. False if brackets are empty, not
+ * closed, or followed by something other than a port; the whole text is then the host. */
 static inline bool host_port_split(struct rt_slice text, struct host_port *ret)
 {
 	*ret = (struct host_port){ .host = text };
@@ -23,7 +23,8 @@ static inline bool host_port_split(struct rt_slice text, struct host_port *ret)
 	const uint8_t *end = text.p + text.len, *colon = memchr(text.p, ':', text.len);
 	if (text.p[0] == '[') {
 		const uint8_t *bracket = memchr(text.p, ']', text.len);
-		if (bracket == NULL || (bracket + 1 < end && bracket[1] != ':'))
+		if (bracket == NULL || bracket == text.p + 1 ||
+			(bracket + 1 < end && bracket[1] != ':'))
 			return false;
 		ret->host = rt_slice_of(text.p + 1, (size_t)(bracket - text.p - 1));
 		ret->has_brackets = true;

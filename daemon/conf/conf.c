@@ -537,14 +537,17 @@ int run_conf_listen(struct run_conf *conf, const char *where, struct rt_err *ret
 	struct host_port given;
 	const char *wrong = NULL;
 	if (!host_port_split(rt_slice_str(where), &given) || given.port.p == NULL)
-		wrong = given.has_brackets || strchr(where, ':') == NULL ? "missing port" : "an IPv6 address must be in brackets";
+		wrong = given.has_brackets || strchr(where, ':') == NULL
+				? "missing port"
+				: "an IPv6 address must be in brackets";
 	if (wrong != NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"--listen %.*s: %s; expected ADDR:PORT, [V6ADDR]:PORT or *:PORT",
 			CUT(where), wrong);
 	struct run_conf_match addr = run_conf_lookup("clientPortAddress", 17);
 	struct run_conf_match port = run_conf_lookup("clientPort", 10);
-	char *a = given.host.len == 0 ? run_conf_copy("*", 1) : run_conf_copy(where, (size_t)((const char *)given.port.p - 1 - where));
+	size_t len = given.host.len + (given.has_brackets ? 2 : 0);
+	char *a = len == 0 ? run_conf_copy("*", 1) : run_conf_copy(where, len);
 	int r = run_conf_set_used(conf, addr.row, a, "--listen", ret_err);
 	rt_free(a);
 	if (r == 0)
