@@ -1,6 +1,7 @@
 // Ranks pages for a question in a user's words. Sphinx's own search wants every word on the page, and knows nothing
 // of which words are rare. This file is Sphinx's `html_search_scorer`, which it loads after its search.
-var Scorer = {
+/* global Search, Stemmer, splitQuery, stopwords */
+window.Scorer = {
   objNameMatch: 1000, objPartialMatch: 6, objPrio: {}, objPrioDefault: 0, title: 15,
   score: ([page, , , , score]) => (page === 'CHANGELOG' ? score / 100 : score),
 };
@@ -8,7 +9,7 @@ var Scorer = {
 (() => {
   const stemmer = new Stemmer();
   const stems = text => new Set(splitQuery(text.toLowerCase()).map(word => stemmer.stemWord(word)));
-  // Users' words, and the manual's.
+  // Users' words, and those of the manual's headings.
   const synonyms = { cluster: 'ensemble', server: 'member', znode: 'node', ssl: 'tls', migrate: 'move' };
   const pagesOf = (table, term) => [].concat(Object.hasOwn(table, term) ? table[term] : []);
   const sum = numbers => numbers.reduce((a, b) => a + b, 0);
@@ -26,7 +27,7 @@ var Scorer = {
     const sizes = docnames.map(() => 0), scores = docnames.map(() => 0), best = new Map();
     for (const page of Object.values(terms).flat()) sizes[page]++;
     const usual = sum(sizes) / sizes.filter(Boolean).length;
-    for (const term of wanted) {
+    for (const term of asked) {
       for (const page of holders(term)) scores[page] += rarity(term) / (0.6 + 0.4 * sizes[page] / usual);
     }
     for (const [heading, places] of Object.entries(alltitles)) {

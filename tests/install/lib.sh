@@ -42,9 +42,9 @@ isolated() {
 	unshare "${flags[@]}" "$@"
 }
 
-# readme_example SOURCE_DIR: print the README's C example.
-readme_example() {
-	awk '/^```/ && inside { exit } inside { print } /^```c$/ { inside = 1 }' "$1/README.md"
+# guide_example SOURCE_DIR: print the guide's first C example.
+guide_example() {
+	awk '/^```/ && inside { exit } inside { print } /^```c$/ { inside = 1 }' "$1/docs/use/linking.md"
 }
 
 # check_guides DIRECTORY: the guides are installed there, and every file that they link to is too.
@@ -101,9 +101,9 @@ use_installation() {
 	cc -Wall -Werror -o example example.c "${flags[@]}"
 	local before
 	before=$(pando ls /)
-	./example || fail "the README's example exits with status $?"
-	[[ $(pando ls /) != "$before" ]] || fail "the README's example created no znode"
-	printf "ok - the README's example runs\n"
+	./example || fail "the guide's example exits with status $?"
+	[[ $(pando ls /) != "$before" ]] || fail "the guide's example created no znode"
+	printf "ok - the guide's example runs\n"
 
 	read -ra flags < <(pkg-config --define-variable=prefix="$1" --cflags --libs libpando-recipes)
 	for example in "$1"/share/doc/pando/examples/*.c; do

@@ -53,7 +53,7 @@ expect "the unit starts the installed server" "ExecStart=$3/sbin/pandod -c $5/pa
 	"$(grep ^ExecStart= "$prefix/lib/systemd/system/pandod.service")"
 check_guides "$prefix/share/doc/pando"
 
-readme_example "$source_dir" >"$work/example.c"
+guide_example "$source_dir" >"$work/example.c"
 cp "$0" "$(dirname "$0")/lib.sh" "$work"
 cd "$work"
 isolated ./test_install.sh --inside "$source_dir" "$build_dir" "$prefix" "$libdir" "$conf"

@@ -129,5 +129,5 @@ if ((EUID != 0)); then
 	echo "SKIPPED: installing the packages needs root"
 	exit 77
 fi
-readme_example "$1" >"$work/example.c"
+guide_example "$1" >"$work/example.c"
 isolated "$0" --enter "$work"
