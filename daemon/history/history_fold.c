@@ -145,7 +145,7 @@ bool fold_add(struct fold_slot *slot, const struct wire_history_change *c,
 	}
 	fold->count += added.count + !is_first;
 	fold->has_other_authors |= added.has_other_authors;
-	ASSERT(fold->since_zxid <= fold->zxid &&
-		fold->zxid <= fold->last_zxid); /* F2: it covers its span */
+	/* F2: it covers its span */
+	ASSERT(fold->since_zxid <= fold->zxid && fold->zxid <= fold->last_zxid);
 	return !is_first;
 }

@@ -390,8 +390,8 @@ static void find_any(struct history *h, int64_t block, int64_t lowest, const str
 	const struct segment *s = sealed_segment_of(&h->index, block);
 	ret->first_block = s != NULL ? s->first_block : h->index.open_block;
 	ret->used_end_block = ret->end_block = s != NULL ? s->end_block : h->meta.next_block;
-	ASSERT(ret->first_block <= block &&
-		block < ret->end_block); /* H3: a segment has every block */
+	/* H3: a segment has every block */
+	ASSERT(ret->first_block <= block && block < ret->end_block);
 	memset(ret->bits, keys->count == 0 ? 0xff : 0, sizeof ret->bits);
 	if (s != NULL)
 		ret->used_end_block = s->used_end_block;

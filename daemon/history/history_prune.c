@@ -31,8 +31,8 @@ static void drop_before(struct history *h, int64_t block)
 	index_prune(h);
 	tombstones_prune(h);
 	if (file_get(h->file, TABLE_POLICIES, SEEK_AT_OR_BEFORE, h->meta.oldest_zxid, &policy))
-		file_delete_before(
-			h->file, TABLE_POLICIES, policy.id); /* H4: every zxid keeps a policy */
+		/* H4: every zxid keeps a policy */
+		file_delete_before(h->file, TABLE_POLICIES, policy.id);
 	h->is_dirty = true;
 }
 
@@ -62,8 +62,8 @@ bool prune_step(struct history *h)
 		(is_expired(h, &head) || (!has_expired && used > target_bytes(h) + dropped));
 		count++) {
 		history_raise_oldest(h, head.last_zxid, head.time_ms);
-		history_raise_oldest(
-			h, folds.last_zxid, folds.last_time_ms); /* H6: no pruned fold is needed */
+		/* H6: no pruned fold is needed */
+		history_raise_oldest(h, folds.last_zxid, folds.last_time_ms);
 		/* Both are estimates. The larger one errs towards keeping, and the next step measures again. */
 		uint64_t released = values_release_block(h, block);
 		dropped += (released > head.stored_bytes ? released : head.stored_bytes) +

@@ -68,8 +68,8 @@ void links_heard(struct node *n, uint32_t peer, uint8_t kind, struct rt_reader b
 
 static bool is_unheard(const struct node *n, const struct node_link *l, int64_t patience_ms)
 {
-	return l->peer_is_deaf &&
-	       n->now_ms - l->answered_ms >= patience_ms; /* W2: nothing reaches it */
+	/* W2: nothing reaches it */
+	return l->peer_is_deaf && n->now_ms - l->answered_ms >= patience_ms;
 }
 
 void links_tick(struct node *n)

@@ -95,8 +95,8 @@ static bool finish(struct replica_shard *sh, bool is_inline)
 	bool is_flushed = r->hooks.flush(sh, is_inline);
 	route_from_shard(sh);
 	srv_clock_us(sh->srv, r->hooks.now_us(r->arg));
-	atomic_store(
-		&sh->watching, srv_has_watches(sh->srv)); /* R3: stored before `tail` is loaded */
+	/* R3: stored before `tail` is loaded */
+	atomic_store(&sh->watching, srv_has_watches(sh->srv));
 	return !is_flushed || srv_has_work(sh->srv) || sh->due_probes != NULL ||
 	       atomic_load(&sh->fed) != atomic_load(&r->tail);
 }

@@ -260,9 +260,9 @@ static void on_work(evutil_socket_t fd, short what, void *arg)
 		return;
 	}
 	size_t backlog = session->weight.backlog;
-	session->paused =
-		backlog > session->budget / (session->paused ? 2 : 1) || /* G3: untaken replies */
-		(backlog > OUTPUT_BYTES && http_conn_lacks_memory(session->conn));
+	/* G3: untaken replies */
+	session->paused = backlog > session->budget / (session->paused ? 2 : 1) ||
+			  (backlog > OUTPUT_BYTES && http_conn_lacks_memory(session->conn));
 	port_client_pause(session->client, session->paused);
 	charge(session);
 }

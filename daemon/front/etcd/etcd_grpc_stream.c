@@ -403,8 +403,8 @@ bool grpc_stream_admit(struct stream *stream)
 	struct session *session = stream->session;
 	size_t used = session->large_bytes + port_client_bytes(session->client);
 	bool alone = session->large_bytes == 0 && used < session->budget;
-	if (!alone && used + stream->large_bytes >
-			      session->budget) { /* G1: the budget of large requests */
+	/* G1: the budget of large requests */
+	if (!alone && used + stream->large_bytes > session->budget) {
 		http_conn_cancel_admission(session->conn);
 		return false;
 	}

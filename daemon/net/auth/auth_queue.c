@@ -74,8 +74,8 @@ static bool settle_without_hash(struct auth_queue *q, struct queued_login *login
 	if (compared || login->names_super_user)
 		count_guess(q, login, GUESS_COUNTED);
 	rt_list_each (&q->hashing, link, next) {
-		if (guess_is_same(
-			    &login_of(link)->guess, &login->guess)) { /* Q2: hashed only once */
+		/* Q2: hashed only once */
+		if (guess_is_same(&login_of(link)->guess, &login->guess)) {
 			rt_list_append(&login_of(link)->repeats, &login->link);
 			return true;
 		}

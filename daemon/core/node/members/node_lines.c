@@ -351,8 +351,8 @@ static void plan_addresses(struct planner *p)
 		m.observer = p->now.line[i].observer;
 		put_member(p, id, is_voter(p->view->members, id), &m);
 	}
-	ASSERT(p->plan->next.count ==
-		p->view->members->count); /* L4: with reconfig, only addresses follow */
+	/* L4: with reconfig, only addresses follow */
+	ASSERT(p->plan->next.count == p->view->members->count);
 	if (p->plan->propose && has_duplicate_address(&p->plan->next))
 		p->plan->propose = false;
 }

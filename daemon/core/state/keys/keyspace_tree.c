@@ -205,8 +205,8 @@ static void check_item(
 	struct index_place from = { number, f->key, f->is_directory ? INDEX_DIRECTORY : INDEX_KEY };
 	struct index_place to = { number, f->key, f->is_directory ? INDEX_KEY : INDEX_AFTER };
 	struct index_item found = key_index_summary(index, &from, &to).item, item = item_of(n);
-	ASSERT(found.block == item.block &&
-		found.change == item.change); /* K1: the index has exactly the keys */
+	/* K1: the index has exactly the keys */
+	ASSERT(found.block == item.block && found.change == item.change);
 	ASSERT(found.acl == item.acl && found.keys == item.keys);
 }
 
@@ -279,8 +279,8 @@ void keyspaces_check(const struct state *s)
 		/* Invariant K2. */
 		ASSERT(ks->leases_by_id.count == znode_kids(tree_at(s, ks->leases))->count);
 		ASSERT(ks->stored.compacted <= revision_of(ks));
-		ASSERT(revision_of(ks) <=
-			revision_at(ks, s->zxid)); /* K3: the counter is the revision */
+		/* K3: the counter is the revision */
+		ASSERT(revision_of(ks) <= revision_at(ks, s->zxid));
 		uint32_t at = 0;
 		for (const struct lease *l; (l = rt_set_each(&ks->leases_by_id, &at)) != NULL;)
 			check_lease(ks, l, &path);

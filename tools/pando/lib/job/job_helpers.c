@@ -150,8 +150,8 @@ static void supervise(struct helper *h)
 				job_stop(job, 0);
 			job_stop_for_pando(job);
 			if (job->guarded && !job_is_over(job))
-				wait_ms = job_enforce(
-					job, WATCH_MS); /* J3: SIGKILL at the deadline */
+				/* J3: SIGKILL at the deadline */
+				wait_ms = job_enforce(job, WATCH_MS);
 			if (orphaned)
 				thaw(h);
 			else if (job->guarded)
