@@ -18,7 +18,6 @@ import power_cut  # noqa: E402
 from command import TOOL, expect, pando  # noqa: E402
 
 HOST = "localhost"
-RELEASED_SCRIPT = "c353233b:tools/pando/setup/scripts/install_host.sh"
 SYSTEMCTL = """#!/bin/sh
 case $* in
 *is-active* | *is-enabled*) test -e /run/started ;;
@@ -155,18 +154,6 @@ def a_host_without_a_record_keeps_its_revocations(t, m):
     expect(t, m.install(prod), 0, "installed /etc/pando/crl.pem")
 
 
-def the_script_of_an_old_copy_keeps_the_crl(t, m):
-    script = subprocess.run(["git", "-C", pandotest.ROOT, "show", RELEASED_SCRIPT], capture_output=True, check=False)
-    if script.returncode != 0:
-        t.skip("the script of 0.6.0 is not in git's history")
-    prod = m.begin(t, "script")
-    old = copy_of(prod, "old")
-    (old / "hosts" / HOST / "install").write_bytes(script.stdout)
-    revoke(t, prod, "kafka")
-    expect(t, m.install(prod), 0)
-    expect(t, m.install(old), 1, "would be lost: ssl.crlFile")
-
-
 def a_file_that_has_changed_on_the_host(t, m):
     prod = m.begin(t, "merge")
     ours, theirs = prod / "hosts" / HOST / "a file", m.etc / "a file"
@@ -290,7 +277,7 @@ def main():
         try:
             machine = Machine(disk, pathlib.Path(work), server_class.path)
             for case in (an_outdated_copy_is_refused, a_host_without_a_record_keeps_its_revocations,
-                         the_script_of_an_old_copy_keeps_the_crl, rejected_files_are_taken_back,
+                         rejected_files_are_taken_back,
                          a_file_that_has_changed_on_the_host, a_dry_run_shows_the_differences,
                          only_an_empty_member_restarts_for_another_members_line, a_cut_leaves_the_old_files_or_the_new,
                          a_cut_while_an_archive_is_unpacked, a_dry_run_foresees_a_packages_restart):

@@ -49,16 +49,6 @@ def versions_are_ordered_by_number(t):
         t.eq(call(file, script, newer, older), (0, "back\n"), f"from {newer} to {older}")
 
 
-def only_old_pods_are_not_asked_for_a_backup(t):
-    script = """export version=$1
-        pandod() { echo "pandod $version"; }; pando() { echo zxid 1; }; export -f pandod pando
-        list_pods() { echo pando-0 ready; }; kubectl() { "${@:4}"; }
-        members_by_zxid"""
-    for version in "0.1.0", "0.7.0", "0.9.0", "0.10.0-dev", "0.10.0":
-        asked = "" if version in ("0.1.0", "0.7.0") else "pando-0\n"
-        t.eq(call("tools/deploy/container/manage_backup.sh", script, version), (0, asked), version)
-
-
 def a_restore_asks_each_pod_first(t):
     script = """said=$1 members=pando-0 creates_pods=false
         kubectl() { [ "$1" != exec ] || [ -z "$said" ] || { echo "$said" >&2; return 1; }; }
@@ -72,6 +62,6 @@ def a_restore_asks_each_pod_first(t):
 if __name__ == "__main__":
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for test in (going_back_needs_the_same_features, versions_are_ordered_by_number,
-                 only_old_pods_are_not_asked_for_a_backup, a_restore_asks_each_pod_first):
+                 a_restore_asks_each_pod_first):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()

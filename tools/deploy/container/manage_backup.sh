@@ -23,11 +23,11 @@ age_in() {
 }
 
 # Prints the serving members, that with the highest zxid first: it has every write that any of them had acknowledged by
-# now. A server before 0.8.0 takes no backup on request, and is left out.
+# now.
 members_by_zxid() {
-	local pod zxids='' look='[[ $(pandod --version) != "pandod 0."[1-7].* ]] && pando setup-look'
+	local pod zxids=''
 	for pod in $(list_pods "$LABEL=$name" | sed -n 's/ ready$//p'); do
-		zxids+=$'\n'$(kubectl exec "$pod" -- bash -c "$look" 2>/dev/null | sed -n "s/^zxid/$pod/p") || true
+		zxids+=$'\n'$(kubectl exec "$pod" -- pando setup-look 2>/dev/null | sed -n "s/^zxid/$pod/p") || true
 	done
 	sort -k 2nr <<<"$zxids" | sed -n 's/ .*//p'
 }
@@ -49,7 +49,7 @@ command_backup() {
 	pod=${pods[0]-}
 	[ -z "$pod" ] || say "Waiting for $pod to take a backup." >&2
 	if [ -z "$pod" ]; then
-		obstacle="that needs serving members of pando 0.8.0 or later"
+		obstacle="that needs serving members"
 	elif ! kubectl exec "$pod" -- bash -ec "$FRESH_BACKUP" >"$work/new"; then
 		obstacle="it failed; see kubectl -n $namespace logs $pod"
 	fi

@@ -115,8 +115,6 @@ step_record() {
 list_members() {
 	local pod all
 	lines=$(field "statefulset/$name" '.spec.template.spec.containers[0].env[?(@.name=="ZOO_SERVERS")].value')
-	# Chart 0.5.0 has them only there.
-	[ -n "$lines" ] || lines=$(field "configmap/$name" .data.ZOO_SERVERS)
 	lines=$(tr ' ' '\n' <<<"$lines" | sed -n "s/^server\.\([0-9]*\)=/$name-\1 &/p")
 	all=$(cut -d ' ' -f 1 <<<"$lines" | paste -sd ' ')
 	for pod in $lost $source_pod; do

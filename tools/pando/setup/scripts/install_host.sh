@@ -178,10 +178,9 @@ put_files() {
 	[ ! -e "$dir/$REVISIONS" ] || put "$dir/$REVISIONS" $REVISIONS 644
 }
 
-# The script of 0.6.0, in an old copy of the directory, drops only settings that it finds in this record.
 put_settings() {
 	put "$conf" pando.conf 640
-	put_record ${installed##*/} sed "/^[^#!=]*\(crlFile\|=.*$TRUST\)/s/^/#installed /" "$conf"
+	put_record ${installed##*/} cat "$conf"
 }
 
 # check_settings DIRECTORY: sets report. Only the unit's own file is checked inside the unit's sandbox. pandod would

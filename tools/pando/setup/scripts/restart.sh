@@ -56,18 +56,13 @@ plan_here() {
 	! echo "$planned" | grep -q '^wait '
 }
 
-# Before 0.8.0, pando has no planner. Every member must then be well.
 judge_here() {
 	judged=true
 	lines=$(own_lines) || return
 	! serves_here "$lines" || served=true
-	if pando setup-plan --help >/dev/null 2>&1; then
-		wait_until 30 plan_here "$lines" || true
-		echo "$planned" | sed -n 's/^say - //p' >&2
-		! echo "$planned" | grep -q '^install .* --safe$' || safe=true
-	elif echo "$lines" | while read -r line; do ask_peer "$line" status >/dev/null || exit; done; then
-		safe=true
-	fi
+	wait_until 30 plan_here "$lines" || true
+	echo "$planned" | sed -n 's/^say - //p' >&2
+	! echo "$planned" | grep -q '^install .* --safe$' || safe=true
 }
 
 # A tool may run --here on all hosts at once, where each would find that it can be spared. So that takes --restart.
