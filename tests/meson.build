@@ -18,6 +18,9 @@
 #   jars       uses ZooKeeper's or Curator's jars: again in tools/test --apps, with newer jars
 #   hosts      needs hosts of its own: in tools/test --hosts, and not in CI
 #   apps       needs a program from conda-forge: in tools/test --apps, and not in CI
+#
+# fast, proc, docs, client and recipes mostly wait for servers, so tools/steps.sh runs more of them at once. tidy, man
+# and install check the source, the manual pages and an installation, and run under no sanitizer.
 fs = import('fs')
 
 # ZooKeeper's C client has no pkg-config file. meson would remember a failed search even after tools/test has installed
