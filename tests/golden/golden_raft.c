@@ -145,8 +145,6 @@ static void show_message(struct rt_buf *out, const struct world_message *w)
 		show_appended(out, &rd);
 	else if (h.kind == PEER_MESSAGE_CAMPAIGN)
 		SHOW(campaign);
-	else if (h.kind == PEER_MESSAGE_STATE_TAKEN)
-		SHOW(state_taken);
 	else if (h.kind == PEER_MESSAGE_STATE_RECEIVED)
 		SHOW(state_received);
 	else if (h.kind == PEER_MESSAGE_DURABLE)

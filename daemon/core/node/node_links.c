@@ -62,7 +62,7 @@ void links_heard(struct node *n, uint32_t peer, uint8_t kind, struct rt_reader b
 	if (kind == PEER_MESSAGE_PROBE)
 		note_probe(n, l, &body);
 	else if (kind == PEER_MESSAGE_PROBED || kind == PEER_MESSAGE_APPENDED ||
-		 kind == PEER_MESSAGE_STATE_RECEIVED || kind == PEER_MESSAGE_STATE_TAKEN)
+		 kind == PEER_MESSAGE_STATE_RECEIVED)
 		note_answer(n, l);
 }
 

@@ -1,9 +1,8 @@
 /* Snapshot transfer, inside of raft: a stream of bytes from the leader's state file to a member that is behind the log.
  *
  * The receiver acknowledges each chunk as it arrives (STATE_RECEIVED), and says how much more it can queue for its
- * disk. The leader keeps as much in flight as the link carries without building a queue. Releases 0.1.0 and 0.2.0
- * acknowledge a chunk only once it is written (STATE_TAKEN), and drop what arrives meanwhile, so they are sent one at a
- * time. Every release answers an empty chunk with the offset that it wants: that is how the leader asks. */
+ * disk. The leader keeps as much in flight as the link carries without building a queue. The receiver answers an
+ * empty chunk with the offset that it wants: that is how the leader asks. */
 #ifndef PANDO_RAFT_SNAPSHOT_H
 #define PANDO_RAFT_SNAPSHOT_H
 
@@ -29,7 +28,6 @@ struct snapshot_sender {
 	bool sent_last;
 
 	bool acknowledged;  /* the receiver has answered at all */
-	bool skips_taken;   /* the next STATE_TAKEN repeats a STATE_RECEIVED */
 	bool expects_chunk; /* what the driver is reading is still of use */
 	int64_t retry_ms;   /* the driver is asked for nothing until then */
 	int64_t news_ms;    /* when something was last sent or acknowledged */
@@ -67,8 +65,6 @@ void catch_up_note_match(struct raft *r, struct peer *p);
 /* The receiver's two kinds of acknowledgement. */
 void receive_state_received(
 	struct raft *r, const struct peer_header *h, const struct peer_state_received *m);
-void receive_state_taken(
-	struct raft *r, const struct peer_header *h, const struct peer_state_taken *m);
 
 /* ---- raft_snapshot_receive.c ---- */
 

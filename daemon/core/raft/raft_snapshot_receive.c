@@ -3,8 +3,7 @@
  *
  * P1  a snapshot never replaces a log that has its last entry: what follows that entry was acknowledged
  * P2  from the last chunk until the driver has installed it, nothing is taken into the log, and no vote is given
- * P3  what is queued ends at `offset`, and is at most one window or one chunk
- * P4  every STATE_TAKEN directly follows a STATE_RECEIVED, so that a leader which reads both can skip it */
+ * P3  what is queued ends at `offset`, and is at most one window or one chunk */
 #include "daemon/core/raft/raft_int.h"
 
 static void part_clear(struct snapshot_part *part)
@@ -48,24 +47,10 @@ static void send_received(struct raft *r, uint64_t transfer)
 	message_end(r);
 }
 
-/* Sends STATE_TAKEN, which a leader of an older release answers with its next chunk. */
-static void send_taken(struct raft *r, uint64_t transfer)
-{
-	const struct snapshot_receiver *in = &r->receiver;
-	struct peer_state_taken m = { transfer, transfer == in->transfer ? in->offset : 0 };
-	struct rt_writer w =
-		message_begin(r, r->leader - 1, PEER_MESSAGE_STATE_TAKEN, PEER_STATE_TAKEN_BYTES);
-	peer_state_taken_encode(&w, &m);
-	message_end(r);
-}
-
 static void answer(struct raft *r, uint64_t transfer)
 {
-	if (!r->has_leader || r->role != RAFT_FOLLOWER)
-		return;
-	send_received(r, transfer); /* P4 */
-	if (r->receiver.writing.piece.transfer == 0)
-		send_taken(r, transfer);
+	if (r->has_leader && r->role == RAFT_FOLLOWER)
+		send_received(r, transfer);
 }
 
 /* P1 */

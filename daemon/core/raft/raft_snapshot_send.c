@@ -262,19 +262,7 @@ void receive_state_received(
 	struct peer *p = receiver_of(r, h->from, m->transfer);
 	if (p == NULL || m->offset > SNAPSHOT_BYTES_MAX)
 		return;
-	p->snapshot.skips_taken = true;
 	acknowledge(r, p, m->offset, m->offset + m->window_bytes);
-}
-
-void receive_state_taken(
-	struct raft *r, const struct peer_header *h, const struct peer_state_taken *m)
-{
-	struct peer *p = receiver_of(r, h->from, m->transfer);
-	if (p == NULL || m->offset > SNAPSHOT_BYTES_MAX)
-		return;
-	if (!p->snapshot.skips_taken)
-		acknowledge(r, p, m->offset, 0);
-	p->snapshot.skips_taken = false;
 }
 
 /* ---- what the log has to keep ---- */

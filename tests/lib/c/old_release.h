@@ -9,7 +9,7 @@
 static inline bool is_new_message(const uint8_t *message)
 {
 	return message[0] == PEER_MESSAGE_DURABLE || message[0] == PEER_MESSAGE_FAST_READ ||
-	       message[0] == PEER_MESSAGE_STATE_RECEIVED || message[0] == PEER_MESSAGE_SPEED;
+	       message[0] == PEER_MESSAGE_SPEED;
 }
 
 #endif

@@ -548,16 +548,9 @@ struct world_message *world_copy(const struct world_message *m)
 	return copy;
 }
 
-/* An old release also drops a snapshot chunk that arrives while it writes another. */
 static bool is_ignored(const struct world_server *s, const struct world_message *m)
 {
-	if (!s->old)
-		return false;
-	rt_list_each (&s->jobs, it, next_link)
-		if (m->bytes[0] == PEER_MESSAGE_STATE &&
-			rt_list_entry(it, struct world_job, link)->kind == WORLD_TAKE)
-			return true;
-	return is_new_message(m->bytes);
+	return s->old && is_new_message(m->bytes);
 }
 
 void world_deliver(struct world *w, struct world_message *m)

@@ -69,7 +69,7 @@ struct world_server {
 	uint32_t id;
 	struct raft *raft; /* NULL: down */
 	bool exists;
-	bool old; /* runs the first release: no fast path, and one snapshot chunk at a time */
+	bool old; /* loses all the fast path's hints */
 	uint64_t old_life; /* in the last READ that it sent as such */
 
 	/* the disk */

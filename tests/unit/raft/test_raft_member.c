@@ -14,7 +14,7 @@ TEST(test_a_message_of_the_wrong_length_changes_nothing)
 	}
 	static const uint8_t kinds[][2] = { KIND(VOTE), KIND(VOTED), KIND(APPEND), KIND(APPENDED),
 		KIND(CAMPAIGN), KIND(READ), KIND(READ_INDEX), KIND(DURABLE), KIND(FAST_READ),
-		KIND(MEND), KIND(STATE_TAKEN), KIND(STATE_RECEIVED) };
+		KIND(MEND), KIND(STATE_RECEIVED) };
 	start_following(1);
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
 		size_t whole = PEER_HEADER_BYTES + kinds[i][1];
@@ -465,7 +465,7 @@ TEST(test_chunks_are_checked_and_joined_within_a_window)
 		  !DELIVER(2, STATE, state, .transfer = 7));
 	ck_assert(!DELIVER(2, STATE, state, 7, 1, 1, SNAPSHOT_BYTES_MAX + 1, .members = list) &&
 		  SENT(STATE_RECEIVED) == 0);
-	ck_assert(send_chunk(7, 0, 0, false) == 0 && fx.take == NULL && SENT(STATE_TAKEN) == 1);
+	ck_assert(send_chunk(7, 0, 0, false) == 0 && fx.take == NULL && SENT(STATE_RECEIVED) == 1);
 	ck_assert(send_chunk(7, 0, 1500, false) == 1500 && is_to_write(0, 1500) &&
 		  st.state_bytes == 1500);
 	ck_assert(send_chunk(7, 1501, 9, false) == 1500 && send_chunk(7, 0, 9, false) == 1500);
@@ -475,13 +475,14 @@ TEST(test_chunks_are_checked_and_joined_within_a_window)
 		  LAST(STATE_RECEIVED, state_received).window_bytes == WINDOW);
 	ck_assert(send_chunk(7, 1501, 1000, false) == 1501 &&
 		  send_chunk(7, 1501, 999, false) == 2500);
-	ck_assert(LAST(STATE_RECEIVED, state_received).window_bytes == 0 && SENT(STATE_TAKEN) == 0);
+	ck_assert(LAST(STATE_RECEIVED, state_received).window_bytes == 0);
 	ITERATE(raft_taken(r, 7, 1500));
 	ck_assert(is_to_write(1500, 1000) && send_chunk(7, 2500, 5, true) == 2505 &&
 		  send_chunk(7, 2505, 5, false) == 2505);
 	ITERATE(raft_taken(r, 7, 2000)); /* the driver has lost some */
-	ck_assert(fx.take == NULL && LAST(STATE_TAKEN, state_taken).offset == 2000);
-	ck_assert(send_chunk(8, 5, 5, false) == 0 && LAST(STATE_TAKEN, state_taken).offset == 0);
+	ck_assert(fx.take == NULL && LAST(STATE_RECEIVED, state_received).offset == 2000);
+	ck_assert(send_chunk(8, 5, 5, false) == 0 &&
+		  LAST(STATE_RECEIVED, state_received).offset == 0);
 	ck_assert(send_chunk(7, 2000, 0, true) == 2000 && st.installing);
 	SENT(STATE_RECEIVED);
 	ck_assert(send_chunk(8, 0, 5, false) == 2000 && send_chunk(7, 0, 0, false) == 2000 &&
@@ -770,9 +771,7 @@ TEST(test_a_chunk_is_sent_again_only_when_it_is_known_to_be_lost)
 	ck_assert(SENT(STATE) == 1 && second().transfer == 7 && raft_catch_up_pin(r) == 22);
 	DELIVER(2, STATE_RECEIVED, state_received, 8, 250, WINDOW);
 	DELIVER(2, STATE_RECEIVED, state_received, 7, SNAPSHOT_BYTES_MAX + 1, WINDOW);
-	DELIVER(2, STATE_TAKEN, state_taken, 7, SNAPSHOT_BYTES_MAX + 1);
 	DELIVER(2, STATE_RECEIVED, state_received, 7, 0, 499);
-	DELIVER(2, STATE_TAKEN, state_taken, 7, 250);
 	ck_assert(second().flight_bytes == 250 && time_until_want() == ELECTION && want.bytes == 0);
 	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 1 && LAST(STATE, state).offset == 250 && want.peer == 0);
@@ -783,10 +782,6 @@ TEST(test_a_chunk_is_sent_again_only_when_it_is_known_to_be_lost)
 	ck_assert(SENT(STATE) == 0 && want.offset == 5000 && want.bytes == WINDOW);
 	give_chunk(7, 9000);
 	ck_assert(SENT(STATE) == 4 && second().flight_bytes == WINDOW);
-	DELIVER(2, STATE_TAKEN, state_taken, 7, 5000);
-	DELIVER(2, STATE_TAKEN, state_taken, 7, 6000); /* by itself, it is an old release's */
-	give_chunk(7, 9000);
-	ck_assert(SENT(STATE) == 1 && second().flight_bytes == WINDOW);
 	lead_for(2 * ELECTION);
 	ck_assert_uint_eq(want.peer, 0);
 }

@@ -200,11 +200,9 @@ TEST(test_a_link_that_gets_longer_is_filled_again)
 	ck_assert_uint_ge(link.chunk_bytes - before, 4500 * 4 * MBIT);
 }
 
-/* With _i, the receiver is an old release. */
-TEST(test_only_what_a_broken_connection_lost_is_sent_again, .to = 2)
+TEST(test_only_what_a_broken_connection_lost_is_sent_again)
 {
 	begin_transfer(4 * MIB, 4 * MBIT, 20);
-	w.servers[3].old = _i;
 	for (int i = 0; i < 3; i++) {
 		run_for(1500);
 		break_link(i * 700);
@@ -213,32 +211,20 @@ TEST(test_only_what_a_broken_connection_lost_is_sent_again, .to = 2)
 	ck_assert_uint_le(link.chunk_bytes, w.state_bytes + (128 << 10));
 }
 
-TEST(test_a_slow_disk_at_the_receiver_causes_no_resend, .to = 2)
+TEST(test_a_slow_disk_at_the_receiver_causes_no_resend)
 {
 	begin_transfer(16 * MIB, 100 * MBIT, 20);
-	w.servers[3].old = _i;
-	link.write_ms = _i ? 600 : 3000;
+	link.write_ms = 3000;
 	finish_transfer_ms();
 	ck_assert_uint_eq(link.chunk_bytes, w.state_bytes);
 }
 
-TEST(test_an_old_release_is_sent_each_chunk_once)
-{
-	begin_transfer(4 * MIB, 4 * MBIT, 20);
-	w.servers[3].old = true;
-	link.write_ms = 5;
-	finish_transfer_ms();
-	ck_assert_uint_eq(link.chunk_bytes, w.state_bytes);
-	ck_assert_int_lt(link.heartbeat_wait_ms, LIMIT_ELECTION_MS);
-}
-
-TEST(test_a_receiver_that_restarts_gets_all_again, .to = 2)
+TEST(test_a_receiver_that_restarts_gets_all_again)
 {
 	begin_transfer(2 * MIB, 4 * MBIT, 20);
 	run_for(2000);
 	world_crash(&w, 3, 0, 0);
 	break_link(100);
-	w.servers[3].old = _i;
 	world_start(&w, 3);
 	link.chunk_bytes = 0;
 	finish_transfer_ms();
@@ -306,10 +292,9 @@ TEST(test_the_pin_outlasts_a_short_outage_but_not_a_long_one)
 }
 
 /* The leader's driver has dropped the snapshot meanwhile, and offers a newer one. */
-TEST(test_the_log_is_pinned_while_the_member_loads_its_snapshot, .to = 2)
+TEST(test_the_log_is_pinned_while_the_member_loads_its_snapshot)
 {
 	begin_transfer(1024, 4 * MBIT, 20);
-	w.servers[3].old = _i;
 	link.write_ms = 60000;
 	uint64_t index = w.servers[1].saved.index;
 	run_for(1000);
@@ -344,10 +329,9 @@ static void reject_snapshot(void)
 	run_for(500);
 }
 
-TEST(test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log, .to = 2)
+TEST(test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log)
 {
 	begin_transfer(MIB, 4 * MBIT, 20);
-	w.servers[3].old = _i;
 	reject_snapshot();
 	ck_assert_uint_eq(catch_up_pin(), w.servers[1].saved.index + 1);
 	for (int i = 0; i < 3; i++) {
