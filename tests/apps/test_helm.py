@@ -155,9 +155,11 @@ def previous_chart(t, k):
     k.must(f"""mkdir previous; git -C {pandotest.ROOT} archive {releases.COMMITS["0.6.0"]}:{CHART} | tar -xC previous
         helm install old ./previous --set replicas=0,global.storageClass=all,image.tag=same""")
     expected = k.get("statefulset/old-pando")["spec"]
-    expected["template"]["spec"]["containers"][0]["lifecycle"] = {"preStop": {"exec": {"command": ["sleep", "5"]}}}
+    expected["template"]["spec"]["containers"][0].update(
+        lifecycle={"preStop": {"exec": {"command": ["sleep", "5"]}}},
+        resizePolicy=[{"resourceName": "memory", "restartPolicy": "RestartContainer"}])
     k.must(f"helm upgrade old {CHART} --reuse-values")
-    t.eq(k.get("statefulset/old-pando")["spec"], expected, "the StatefulSet, which gains only the hook")
+    t.eq(k.get("statefulset/old-pando")["spec"], expected, "the StatefulSet, which gains only the hook and the policy")
     apply = f"helm template old {CHART} -s templates/members.yaml --set replicas=0,global.storageClass=all%s | " \
         "kubectl apply --dry-run=server -f -"
     expect(t, k.shell(apply % ""), 1, "Forbidden")
