@@ -170,13 +170,15 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 	struct app *a = w->app;
 	char *entries;
 	MUST(asprintf(&entries, "%s/entries", w->path) >= 0);
-	struct ask *own = ask_new(), *queue = ask_new();
+	struct ask *own = ask_new(), *queue = NULL;
 	int r = ask_wait(a, own, pando_get_acl_async(a->main.client, item->node, 0, ask_done, own),
 		item->node);
 	bool inherits = r == OK && acl_is_masked(own->reply->acl);
-	if (inherits)
+	if (inherits) {
+		queue = ask_new();
 		r = ask_wait(a, queue,
 			pando_get_acl_async(a->main.client, entries, 0, ask_done, queue), entries);
+	}
 	if (r == OK && inherits &&
 		!(link_is_pandod(&a->main) && is_same_acl(own->reply->acl, queue->reply->acl)))
 		r = app_fail(a, NOT_ALLOWED,

@@ -36,10 +36,11 @@ static bool has_admin(const struct pando_acl *acl)
 	return false;
 }
 
-/* NULL if the server does not show it. The ACL is the request's. */
+/* NULL if the server does not show it. The ACL belongs to *ret, which is for ask_free. */
 static const struct pando_acl *read_acl(
-	struct app *a, struct link *l, const char *path, struct ask *k)
+	struct app *a, struct link *l, const char *path, struct ask **ret)
 {
+	struct ask *k = *ret = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
 	return r == OK && !acl_is_masked(k->reply->acl) ? k->reply->acl : NULL;
 }
@@ -47,20 +48,22 @@ static const struct pando_acl *read_acl(
 static int close_parent(
 	struct app *a, const char *path, const struct pando_acl *top, struct link *source)
 {
-	struct ask *original = ask_new_quiet(), *own = ask_new_quiet(), *k = ask_new();
-	const struct pando_acl *acl = source != NULL ? read_acl(a, source, path, original) : NULL;
+	struct ask *original = NULL, *own = NULL, *k = NULL;
+	const struct pando_acl *acl = source != NULL ? read_acl(a, source, path, &original) : NULL;
 	/* An inherited ACL stays, and a guess must be one that somebody can change. */
 	if (acl == NULL && has_admin(top)) {
-		const struct pando_acl *present = read_acl(a, &a->main, path, own);
+		const struct pando_acl *present = read_acl(a, &a->main, path, &own);
 		acl = present != NULL && acl_is_open(present) ? top : NULL;
 	}
 	/* A keyspace's directories have inherited their ACL. */
-	int r = acl == NULL || acl_is_open(acl) || keyspace_of(&a->main, path) != NULL
-			? OK
-			: ask_wait(a, k,
-				  pando_set_acl_async(a->main.client, path, acl, PANDO_ANY_VERSION,
-					  0, ask_done, k),
-				  path);
+	int r = OK;
+	if (acl != NULL && !acl_is_open(acl) && keyspace_of(&a->main, path) == NULL) {
+		k = ask_new();
+		r = ask_wait(a, k,
+			pando_set_acl_async(
+				a->main.client, path, acl, PANDO_ANY_VERSION, 0, ask_done, k),
+			path);
+	}
 	ask_free(original);
 	ask_free(own);
 	ask_free(k);

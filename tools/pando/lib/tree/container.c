@@ -47,16 +47,17 @@ int container_refused(struct app *a, int result, const char *path)
 int container_persist(struct app *a, const char *path)
 {
 	struct pando *client = a->main.client;
-	struct ask *node = ask_new_quiet(), *k = ask_new_quiet();
+	struct ask *node = ask_new_quiet(), *k = NULL;
 	struct pando_multi *m = pando_multi_new(client);
 	int r = ask_wait(a, node, pando_get_async(client, path, NULL, 0, ask_done, node), path);
 	if (r == OK) {
 		pando_multi_set(m, path, node->reply->data, node->reply->data_len,
 			node->reply->stat->version);
 		container_amend(m, path);
+		k = ask_new_quiet();
 		r = ask_wait(a, k, pando_multi_run_async(client, m, 0, ask_done, k), path);
 	}
-	int result = node->result ?: k->result;
+	int result = k != NULL ? k->result : node->result;
 	pando_multi_free(m);
 	ask_free(node);
 	ask_free(k);

@@ -684,15 +684,21 @@ static int try_asking(struct app *a, struct ask *k, int accepted, const char *pa
 int walk_new_owned(struct app *a, const char *path, struct walk **ret)
 {
 	struct pando *c = a->main.client;
-	struct ask *size = ask_new_quiet(), *owned = ask_new_quiet();
+	struct ask *size = NULL, *owned = NULL;
 	bool is_quick = pando_features(c) & PANDO_ALL_EPHEMERALS;
-	int r = is_quick ? try_asking(a, size, pando_count_async(c, path, 0, ask_done, size), path) : OK;
+	int r = OK;
+	if (is_quick) {
+		size = ask_new_quiet();
+		r = try_asking(a, size, pando_count_async(c, path, 0, ask_done, size), path);
+	}
 	is_quick = is_quick && r == OK && size->result == PANDO_OK &&
 		   size->reply->number >= OWNED_WALK_MIN && (r = keyspaces_load(a, &a->main)) == OK &&
 		   !keyspaces_are_hidden(&a->main) && keyspace_of(&a->main, path) == NULL;
-	if (is_quick)
+	if (is_quick) {
+		owned = ask_new_quiet();
 		r = try_asking(a, owned,
 			pando_all_ephemerals_async(a->main.client, path, 0, ask_done, owned), path);
+	}
 	*ret = r != OK ? NULL
 	       : is_quick && owned->result == PANDO_OK
 		       ? walk_of_owned(a, path, owned->reply)
