@@ -73,6 +73,9 @@ def at_the_prompt(t, server):
     check_stored(t, server, "/prompt")
 
 
+PATTERNS = r"^\(a\)\*$", r"\\server", r"share=\\server", 'a:{"b":"c"}'
+
+
 def other_scripts_keep_their_values(t, server):
     tool = Tool(t, server)
     tool.must("shell", data=b"create /same 'two words'\n# comment\nconfig set app key='a b'\n")
@@ -80,10 +83,11 @@ def other_scripts_keep_their_values(t, server):
         for i, (typed, stored) in enumerate([
                 ('{"host":"a"}', '{"host":"a"}'), ('["a\\"b", {"c": "#"}] # note', '["a\\"b", {"c": "#"}]'),
                 ('key={"a":1}', 'key={"a":1}'), (r'\{\"a\":1\}', '{"a":1}'), ("name='two words'", "name=two words"),
-                (r"'C:\new'", r"C:\new"), (r"two\ words", "two words"), ("[::1]:2181", "[::1]:2181")]):
+                (r"'C:\new'", r"C:\new"), (r"two\ words", "two words"), ("[::1]:2181", "[::1]:2181"),
+                (r"\^\(a\)\*\$", "^(a)*$"), (r"C:\\new", r"C:\new")]):
             t.eq(tool.run(command, data=f"create /{command}{i} {typed}\n".encode())[0], 0, typed)
             t.eq(tool.json("get", f"/{command}{i}")["data"], stored, "what is stored")
-        for typed in r"C:\data\new", r"^\d+$", r"a\.b", "#ff0000", "{'a':1}", '{"a":1,}':
+        for typed in r"C:\data\new", r"^\d+$", r"a\.b", "#ff0000", "{'a':1}", '{"a":1,}', *PATTERNS:
             tool.fails(2, "would be dropped", command, data=f"\ncreate /refused {typed}\n".encode())
             tool.fails(3, "/refused", "get", "/refused")
     tool.fails(0, "line 1: zkCli would read", "shell", data=b"create /warned a'b'\n")

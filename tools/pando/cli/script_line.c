@@ -6,6 +6,9 @@
 
 #include "schema/runtime/rt_mem.h"
 
+#define SPECIAL "^$*?|()[]{}"
+#define LOST_BACKSLASH "a backslash would be dropped; put the value in single quotes"
+
 static bool is_blank(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; }
 static bool is_among(char c, const char *set) { return c != 0 && strchr(set, c) != NULL; }
 
@@ -29,17 +32,25 @@ static size_t value_offset(const char *word, size_t len)
 	return at < len && word[at] == '=' ? at + 1 : 0;
 }
 
-/* What is doubtful in a word as it was typed, or NULL. No shell needs an escape before these characters. */
+/* What is doubtful in a word as it was typed, or NULL. No shell needs an escape before a letter, and whoever escapes a
+ * word for a shell escapes all that is special in it: ^\(a\)$ is a pattern, and \\host a share. */
 static const char *doubt_of(const char *word, size_t len)
 {
 	size_t value = value_offset(word, len);
-	bool is_bracketed = value < len && is_among(word[value], "{[");
+	bool is_bracketed = value < len && is_among(word[value], "{["), escapes_special = false,
+	     leaves_special = false;
 	char quote = 0;
 	for (size_t at = 0; at < len; at++) {
 		char c = word[at], next = word[at + 1 < len ? at + 1 : at];
+		if (quote == 0) {
+			escapes_special |= c == '\\' && is_among(next, SPECIAL);
+			leaves_special |= is_among(c, SPECIAL);
+			is_bracketed |= is_among(c, "{[") && is_among(next, "'\"");
+		}
 		if (quote == 0 && c == '\\' &&
-			(isalnum((uint8_t)next) || is_among(next, "./-_:+@%=")))
-			return "a backslash would be dropped; put the value in single quotes";
+			(isalnum((uint8_t)next) || is_among(next, "./-_:+@%=") ||
+				(at == value && next == '\\')))
+			return LOST_BACKSLASH;
 		if (quote == 0 && is_bracketed && is_among(c, "'\""))
 			return "the quotes in a value that is not valid JSON would be dropped; correct it, "
 			       "or quote the whole value";
@@ -48,7 +59,7 @@ static const char *doubt_of(const char *word, size_t len)
 		else if (quote != 0 ? c == quote : is_among(c, "'\""))
 			quote = (char)(quote != 0 ? 0 : c);
 	}
-	return NULL;
+	return escapes_special && leaves_special ? LOST_BACKSLASH : NULL;
 }
 
 void script_split(struct words *ret, const char *line, size_t len)
