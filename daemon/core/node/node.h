@@ -55,6 +55,7 @@ struct node_config {
 		differs_index; /* what node_status said of this state in an earlier life; 0: nothing */
 	bool displaced;        /* likewise */
 	bool unconfirmed;      /* see K4 in node_claims.c */
+	uint32_t configured_voters; /* whose majority confirms the tree */
 };
 
 /* Takes the state over. */

@@ -358,6 +358,8 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 		.displaced = folder_has(r->fs, conf->data_dir, FOLDER_CLAIMED_NAME),
 		.unconfirmed = start_is_unconfirmed(r),
 	};
+	for (size_t i = 0; i < conf->member_count; i++)
+		config.configured_voters += !conf->members[i].observer;
 	struct store_db_meta meta;
 	struct state *state = NULL;
 	int rc = start_random(&r->hash_seed, sizeof r->hash_seed, ret_err);

@@ -274,6 +274,21 @@ TEST(test_nothing_expires_while_no_client_can_connect, .to = 2)
 	ck_assert_uint_eq(status().grace_expired_sessions, _i);
 }
 
+TEST(test_an_imported_tree_waits_for_a_majority_of_voters, .to = 2)
+{
+	open_at(2);
+	const uint64_t voters = n->voters;
+	n->config.configured_voters = _i ? 7 : 5;
+	n->claims.unconfirmed = true;
+	n->voters = _i ? 3 : 1;
+	claims_confirm(n);
+	ck_assert(n->claims.unconfirmed);
+	n->voters = _i ? 7 : 3;
+	claims_confirm(n);
+	ck_assert(!n->claims.unconfirmed);
+	n->voters = voters;
+}
+
 static void follow_first(void)
 {
 	MAKE(&bytes, peer_append, { .heard = now_ms });

@@ -8,7 +8,7 @@
  * K3  a stop lasts, also over a start on the same directory, until an administrator ends it
  * K4  a restored or imported tree is unconfirmed, and not served, until a majority of the configured voters
  *     has joined its ensemble: the operator may have done the same on other members. node_admit.c admits
- *     nobody before that. The first other voter confirms it, so that no write is acknowledged from one disk */
+ *     nobody before that. It is confirmed once that many vote, so that no write is acknowledged from fewer disks */
 #include "daemon/core/node/node_int.h"
 
 #define REPORT_MS 10000 /* a refused server calls again within a few seconds */
@@ -27,7 +27,8 @@ void claims_note(struct node *n, uint32_t server_id, bool with_quorum)
 
 void claims_confirm(struct node *n)
 {
-	if (!n->claims.unconfirmed || n->voters == 0)
+	if (!n->claims.unconfirmed || n->voters == 0 ||
+		(uint32_t)__builtin_popcountll(n->voters) < n->config.configured_voters / 2)
 		return;
 	n->claims.unconfirmed = false;
 	if (n->leads) {
