@@ -133,6 +133,7 @@ struct run_conf {
 	struct run_conf_zookeeper zookeeper[RUN_CONF_ZOOKEEPERS_MAX];
 	size_t zookeeper_count;
 	bool zookeeper_ignore_digest;
+	bool zookeeper_drop_roles;
 	struct run_restore restore;
 	bool inspect; /* the data is the scratch copy of --inspect */
 

@@ -34,6 +34,7 @@ enum option_kind {
 	OPT_EXPORT_ZOOKEEPER,
 	OPT_ZOOKEEPER_LOG_DIR,
 	OPT_IGNORE_DIGEST,
+	OPT_DROP_ROLES,
 	OPT_VERSION,
 	OPT_HELP
 };
@@ -70,6 +71,7 @@ static const struct option_row {
 	{ "--export-zookeeper", NULL, "DIR", OPT_EXPORT_ZOOKEEPER },
 	{ "--zookeeper-log-dir", NULL, "DIR", OPT_ZOOKEEPER_LOG_DIR },
 	{ "--ignore-digest", NULL, NULL, OPT_IGNORE_DIGEST },
+	{ "--drop-roles", NULL, NULL, OPT_DROP_ROLES },
 	{ "--version", "-V", NULL, OPT_VERSION },
 	{ "--help", "-h", NULL, OPT_HELP },
 };
@@ -130,6 +132,7 @@ static const char help[] =
 	"      --ignore-digest  with either of them: do not verify ZooKeeper's digest\n"
 	"      --export-zookeeper DIR\n"
 	"                       write this stopped server's tree as a ZooKeeper dataDir and exit\n"
+	"      --drop-roles     with it: export although nodes that only roles protect become open\n"
 	"  -V, --version        print the version and exit\n"
 	"  -h, --help           print this help and exit\n"
 	"\n"
@@ -345,6 +348,11 @@ static int apply_option(struct run_conf *conf, const struct given *g, enum run_c
 	case OPT_ZOOKEEPER_LOG_DIR:
 	case OPT_IGNORE_DIGEST:
 		return apply_zookeeper_option(conf, g, todo, ret_err);
+	case OPT_DROP_ROLES:
+		conf->zookeeper_drop_roles = true;
+		return todo == RUN_CONF_EXPORT_ZOOKEEPER
+			       ? 0
+			       : rt_err_set(ret_err, PANDO_EINVAL, "--drop-roles needs --export-zookeeper");
 	case OPT_FILE:
 	case OPT_ENV:
 	case OPT_CHECK:

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/files/durable.h"
+#include "common/policy/policy.h"
 #include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/offline/offline_zookeeper.h"
@@ -20,6 +21,7 @@
 
 struct export
 {
+	bool drops_roles;
 	const char *dir;
 	int parent; /* descriptor of dir */
 	struct stat owner;
@@ -174,6 +176,14 @@ static int export_state(void *arg, const struct state *s)
 {
 	struct export *x = arg;
 	struct zk_census census;
+	const struct policy *policy = state_policy(s);
+	if (policy != NULL && policy_mode(policy) == POLICY_ENFORCE && !x->drops_roles) {
+		fflush(stdout);
+		fprintf(stderr,
+			"pandod: roles are enforced, and ZooKeeper has none, so every client could use "
+			"the nodes that only roles protect; give those nodes ACLs, and add --drop-roles\n");
+		return 1;
+	}
 	rt_buf_fmt(&x->snapshot_name, "snapshot.%llx%c", (unsigned long long)state_zxid(s), '\0');
 	int rc = open_target(x);
 	if (rc == 0)
@@ -193,7 +203,9 @@ static int export_state(void *arg, const struct state *s)
 
 int export_zookeeper(const struct run_conf *conf)
 {
-	struct export x = { .dir = conf->zookeeper[0].dir, .parent = -1 };
+	struct export x = { .dir = conf->zookeeper[0].dir,
+		.drops_roles = conf->zookeeper_drop_roles,
+		.parent = -1 };
 	char *target = folder_join(x.dir, ZK_SUBDIRECTORY);
 	bool taken = zk_has_snapshots(&store_fs_posix, target) ||
 		     zk_has_logs(&store_fs_posix, target);

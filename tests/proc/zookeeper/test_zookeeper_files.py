@@ -459,8 +459,13 @@ def lost_in_an_export(t, p):
         subprocess.run([TOOL, "--timeout", "120s", "access", "grant", "app", "all", "/app"], env=env, check=True,
                        stdout=subprocess.DEVNULL)
         t.ok("/zookeeper/access" in read_tree(server), "there is a policy")
+        subprocess.run([TOOL, "--timeout", "120s", "access", "mode", "enforce"], env=env, check=True,
+                       capture_output=True)
         server.terminate()
-        t.ok("lost: the role policy" in p.succeeds("--data", server.data, "--export-zookeeper", out), "it says so")
+        export = "--data", server.data, "--export-zookeeper", out
+        p.fails("only roles protect", *export)
+        p.fails("needs --export-zookeeper", "--check-data", server.data, "--drop-roles")
+        t.ok("lost: the role policy" in p.succeeds(*export, "--drop-roles"), "it says so")
     with p.serving(out, "--zookeeper-log-dir", out) as server:
         t.ok("/zookeeper/access" not in read_tree(server), "and the policy is left out")
 
