@@ -108,7 +108,10 @@ def config_names_and_roots(t, server):
     t.eq(tool.json("config", "render", "--root", "/env")['q"x'], "4", "keys are quoted in JSON")
     for command in ["render"], ["history"], ["diff"], ["explain"], ["get", "a.b"], ["rollback", "0"]:
         tool.fails(3, "check --root", "config", *command, "--root", "/evn")
-    tool.fails(0, "/evn holds no configuration", "config", "unset", "--root", "/evn", "application", "a.b")
+    tool.fails(3, "/evn holds no configuration", "config", "unset", "--root", "/evn", "application", "a.b")
+    tool.fails(3, "aplication has no key a.b", "config", "unset", "--root", "/env", "aplication", "a.b")
+    tool.fails(3, "has no key a.d", "config", "unset", "--root", "/env", "application", "a.d", "a.c")
+    t.eq(sorted(tool.json("config", "render", "--root", "/env")), ["a.b", "a_b", 'q"x'], "the other key is removed")
     for root in "/", "/env/", "env":
         for command in ["render"], ["rollback", "0"], ["set", "application", "a=1"]:
             tool.fails(2, "--root", "config", *command, "--root", root)

@@ -428,8 +428,19 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 		edits[1 + i] = (struct pando_settings_edit){ c->args[0], key, set ? equals + 1 : NULL };
 	}
 	struct pando *t;
-	int r = set ? threaded_open(a, &t) : reader_open(a, c, true, &t);
-	return r != OK ? r : change_layer(a, c, t, edits, (size_t)count);
+	int r = set ? threaded_open(a, &t) : reader_open(a, c, false, &t);
+	if (r != OK)
+		return r;
+	const char *key = NULL;
+	size_t missing = set || !root_is_valid(c) || !layer_name_ok(c->args[0]) ? 0 : layer_count_missing(a, t, root_of(c), &edits[1], (size_t)count, &key);
+	if (missing < (size_t)count)
+		r = change_layer(a, c, t, edits, (size_t)count);
+	else
+		pando_close(t);
+	if (r != OK || missing == 0)
+		return r;
+	return app_fail(a, NO_NODE, "the layer %s has no key %s; `config explain` shows which layer sets a key",
+		c->args[0], key);
 }
 
 static int store_secret(

@@ -1,9 +1,12 @@
 #include "tools/pando/config/layer_checks.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "common/settings/settings_record.h"
 #include "common/settings/settings_view.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/config_file/config_file.h"
 
 /* APPLICATION[,PROFILE][@LABEL]. Free `application`, which holds the others too. */
 struct layer_name {
@@ -54,6 +57,25 @@ int layer_check_edits(
 				"\"%s\": a key cannot begin or end with a space; write KEY=VALUE",
 				edits[i].key);
 	return OK;
+}
+
+size_t layer_count_missing(struct app *a, struct pando *client, const char *root,
+	const struct pando_settings_edit *edits, size_t count, const char **ret_key)
+{
+	char *path = layer_path(root, edits->layer);
+	struct pando_reply *reply = NULL;
+	struct pairs pairs = { 0 };
+	MUST(path != NULL);
+	int rc = pando_get(client, path, NULL, (int)a->timeout_ms, &reply);
+	MUST(rc != PANDO_OK || pairs_read(&pairs, reply->data, reply->data_len));
+	size_t missing = 0;
+	for (size_t i = 0; (rc == PANDO_OK || rc == PANDO_NO_NODE) && i < count; i++)
+		if (pairs_get(&pairs, edits[i].key) == NULL && missing++ == 0)
+			*ret_key = edits[i].key;
+	pairs_done(&pairs);
+	pando_reply_free(reply);
+	free(path);
+	return missing;
 }
 
 struct hidden_items {
