@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/history/past.h"
+#include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 
 static int by_path(const void *a, const void *b)
@@ -48,20 +49,6 @@ bool past_is_masked(const struct pando_past_node *node)
 	return false;
 }
 
-/* If `masked`, digest entries are compared by their user names only. */
-static bool same_acl(const struct pando_acl *a, const struct pando_acl *b, bool masked)
-{
-	if (a == NULL || b == NULL)
-		return a == b;
-	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
-		size_t len = masked && is_digest(a) ? strcspn(a->id, ":") : strlen(a->id);
-		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
-			strncmp(a->id, b->id, len + 1) != 0)
-			return false;
-	}
-	return a->scheme == NULL && b->scheme == NULL;
-}
-
 unsigned past_compare(const struct pando_past_node *from, const struct pando_past_node *to)
 {
 	if (from == NULL || to == NULL)
@@ -77,7 +64,7 @@ unsigned past_compare(const struct pando_past_node *from, const struct pando_pas
 		what |= PAST_DIFF_ATTRIBUTES | PAST_DIFF_DATA;
 	else if (has_other_owner || a->container != b->container || a->ttl_ms != b->ttl_ms)
 		what |= PAST_DIFF_TYPE;
-	if (!same_acl(from->acl, to->acl, masked))
+	if (!acl_equal(from->acl, to->acl, masked))
 		return what | PAST_DIFF_ACL;
 	if (masked && (a->czxid != b->czxid || a->aversion != b->aversion))
 		return what | PAST_DIFF_HIDDEN;

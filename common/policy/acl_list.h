@@ -16,6 +16,21 @@ static inline bool acl_same_identity(const struct pando_acl *a, const struct pan
 	return strcmp(a->scheme, b->scheme) == 0 && strcmp(a->id, b->id) == 0;
 }
 
+/* Whether they have the same entries in the same order. If `masked`, digests are compared by their user names only. */
+static inline bool acl_equal(const struct pando_acl *a, const struct pando_acl *b, bool masked)
+{
+	if (a == NULL || b == NULL)
+		return a == b;
+	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
+		bool by_name = masked && strcmp(a->scheme, "digest") == 0;
+		size_t len = by_name ? strcspn(a->id, ":") : strlen(a->id);
+		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
+			strncmp(a->id, b->id, len + 1) != 0)
+			return false;
+	}
+	return a->scheme == NULL && b->scheme == NULL;
+}
+
 /* The permissions that the list gives to the identity of `who`, or if that is NULL, to everybody. */
 static inline int acl_perms_of(const struct pando_acl *list, const struct pando_acl *who)
 {

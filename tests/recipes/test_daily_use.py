@@ -138,6 +138,10 @@ def a_job_that_always_fails(t, server):
     does(t, server, ["queue", "take", "--requeue", "/private", *job], 3)
     t.eq(acl_of(server, "/private/entries/" + max(children(server, "/private/entries"))), [(ALL, "ip", "127.0.0.1")],
          "it keeps its ACL")
+    does(t, server, "queue put /masked a")
+    does(t, server, f"create -s /masked/entries/entry-000- bad world:anyone:cdrw,digest:ann:{roles.ANN_HASH}:a")
+    does(t, server, ["queue", "take", "--requeue", "/masked", *job], 7, "needs the admin permission")
+    t.eq(len(children(server, "/masked/entries")), 2, "an item whose ACL is masked stays where it is")
 
 
 def a_worker_loses_its_item(t, server):

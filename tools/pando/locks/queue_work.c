@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/policy/acl_list.h"
 #include "common/settings/settings_acl.h"
 #include "tools/config_file/config_file.h"
 #include "tools/pando/lib/job/job.h"
@@ -155,15 +156,6 @@ static int copy_to_end(
 	return await_end(w, k, accepted);
 }
 
-static bool is_same_acl(const struct pando_acl *a, const struct pando_acl *b)
-{
-	for (; a->scheme != NULL && b->scheme != NULL; a++, b++)
-		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
-			strcmp(a->id, b->id) != 0)
-			return false;
-	return a->scheme == b->scheme;
-}
-
 /* The copy keeps the item's ACL. If the server masks that, only the queue's own can be had, by inheritance. */
 static int requeue(const struct queue_worker *w, const struct pando_item *item)
 {
@@ -180,7 +172,7 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 			pando_get_acl_async(a->main.client, entries, 0, ask_done, queue), entries);
 	}
 	if (r == OK && inherits &&
-		!(link_is_pandod(&a->main) && is_same_acl(own->reply->acl, queue->reply->acl)))
+		!(link_is_pandod(&a->main) && acl_equal(own->reply->acl, queue->reply->acl, false)))
 		r = app_fail(a, NOT_ALLOWED,
 			"%s: requeuing it with its ACL needs the admin permission on it",
 			item->node);
