@@ -705,7 +705,9 @@ static void left_last(struct pando *c, const struct pando_reply *reply, void *ar
 {
 	(void)c;
 	struct rc_op *op = rc_op_answered(arg, reply);
-	if (op != NULL)
+	if (op != NULL && reply->result == PANDO_UNKNOWN)
+		op->look(op); /* a repeat deletes `ready` only together with our node */
+	else if (op != NULL)
 		rc_op_finish(op,
 			PANDO_OK); /* step_ending sees to our node, and B3 to what else may be left */
 }

@@ -82,6 +82,17 @@ static void first_dir_created(struct pando *c, const struct pando_reply *reply, 
 	dir_created(c, reply, arg);
 }
 
+static int create_dirs(struct pando_queue *q);
+
+/* If any of these requests was lost, so was the last. Whatever was lost after it is then repeated behind them. */
+static void last_dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct pando_queue *q = arg;
+	if (reply->result == PANDO_UNKNOWN && !q->freed)
+		create_dirs(q);
+	dir_created(c, reply, arg);
+}
+
 /* They stay: an empty queue is one too. */
 static int create_dirs(struct pando_queue *q)
 {
@@ -89,8 +100,9 @@ static int create_dirs(struct pando_queue *q)
 	const char *const dirs[] = { q->entries, q->taken, q->takers, q->later };
 	int rc = guard.result;
 	for (size_t i = 0; rc == PANDO_OK && i < sizeof dirs / sizeof *dirs; i++) {
+		pando_done_fn *done = dirs[i] == q->later ? last_dir_created : dir_created;
 		rc = i == 0 ? rc_make_dir(q->client, dirs[i], NULL, true, first_dir_created, q)
-			    : pando_create_async(q->client, dirs[i], NULL, PANDO_FOREVER, dir_created, q);
+			    : pando_create_async(q->client, dirs[i], NULL, PANDO_FOREVER, done, q);
 		if (rc == PANDO_OK)
 			rc_ref(&q->refs);
 	}

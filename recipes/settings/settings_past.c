@@ -82,7 +82,6 @@ struct work {
 	struct pando_settings_edit *edits;
 	size_t edits_count;
 	char **expected; /* by edit, the value that its key must have; NULL: no conditions */
-	unsigned dirs_made; /* of the two that all changes need */
 	char *who, *why;
 	char *saved; /* a record of direct edits that goes before the change; NULL: none */
 	size_t saved_len;
@@ -273,11 +272,12 @@ static int dir_acl_read(struct work *w, const struct pando_reply *reply)
 
 static void work_step(struct work *w, int rc);
 
-/* Creates the next of the root's directories, and starts over. */
-static void make_root(struct work *w)
+/* Creates one of the root's directories, and starts over. If that request is lost, the new start finds the directory
+ * missing again. */
+static void make_dir(struct work *w, const char *name)
 {
-	char *path = rc_join(w->root, w->dirs_made++ == 0 ? "layers" : "history");
-	int rc = path == NULL ? PANDO_NO_MEMORY : w->dirs_made > 2 ? PANDO_NO_NODE : work_begin(w);
+	char *path = rc_join(w->root, name);
+	int rc = path == NULL ? PANDO_NO_MEMORY : work_begin(w);
 	if (rc == PANDO_OK)
 		rc_op_make_dir(&w->op, path, strlen(path), true);
 	else
@@ -298,7 +298,7 @@ static void work_read(struct pando *c, const struct pando_reply *reply, void *ar
 	if (reply->result == PANDO_NO_AUTH && w->phase == READ_CHANGES && w->past != NULL)
 		missing = true; /* a listing has the changes that the caller may read */
 	if (w->phase == READ_DIR_ACL && missing)
-		make_root(w);
+		make_dir(w, "layers");
 	else if (w->phase == READ_DIR_ACL)
 		work_step(w, dir_acl_read(w, reply));
 	else if (reply->result != PANDO_OK && !missing)
@@ -335,8 +335,7 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 			rc = PANDO_SEQUENCE_EXHAUSTED; /* another attempt would get the same number */
 	bool beaten = rc == PANDO_BAD_VERSION || rc == PANDO_NODE_EXISTS;
 	if (rc == PANDO_NO_NODE && w->edits_count > 0) {
-		w->dirs_made += w->dirs_made == 0; /* the layers' directory has been seen */
-		make_root(w);
+		make_dir(w, "history");
 		return;
 	}
 	if (rc == PANDO_INVALID_ACL && !w->has_no_login) {

@@ -73,6 +73,11 @@ test('recipes-matrix', debian_python, args: recipes_matrix, env: recipes_tool_en
   suite: ['fast', 'recipes'], timeout: 600)
 test('recipes-matrix-zookeeper', debian_python, args: recipes_matrix + '--zookeeper', env: recipes_tool_env,
   depends: pando_exe, suite: ['fast', 'recipes', 'interop'], timeout: 600)
+recipes_sessions = [files('test_matrix_sessions.py'), recipes_cycle_exe]
+test('recipes-sessions', debian_python, args: recipes_sessions, env: recipes_tool_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'recipes'], timeout: 600)
+test('recipes-sessions-zookeeper', debian_python, args: recipes_sessions + '--zookeeper', env: recipes_tool_env,
+  depends: pando_exe, suite: ['fast', 'recipes', 'interop'], timeout: 600)
 test('recipes-daily', debian_python, args: [files('test_daily_use.py'), recipes_cycle_exe], env: recipes_tool_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'recipes'], timeout: 600)
 

@@ -2,7 +2,7 @@
 """test_matrix.py CYCLE: every recipe, in C and in the shell, against every misfortune of its path, access and space.
 
 A misfortune prepares a directory, and names the one result that all recipes must give in it. Where kazoo has the
-recipe, it is the control. trouble.c has the misfortunes of a session.
+recipe, it is the control. test_matrix_sessions.py has the misfortunes of a session.
 """
 
 import itertools
@@ -14,12 +14,15 @@ import sys
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
+import disks  # noqa: E402
 import pandotest  # noqa: E402
+import roles  # noqa: E402
 from command import PATIENCE, expect, pando  # noqa: E402
+from jobs import until  # noqa: E402
 from kazoo import exceptions  # noqa: E402
 from kazoo.client import KazooClient  # noqa: E402
 from kazoo.security import make_digest_acl_credential  # noqa: E402
-from zkwire import ALL, CREATE, NOAUTH, READ, acl_world  # noqa: E402
+from zkwire import ADMIN, ALL, CREATE, DELETE, NOAUTH, READ, WRITE, acl_world  # noqa: E402
 
 ANN, BOB = "ann:secret", "bob:secret"
 NUMBERS = itertools.count()
@@ -156,8 +159,67 @@ def a_reached_quota(cell):
     cell.gives("QUOTA_EXCEEDED")
 
 
+def a_lowered_quota(cell):
+    cell.admin.must("create", cell.top)
+    for name in "abc":
+        cell.admin.must("create", cell.top + "/" + name)
+    cell.gives("OK", path=cell.top + "/before")
+    expect(cell.t, pando(cell.server, "quota", "set", "--hard-nodes", 2, cell.top), 0)
+    cell.gives("QUOTA_EXCEEDED")
+
+
+def unrelated_nodes_beside_it(cell):
+    for path in "", "/notes", "/it-0000000001":
+        cell.admin.must("create", cell.top + path, b"text")
+    cell.gives("OK")
+    cell.t.eq(cell.admin.must("get", cell.top + "/notes")[0], b"text", "an unrelated node")
+
+
+def each_permission_missing(cell):
+    """What a recipe needs differs, but it either works or says so at once."""
+    for missing in READ, WRITE, CREATE, DELETE, ADMIN:
+        top = "%s-%d" % (cell.top, missing)
+        cell.admin.must("create", top, acl=acl_world(ALL & ~missing))
+        result = cell.form(cell, cell.recipe, top + "/it", None)
+        wanted = {"NO_AUTH"} if missing == CREATE else {"OK"} if missing == ADMIN else {"OK", "NO_AUTH", "UNUSABLE_ACL"}
+        cell.t.ok(result in wanted, "%s %s without %d: %s" % (cell.recipe, cell.form.__name__, missing, result))
+
+
+def confined_by_a_role(cell):
+    cell.gives("OK", ANN, "/t/app" + cell.top)
+    cell.gives("NO_AUTH", None, "/t/app" + cell.top)
+    cell.gives("NO_AUTH", ANN, "/other" + cell.top)
+    cell.hosts += "/t/app"
+    cell.gives("OK", ANN, cell.top + "-in-a-chroot")
+
+
+def with_roles(t):
+    t.only_pandod("ZooKeeper has no roles")
+    with t.server(roles.SETTINGS) as server:
+        roles.confine_ann(t, server.hosts)
+        roles.run_as(t, server.hosts, "create /t/app")
+        column(t, server, confined_by_a_role)
+
+
+def on_a_full_disk(cell):
+    """What adds only ephemeral nodes and containers may use the reserve."""
+    is_in_c = cell.form is in_c
+    is_light = cell.recipe in ("lock", "leader", "service") or cell.recipe == "semaphore" and not is_in_c  # no resize
+    cell.gives("OK" if is_light else "SYSTEM_ERROR" if is_in_c else STATUSES[10])
+
+
+def with_a_full_disk(t):
+    t.only_pandod("ZooKeeper stops")
+    settings = {"diskReserveBytes": "64M", "logSegmentBytes": "8M"}
+    with disks.small_disk(300) as folder, t.server(settings, folder=folder) as server:
+        disks.take_room(folder, 32 << 20)
+        until("the refusal", lambda: pando(server, "create", "-s", "/probe")[0] == 10)
+        column(t, server, on_a_full_disk)
+
+
 CONTROLLED = missing_parents, a_chroot, a_path_made_by_hand, a_closed_parent, a_read_only_parent
-OTHERS = a_missing_chroot, deleted_between_uses, a_parent_that_only_lets_one_create, a_reached_quota
+OTHERS = (a_missing_chroot, deleted_between_uses, unrelated_nodes_beside_it, a_parent_that_only_lets_one_create,
+          each_permission_missing, a_reached_quota, a_lowered_quota)
 
 
 def column(t, server, misfortune):
@@ -190,6 +252,8 @@ def main():
         for misfortune in CONTROLLED + OTHERS:
             runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
         runner.run("many adds", many_adds, server)
+    runner.run("roles", with_roles)
+    runner.run("a full disk", with_a_full_disk)
     runner.finish()
 
 

@@ -1,0 +1,190 @@
+#!/usr/bin/env python3
+"""test_matrix_sessions.py CYCLE: every recipe, in C and in the shell, against every misfortune of its session.
+
+A relay counts the requests of one cycle, and lets the misfortune strike at each of them in turn. The result must be
+one that the misfortune allows, the tree must agree with it, and the next cycle must succeed.
+"""
+
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import signal
+import subprocess
+import sys
+import threading
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
+
+import pandotest  # noqa: E402
+import proxy  # noqa: E402
+import zkwire  # noqa: E402
+from command import PATIENCE, TOOL, environment  # noqa: E402
+from test_matrix import IN_C, IN_THE_SHELL, NUMBERS, REQUESTS_MAX  # noqa: E402
+
+STATUSES = {0: "OK", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended", 128 + signal.SIGTERM: "ended",
+            -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
+UNCOUNTED = {zkwire.i32(zkwire.OPS[op]) for op in ("ping", "close")}
+
+
+def frames(sock):
+    with contextlib.suppress(OSError), sock.makefile("rb") as stream:
+        while len(head := stream.read(4)) == 4:
+            yield stream.read(int.from_bytes(head, "big"))
+
+
+class Run(proxy.Proxy):
+    """One cycle through a relay, which calls the misfortune before it passes on the nth request."""
+
+    def __init__(self, server, lines, misfortune, nth):
+        super().__init__(server.address)
+        self.server, self.lines, self.misfortune, self.nth = server, lines, misfortune, nth
+        self.requests, self.session, self.process, self.doomed_xid = 0, None, None, None
+        self.starting = threading.Lock()
+
+    def _to_server(self, client, server):
+        with contextlib.suppress(OSError):
+            for number, frame in enumerate(frames(client)):
+                if number > 0 and frame[4:8] not in UNCOUNTED:
+                    with self.starting:
+                        self.requests += 1
+                    if self.requests == self.nth:
+                        self.misfortune(self, frame[:4])
+                server.sendall(zkwire.frame(frame))
+            server.shutdown(2)
+
+    def _to_client(self, server, client):
+        with contextlib.suppress(OSError):
+            is_greeted = False
+            for frame in frames(server):
+                if not is_greeted and len(frame) > 8:  # a shorter frame is the receipt for the handshake
+                    is_greeted, reader = True, zkwire.Reader(frame[8:])
+                    self.session = {"session": reader.i64(), "password": reader.buf()}
+                elif frame[:4] == self.doomed_xid:
+                    self.doomed_xid = None
+                    self.cut()
+                client.sendall(zkwire.frame(frame))
+            client.shutdown(2)
+
+    def end_session(self, session):
+        with contextlib.suppress(zkwire.Closed), zkwire.Client(self.server.address, **session) as thief:
+            if thief.session.timeout > 0:
+                thief.close_session()
+
+    def result(self):
+        for line in self.lines(self.hosts):
+            with self.starting:
+                self.process = subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True,
+                                                stderr=subprocess.STDOUT, env=environment())
+            text = self.process.communicate(timeout=PATIENCE)[0]
+            status = self.process.returncode
+            if status != 0:
+                return STATUSES.get(status, f"status {status}: {text}")
+            if line[0] != TOOL:
+                return text.strip()
+        return "OK"
+
+
+def a_lost_reply(run, xid):
+    run.doomed_xid = xid
+
+
+def a_lost_request(run, _):
+    run.cut()
+
+
+def an_expiry(run, _):
+    run.end_session(run.session)
+    run.cut()  # an idle ZooKeeper takes its time to close the connection
+
+
+def an_expiry_while_stopped(run, xid):
+    run.process.send_signal(signal.SIGSTOP)
+    an_expiry(run, xid)
+    run.process.send_signal(signal.SIGCONT)
+
+
+def sigterm(run, _):
+    run.process.terminate()
+
+
+def a_restart_under_the_same_name(run, _):
+    run.process.kill()
+
+
+def allowed(misfortune, is_zookeeper):
+    if misfortune in (a_lost_reply, a_lost_request):
+        return {"OK", "UNKNOWN"} if is_zookeeper else {"OK"}  # pandod tells what became of a write
+    if misfortune in (an_expiry, an_expiry_while_stopped):
+        return {"OK", "UNKNOWN", "SESSION_EXPIRED", "job stopped"}
+    return {"OK", "ended"} if misfortune is sigterm else {"OK", "killed"}
+
+
+def nodes_below(client, path):
+    children = [path + "/" + name for name in client.call("children", path).value or ()]
+    return children + [each for child in children for each in nodes_below(client, child)]
+
+
+def effects(client, recipe, path):
+    """How often the cycle's write took effect, where the tree keeps that."""
+    if recipe == "counter":
+        reply = client.call("get", path)
+        return int(reply.value[0] or 0) if reply.value else 0
+    return len(client.call("children", path + "/history").value or ()) if recipe == "settings" else None
+
+
+def cell(t, server, recipe, lines, misfortune, nth):
+    """Whether the cycle had that many requests."""
+    path = "/cell%d/it" % next(NUMBERS)
+    name = f"{recipe}: {lines(server.hosts, path)[0][0].split('/')[-1]}, request {nth}"
+    with Run(server, lambda hosts: lines(hosts, path), misfortune, nth) as run, server.client() as judge:
+        result = run.result()
+        t.ok(result in allowed(misfortune, t.real), f"{name}: {result}")
+        t.ok(run.requests <= REQUESTS_MAX, f"{name}: {run.requests} requests")
+        is_command = run.process.args[0] == TOOL
+        # Freeing a registration does not wait, so a client that then has no connection leaves it to the timeout.
+        if misfortune is sigterm and is_command or result == "OK" and (is_command or recipe != "service"):
+            stats = [judge.call("exists", node).value for node in nodes_below(judge, path)]
+            t.eq([stat for stat in stats if stat and stat.owner > 0], [], name + ": the ephemeral nodes that stay")
+        wanted = {"OK": {1}, "SESSION_EXPIRED": {0}}.get(result, {0, 1})
+        t.ok(effects(judge, recipe, path) in wanted | {None}, f"{name}: the effects of {result}")
+        if recipe == "queue":
+            items = len(judge.call("children", path + "/entries").value or ())
+            t.ok(items <= (result != "OK"), f"{name}: {items} items after {result}")
+        # The next cycle begins while the session of a killed one lasts, and ends that with its first request.
+        with Run(server, run.lines, lambda again, _: again.end_session(run.session), 1) as again:
+            t.eq(again.result(), "OK", name + ": the next cycle")
+        return run.requests >= nth
+
+
+def column(t, server, misfortune):
+    def in_c(recipe):
+        return lambda hosts, path: [[t.options.cycle, hosts, recipe, path]]
+
+    def in_the_shell(recipe):
+        return lambda hosts, path: [[TOOL, "-s", hosts, *line.replace("%", path).split()]
+                                    for line in IN_THE_SHELL[recipe]]
+
+    def row(recipe, lines):
+        strikes = itertools.takewhile(lambda nth: cell(t, server, recipe, lines, misfortune, nth), itertools.count(1))
+        t.ok(len(list(strikes)) > 0, recipe + " was struck")
+
+    rows = [(recipe, in_c(recipe)) for recipe in IN_C] + [(recipe, in_the_shell(recipe)) for recipe in IN_THE_SHELL]
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        errors = [future.exception() for future in [pool.submit(row, *each) for each in rows]]
+    t.eq([str(error) for error in errors if error is not None], [], "the rows that failed")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
+    runner = pandotest.Runner(options, server_class)
+    with runner.server({"maxClientCnxns": 0}) as server:
+        for misfortune in (a_lost_reply, a_lost_request, an_expiry, an_expiry_while_stopped, sigterm,
+                           a_restart_under_the_same_name):
+            runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
