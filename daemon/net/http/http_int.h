@@ -152,6 +152,14 @@ struct http_identities {
 	uint64_t bytes_left;
 };
 
+/* How a request's body is charged to the pool. Nothing follows BODY_FREED. */
+enum http_body_state {
+	BODY_UNCHARGED, /* tiny, still short, or waiting for admission */
+	BODY_ADMITTED,  /* the pool has granted body_bytes for it */
+	BODY_SHORT, /* served without admission; its copies are body_bytes of the shared unadmitted_bytes */
+	BODY_FREED, /* by http_park; its handler may no longer read it */
+};
+
 struct http_request {
 	struct http_server *server;
 	struct http_conn *conn; /* NULL once that is gone */
@@ -164,9 +172,8 @@ struct http_request {
 	struct rt_buf basic;
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
-	size_t unadmitted_bytes; /* the copies of a body that needed no admission */
-	size_t admitted_bytes;   /* of the body; 0 once the request is parked */
-	bool has_freed_body;     /* by http_park */
+	enum http_body_state body_state;
+	size_t body_bytes;
 	bool streaming, is_finite, has_own_chunks, is_sized;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;

@@ -100,6 +100,35 @@ static void add_unasked(struct pool_usage *usage, uint64_t bytes, uint64_t littl
 	usage->bytes[bytes > little_bytes ? POOL_BACKLOG : POOL_HELD] += bytes;
 }
 
+static bool is_admitted(const struct http_request *req)
+{
+	return req != NULL && req->body_state == BODY_ADMITTED;
+}
+
+/* Where a handler's reservation counts. Admission assumes that POOL_FORWARDED drains. */
+static enum pool_use reserved_use(const struct http_request *req)
+{
+	return is_admitted(req) ? POOL_FORWARDED : POOL_HELD;
+}
+
+/* The only place that changes the state, so that the charges follow it. */
+static void set_body_state(struct http_request *req, enum http_body_state state, size_t bytes)
+{
+	struct http_server *server = req->server;
+	ASSERT(req->body_state != BODY_FREED || state == BODY_FREED);
+	if (req->body_state == BODY_SHORT)
+		server->shared->unadmitted_bytes -= req->body_bytes;
+	if (state == BODY_SHORT)
+		server->shared->unadmitted_bytes += bytes;
+	enum pool_use before = reserved_use(req);
+	req->body_state = state;
+	req->body_bytes = bytes;
+	if (req->reserved > 0 && reserved_use(req) != before) {
+		pool_add(server->options.pool, before, 0 - (uint64_t)req->reserved);
+		pool_add(server->options.pool, reserved_use(req), req->reserved);
+	}
+}
+
 /* A body of unknown length is taken for a short one until it has proved longer. */
 static size_t expected_bytes(const struct http_message *message)
 {
@@ -116,7 +145,7 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 	if (req != NULL)
 		head_bytes = sizeof *req + HEAD_COPIES * req->message.head.len;
 	if (conn->state == CONN_SERVING) {
-		bool is_large = req != NULL && req->admitted_bytes > 0;
+		bool is_large = is_admitted(req);
 		if (is_large && req->message.body.len <= HTTP_SHORT_BODY_BYTES)
 			bytes *= BODY_COPIES;
 		usage->bytes[is_large ? POOL_FORWARDED : POOL_HELD] += bytes;
@@ -131,8 +160,8 @@ static void add_request(const struct http_conn *conn, struct pool_usage *usage)
 		head_bytes += bytes;
 		usage->awaits_client = true;
 	} else {
-		usage->bytes[POOL_ACTIVE] +=
-			req->admitted_bytes > 0 ? BODY_COPIES * req->admitted_bytes : bytes;
+		usage->bytes[POOL_ACTIVE] += is_admitted(req) ? BODY_COPIES * req->body_bytes
+							      : bytes;
 		usage->awaits_client = true;
 	}
 	add_unasked(usage, head_bytes, POOL_SMALL_BYTES);
@@ -220,7 +249,7 @@ bool http_reserve(struct http_request *req, size_t bytes)
 					 server->shared->reserved_bytes > pool_limit_bytes(pool))))
 		return false;
 	server->shared->reserved_bytes += more;
-	pool_add(pool, req->admitted_bytes > 0 ? POOL_FORWARDED : POOL_HELD, more);
+	pool_add(pool, reserved_use(req), more);
 	req->reserved = bytes;
 	return true;
 }
@@ -263,34 +292,20 @@ void http_conn_cancel_admission(struct http_conn *conn) { pool_cancel(&conn->cla
 
 void http_memory_begin_serving(struct http_request *req)
 {
-	if (req->admitted_bytes > 0 || req->message.body.len <= TINY_BODY_BYTES)
-		return;
-	req->unadmitted_bytes = BODY_COPIES * req->message.body.len;
-	req->server->shared->unadmitted_bytes += req->unadmitted_bytes;
+	if (req->body_state == BODY_UNCHARGED && req->message.body.len > TINY_BODY_BYTES)
+		set_body_state(req, BODY_SHORT, BODY_COPIES * req->message.body.len);
 }
 
-void http_memory_end_serving(struct http_request *req)
-{
-	if (req->unadmitted_bytes > 0)
-		req->server->shared->unadmitted_bytes -= req->unadmitted_bytes;
-	req->unadmitted_bytes = 0;
-}
+void http_memory_end_serving(struct http_request *req) { set_body_state(req, BODY_FREED, 0); }
 
-/* Admission assumes that POOL_FORWARDED drains, so what the handler still reserves becomes POOL_HELD. No admission
- * bounds that, which is why the body has to go. */
+/* What the handler still reserves becomes POOL_HELD. No admission bounds that, which is why the body has to go. */
 void http_park(struct http_request *req)
 {
 	size_t body_bytes = req->message.body.len;
+	set_body_state(req, BODY_FREED, 0);
 	if (body_bytes == 0)
 		return;
 	rt_buf_done(&req->message.body);
-	req->has_freed_body = true;
-	http_memory_end_serving(req);
-	if (req->admitted_bytes > 0) {
-		pool_add(req->server->options.pool, POOL_FORWARDED, 0 - (uint64_t)req->reserved);
-		pool_add(req->server->options.pool, POOL_HELD, req->reserved);
-		req->admitted_bytes = 0;
-	}
 	if (req->conn != NULL) {
 		req->conn->request_bytes -= min_u64(req->conn->request_bytes, body_bytes);
 		http_conn_account(req->conn);
@@ -306,8 +321,8 @@ static bool has_many_short_bodies(const struct http_conn *conn)
 
 size_t http_memory_read_limit(const struct http_conn *conn)
 {
-	bool is_admitted = conn->request != NULL && conn->request->admitted_bytes > 0;
-	if (is_admitted || conn->state == CONN_TAKEN_OVER || !has_many_short_bodies(conn))
+	if (is_admitted(conn->request) || conn->state == CONN_TAKEN_OVER ||
+		!has_many_short_bodies(conn))
 		return HTTP_FRAGMENT_BYTES;
 	return (size_t)2 * TINY_BODY_BYTES; /* a tiny body and a usual head */
 }
@@ -333,11 +348,15 @@ bool http_memory_admit_input(struct http_conn *conn)
 		return true;
 
 	size_t bytes = expected_bytes(&req->message);
-	if (req->admitted_bytes < bytes)
-		req->admitted_bytes = http_conn_admit(conn, bytes) ? bytes : 0;
-	if (req->admitted_bytes == 0)
-		evtimer_del(&conn->deadline);
-	return req->admitted_bytes > 0;
+	if (is_admitted(req) && req->body_bytes >= bytes)
+		return true;
+	if (http_conn_admit(conn, bytes)) {
+		set_body_state(req, BODY_ADMITTED, bytes);
+		return true;
+	}
+	set_body_state(req, BODY_UNCHARGED, 0);
+	evtimer_del(&conn->deadline);
+	return false;
 }
 
 static void on_resume(void *server, struct pool_claim *claim)
@@ -347,8 +366,8 @@ static void on_resume(void *server, struct pool_claim *claim)
 		http_conn_service(conn)->http2->admitted(conn->session);
 		return;
 	}
-	bool is_admitted = http_memory_admit_input(conn);
-	ASSERT(is_admitted && claim->granted_bytes == 0);
+	bool may_read = http_memory_admit_input(conn);
+	ASSERT(may_read && claim->granted_bytes == 0);
 	http_conn_set_deadline(conn, conn->server->options.timeout_ms);
 	http_io_resume(conn);
 	http_conn_account(conn);

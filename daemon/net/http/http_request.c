@@ -97,7 +97,7 @@ const char *http_unknown_query(const struct http_request *req, const char *const
 
 struct rt_slice http_body(struct http_request *req)
 {
-	ASSERT(!req->has_freed_body);
+	ASSERT(req->body_state != BODY_FREED);
 	return rt_buf_view(&req->message.body);
 }
 
