@@ -15,10 +15,11 @@ void handshake_begin(const struct cl *cl, struct cl_handshake *h)
 		.read_only = cl->config.read_only,
 	};
 	struct rt_writer w = rt_writer_of(h->out, sizeof h->out);
-	rt_put_u32(&w, (uint32_t)wire_connect_request_size(&b) + WIRE_CONNECT_OPTIONS_BYTES);
+	struct wire_connect_options options = { .wants_receipt = b.session_id != 0 };
+	rt_put_u32(&w,
+		(uint32_t)(wire_connect_request_size(&b) + wire_connect_options_size(&options)));
 	wire_connect_request_encode(&w, &b);
-	wire_connect_options_encode(
-		&w, &(struct wire_connect_options){ .wants_receipt = b.session_id != 0 });
+	wire_connect_options_encode(&w, &options);
 	ASSERT(!w.full);
 	h->out_len = (size_t)(w.p - h->out);
 }

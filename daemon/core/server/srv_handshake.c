@@ -258,6 +258,7 @@ struct rt_list *handshake_frame(
 		handshake_decline(s, c, WIRE_NOTICE_MAX_SESSIONS);
 		return NULL;
 	}
+	c->limits.only_words = c->handshake.takes_notices && options.only_words && q.session_id == 0;
 	limits_assign(s, c);
 	c->handshake.with_read_only = q.has_read_only;
 	c->extended = (uint32_t)q.protocol_version == WIRE_PANDO_PROTOCOL;

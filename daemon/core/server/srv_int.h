@@ -83,6 +83,7 @@ struct conn_limits {
 	struct rt_heap_item release; /* in limits.delayed, until its next request may be served */
 	struct tenant *delayed_by;      /* meanwhile */
 	bool over;                   /* its session is above a limit, and does not count */
+	bool only_words;             /* its session has asked not to count: T6 in srv_limits.c */
 	bool refused;                /* for that, and the connection waits for the session's end */
 	bool charged;                /* its next request has been */
 	size_t scanned_bytes;        /* of its input, from in_at: whole frames without a ping */

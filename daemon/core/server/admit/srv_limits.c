@@ -8,7 +8,9 @@
  * T4  no policy locks the super user out: a session that is over a limit at its handshake may
  *     still log in, and ends with its first other request or its connection
  * T5  a refused session's connection stays open until the session's end is applied; a client that
- *     heard of it earlier would attach at another member first, where it is never refused */
+ *     heard of it earlier would attach at another member first, where it is never refused
+ * T6  a session that is only for four-letter commands does not count, so that a team can look at
+ *     its usage without changing it; any other request makes it an ordinary new session */
 #include "daemon/core/server/srv_int.h"
 
 #include "schema/runtime/rt_array.h"
@@ -87,7 +89,7 @@ static bool count_session(struct srv *s, const struct srv_conn *c, bool refusabl
 	struct counted_session *old = find_session(s, c->session_id);
 	struct tenant_list had = old != NULL ? tenants_of(old) : (struct tenant_list){ 0 };
 	struct tenant_list has = c->limits.tenants;
-	if (has.count == 0)
+	if (has.count == 0 || c->limits.only_words) /* T6 */
 		return true;
 	struct counted_session *x =
 		rt_alloc(sizeof *x + (had.count + has.count) * sizeof(struct tenant *));
@@ -256,6 +258,13 @@ bool limits_delay_request(struct srv *s, struct srv_conn *c, int32_t op, size_t 
 	ASSERT(has_limits(c));
 	struct conn_limits *l = &c->limits;
 	const struct op_def *def = op_def(op);
+	if (l->only_words) { /* T6 */
+		if (def->route == OP_ROUTE_LOGIN || def->route == OP_ROUTE_WORD ||
+			op == WIRE_OP_CLOSE_SESSION)
+			return false;
+		l->only_words = false;
+		l->over = !count_session(s, c, is_refusable(c));
+	}
 	if (l->over && def->route != OP_ROUTE_LOGIN) { /* T4 */
 		refuse_session(s, c);
 		return true;

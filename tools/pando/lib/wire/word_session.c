@@ -8,13 +8,18 @@ void word_session_init(struct word_session *s, const struct raw_credentials *cre
 	const char *host, const char *word)
 {
 	static const uint8_t no_password[16];
-	struct wire_connect_request request = { .timeout_ms = SESSION_MS,
-		.passwd = rt_slice_of(no_password, sizeof no_password) };
+	struct wire_connect_request request = { .protocol_version = (int32_t)WIRE_PANDO_PROTOCOL,
+		.timeout_ms = SESSION_MS,
+		.passwd = rt_slice_of(no_password, sizeof no_password),
+		.has_read_only = true };
+	struct wire_connect_options options = { .has_only_words = true, .only_words = true };
 	*s = (struct word_session){ .credentials = credentials, .host = host, .word = word };
 	rt_buf_init(&s->out, SIZE_MAX);
 	rt_buf_init(&s->text, SIZE_MAX);
-	rt_store32(rt_buf_grow(&s->out, 4), (uint32_t)wire_connect_request_size(&request));
+	rt_store32(rt_buf_grow(&s->out, 4), (uint32_t)(wire_connect_request_size(&request) +
+						       wire_connect_options_size(&options)));
 	RT_APPEND(&s->out, wire_connect_request, &request);
+	RT_APPEND(&s->out, wire_connect_options, &options);
 }
 
 static void close_session(struct word_session *s)
