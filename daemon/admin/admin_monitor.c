@@ -76,7 +76,7 @@ static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_s
 }
 
 /* The caller's identities are its address and certificate, as for a four-letter command. A password does not count,
- * because it would be checked here without the client port's throttle. Initialises *ret_encoded. */
+ * because it cannot be checked on every port, or without a quorum. Initialises *ret_encoded. */
 static struct rt_vec identities_of(const struct http_caller *caller, struct rt_buf *ret_encoded)
 {
 	rt_buf_init(ret_encoded, TEXT_BYTES);
@@ -192,9 +192,13 @@ static void find_hidden_roles(struct monitor *m, const struct admin_report *repo
 {
 	rt_list_each (&m->served, link, next) {
 		struct waiter *waiter = rt_list_entry(link, struct waiter, link);
+		const struct http_caller *caller = http_caller(waiter->req);
 		struct rt_buf encoded;
-		waiter->hidden_roles = viewer_hidden_roles(
-			report, identities_of(http_caller(waiter->req), &encoded));
+		rt_buf_init(&encoded, SIZE_MAX);
+		waiter->hidden_roles = viewer_hidden_roles(report,
+			caller->login.count > 0
+				? m->source.login_identities(m->source.arg, caller, &encoded)
+				: identities_of(caller, &encoded));
 		rt_buf_done(&encoded);
 	}
 }
@@ -464,10 +468,14 @@ static void serve_readyz(struct http_request *req, void *m) { serve_health(m, re
 struct monitor *monitor_new(const struct monitor_source *source, struct http_server *server)
 {
 	static const struct http_route routes[] = {
-		{ .prefix = "/metrics", .handler = serve_metrics, .exact = true, .scraped = true },
+		{ .prefix = "/metrics",
+			.handler = serve_metrics,
+			.exact = true,
+			.scraped = true,
+			.takes_login = true },
 		{ .prefix = "/livez", .handler = serve_livez, .exact = true, .any_host = true },
 		{ .prefix = "/readyz", .handler = serve_readyz, .exact = true, .any_host = true },
-		{ .prefix = "/commands", .handler = serve_command },
+		{ .prefix = "/commands", .handler = serve_command, .takes_login = true },
 	};
 	struct monitor *m = rt_alloc(sizeof *m);
 	*m = (struct monitor){ .source = *source, .server = server };

@@ -32,7 +32,10 @@ struct monitor_source {
 	void (*report)(void *arg, bool gathered, struct admin_report *ret);
 	void (*status)(void *arg, struct node_status *ret);
 	bool (*audit_unavailable)(void *arg);
-	int64_t (*oldest_shard_us)(void *arg);       /* see replica_oldest_shard_us */
+	int64_t (*oldest_shard_us)(void *arg); /* see replica_oldest_shard_us */
+	/* The identities of a caller that has a `login`, encoded in `out`. */
+	struct rt_vec (*login_identities)(
+		void *arg, const struct http_caller *caller, struct rt_buf *out);
 	const struct state *(*lock_tree)(void *arg); /* for reading */
 	void (*unlock_tree)(void *arg);
 };

@@ -70,6 +70,16 @@ static struct api_glance glance(void *run, const char *path)
 	return found;
 }
 
+static bool judges_logins(void *run)
+{
+	struct run *r = run;
+	os_rwlock_read(&r->tree);
+	const struct state *state = node_state(r->data.node);
+	bool enforces = state != NULL && policy_mode(state_policy(state)) == POLICY_ENFORCE;
+	os_rwlock_unlock(&r->tree);
+	return enforces && atomic_load(&r->replica.serves) == SRV_ALL;
+}
+
 static bool has_templates(void *run)
 {
 	struct node_status status;
@@ -100,7 +110,7 @@ static void on_started(struct http_thread *t)
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
 		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_templates, r });
-	api_set_tree(t->api, (struct api_tree){ glance, r });
+	api_set_tree(t->api, (struct api_tree){ glance, judges_logins, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);
 	consul_start(t->consul, t->hub);
@@ -329,6 +339,13 @@ static int64_t oldest_shard_us(void *arg)
 	return replica_oldest_shard_us(&((struct run_http *)arg)->run->replica);
 }
 
+static struct rt_vec login_identities(
+	void *arg, const struct http_caller *caller, struct rt_buf *out)
+{
+	return run_full_identities(
+		((struct run_http *)arg)->run->conf, caller->login, caller->basic, out);
+}
+
 static const struct state *lock_tree(void *arg)
 {
 	struct run *r = ((struct run_http *)arg)->run;
@@ -352,6 +369,7 @@ static struct monitor *new_monitor(struct run_http *h)
 		.status = monitor_status,
 		.audit_unavailable = audit_unavailable,
 		.oldest_shard_us = oldest_shard_us,
+		.login_identities = login_identities,
 		.lock_tree = lock_tree,
 		.unlock_tree = unlock_tree };
 	return monitor_new(&source, h->threads[0].server);

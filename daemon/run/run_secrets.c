@@ -39,8 +39,7 @@ static const struct keyring *lock_ring(void *arg)
 
 static void unlock_ring(void *arg) { pthread_mutex_unlock(&((struct run_secrets *)arg)->mutex); }
 
-/* whoAmI leaves out the hash of a digest identity, which is all that tells it from a made-up one. */
-static struct rt_vec full_identities(
+struct rt_vec run_full_identities(
 	const struct run_conf *conf, struct rt_vec shown, struct rt_slice basic, struct rt_buf *out)
 {
 	struct rt_reader r = rt_reader_of_vec(shown);
@@ -63,7 +62,7 @@ static bool is_granted(void *arg, struct rt_vec shown, struct rt_slice basic, co
 	struct run *r = ((struct run_secrets *)arg)->run;
 	struct rt_buf encoded;
 	rt_buf_init(&encoded, SIZE_MAX);
-	struct rt_vec identities = full_identities(r->conf, shown, basic, &encoded);
+	struct rt_vec identities = run_full_identities(r->conf, shown, basic, &encoded);
 	os_rwlock_read(&r->tree);
 	bool granted = access_may_decrypt(
 		state_policy(node_state(r->data.node)), identities, rt_slice_str(path));

@@ -21,6 +21,10 @@ struct run_secrets {
 int secrets_open(const struct run_conf *conf, struct run_secrets *ret, struct rt_err *ret_err);
 /* Overwrites the keys. A zeroed struct is fine. */
 void secrets_close(struct run_secrets *secrets);
+/* A caller's identities, encoded in `out`, from those that whoAmI has shown and the credentials that it has accepted.
+ * whoAmI leaves out the hash of a digest identity, which is all that tells it from a made-up one. */
+struct rt_vec run_full_identities(const struct run_conf *conf, struct rt_vec shown,
+	struct rt_slice basic, struct rt_buf *out);
 /* For api_set_secrets. */
 struct api_secrets secrets_for_api(struct run_secrets *secrets);
 

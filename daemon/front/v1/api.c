@@ -4,6 +4,9 @@
 #include "common/policy/policy.h"
 #include "daemon/front/v1/openapi_text.h"
 
+/* Above the longest delay by a role's rate limit, and below Prometheus's default timeout. */
+#define MONITORS_LOGIN_MS 5000
+
 static void serve_nodes(struct http_request *req, void *arg)
 {
 	if (http_method(req) == HTTP_GET)
@@ -42,6 +45,49 @@ static void serve_whoami(struct http_request *req, void *arg)
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, who_am_i_request, .with_subtrees = true);
 	call_read(call, WIRE_OP_WHO_AM_I, 0, on_identities);
+}
+
+static void pass_on(struct call *call, struct rt_vec login)
+{
+	http_pass_on(call->req, login);
+	call_free(call);
+}
+
+static void pass_on_without_login(struct call *call) { pass_on(call, (struct rt_vec){ 0 }); }
+
+static void on_monitors_identities(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_who_am_i_response answer;
+	API_DECODE(reply, who_am_i_response, &answer);
+	pass_on(call, answer.client_info);
+}
+
+/* Monitoring is needed most when nothing else works, so a login that fails or cannot be checked counts as none. */
+static void check_monitors_login(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "format", NULL };
+	struct api *api = arg;
+	if (!api->tree.judges_logins(api->tree.arg) || http_unknown_query(req, known) != NULL) {
+		http_pass_on(req, (struct rt_vec){ 0 });
+		return;
+	}
+	struct call *call = call_new(api, req, sizeof *call, known);
+	if (call == NULL)
+		return;
+	call->on_failure = pass_on_without_login;
+	call_set_timer(call, MONITORS_LOGIN_MS, pass_on_without_login);
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, who_am_i_request, .with_subtrees = false);
+	call_read(call, WIRE_OP_WHO_AM_I, 0, on_monitors_identities);
+}
+
+static void serve_limits(struct http_request *req, void *arg)
+{
+	json_t *object = json_object();
+	os_json_set(object, "maxTxnItems", json_integer(API_TXN_OPS));
+	http_reply_json(req, 200, object);
 }
 
 static void serve_openapi(struct http_request *req, void *arg)
@@ -86,6 +132,12 @@ static const struct http_route routes[] = {
 		.handler = api_get_history_commands },
 	{ .prefix = "/v1/history/undo", .methods = HTTP_POST, .handler = api_post_history_undo },
 	{ .prefix = "/v1/whoami", .methods = HTTP_GET, .handler = serve_whoami, .exact = true },
+	{ .prefix = "/v1/limits", .methods = HTTP_GET, .handler = serve_limits, .exact = true },
+	{ .prefix = "/metrics",
+		.methods = HTTP_GET,
+		.handler = check_monitors_login,
+		.exact = true },
+	{ .prefix = "/commands", .methods = HTTP_GET, .handler = check_monitors_login },
 	{ .prefix = "/v1/openapi.yaml",
 		.methods = HTTP_GET,
 		.handler = serve_openapi,

@@ -18,6 +18,8 @@ struct api_glance {
 /* It checks no permission, so its result may steer a request but must not be shown. */
 struct api_tree {
 	struct api_glance (*glance)(void *arg, const char *path);
+	/* Whether roles are enforced, and this member has the leader that it takes to check a login without delay. */
+	bool (*judges_logins)(void *arg);
 	void *arg;
 };
 

@@ -56,6 +56,9 @@ struct http_route {
 	/* Served by the acceptor (http_server.h), so it must be quick and can use no shard. It is also served above
 	 * the limit of connections, and on the ports that are for monitoring only. */
 	bool monitoring;
+	/* For monitoring whose reply may depend on a password, which only a shard can check. Where there are workers,
+	 * a request with one goes first to a worker's route of the same prefix, which ends with http_pass_on. */
+	bool takes_login;
 	bool any_host; /* reveals nothing, so probes may call it by any host name */
 	bool scraped;  /* reveals only figures: any host name will do on the ports for monitoring */
 };
@@ -86,6 +89,7 @@ struct http_caller {
 	/* What its certificate proves; `ip` is not among them. */
 	const struct http_identity *identities;
 	size_t identity_count;
+	struct rt_vec login; /* as given to http_pass_on; otherwise empty */
 };
 
 /* Who sent the request. */
@@ -109,6 +113,9 @@ const char *http_query_text(const struct http_request *req);
 const char *http_unknown_query(const struct http_request *req, const char *const *known);
 /* The whole body. Neither this call nor its result is valid after http_park. */
 struct rt_slice http_body(struct http_request *req);
+
+/* Instead of finishing the request, gives it to the acceptor's route, with a copy of what its password has proved. */
+void http_pass_on(struct http_request *req, struct rt_vec login);
 
 /* ---- Replying ---- */
 

@@ -290,6 +290,8 @@ static bool check_admitted(struct http_request *req, const struct http_route *ro
 
 static bool check_credentials(struct http_request *req)
 {
+	if (req->is_passed_on)
+		return true;
 	if (!http_identities_read(&req->identities, req->conn, &req->caller))
 		return fail(req, 403, "bad_certificate",
 			"the client certificate gives no usable identity",
@@ -330,10 +332,29 @@ void http_dispatch(struct http_request *req)
 	enum http_phase phase = req->message.phase;
 	bool is_new = req->target.path == NULL;
 	if ((is_new && phase != HTTP_PHASE_MALFORMED && !check_target(req)) ||
-		!check_framing(req) || (is_new && http_must_move(conn, req->target.path)))
+		!check_framing(req) ||
+		((is_new || req->is_passed_on) && http_must_move(conn, req->target.path)))
 		return;
 	if (phase == HTTP_PHASE_COMPLETE)
 		serve(req);
 	else if (conn->state == CONN_HEAD && ask_for_body(req))
 		conn->state = CONN_BODY;
+}
+
+void http_pass_on(struct http_request *req, struct rt_vec login)
+{
+	struct http_conn *conn = req->conn;
+	ASSERT(!req->is_passed_on && !req->streaming);
+	if (conn == NULL || conn->close_pending) {
+		http_abort(req);
+		return;
+	}
+	(void)http_reserve(req, 0);
+	http_on_close(req, NULL, NULL);
+	rt_buf_clear(&req->headers);
+	rt_buf_put(&req->login, login.p, login.bytes);
+	req->caller.login = (struct rt_vec){ req->login.p, login.bytes, login.count };
+	req->is_passed_on = true;
+	conn->state = CONN_HEAD;
+	event_active(&conn->more, EV_TIMEOUT, 0);
 }

@@ -169,7 +169,8 @@ struct http_request {
 	size_t prefix_len;
 	struct http_caller caller;
 	struct http_identities identities;
-	struct rt_buf basic;
+	struct rt_buf basic, login;
+	bool is_passed_on;
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
 	enum http_body_state body_state;

@@ -17,6 +17,7 @@ void http_request_begin(struct http_conn *conn)
 	req->caller = conn->caller;
 	http_identities_init(&req->identities);
 	rt_buf_init(&req->basic, req->server->options.max_header_bytes);
+	rt_buf_init(&req->login, SIZE_MAX);
 	rt_buf_init(&req->headers, SIZE_MAX);
 	conn->request = req;
 	conn->state = CONN_HEAD;
@@ -28,6 +29,7 @@ static void release(struct http_request *req)
 	if (req->basic.p != NULL)
 		explicit_bzero(req->basic.p, req->basic.len);
 	rt_buf_done(&req->basic);
+	rt_buf_done(&req->login);
 	http_target_done(&req->target);
 	http_message_done(&req->message);
 	rt_buf_done(&req->headers);

@@ -9,6 +9,15 @@
 
 /* ---- Moving ---- */
 
+/* A request with a body is not passed on, since its memory would have to move too. */
+static bool has_login_to_check(const struct http_conn *conn)
+{
+	const struct http_request *req = conn->request;
+	return conn->server->started && !req->is_passed_on &&
+	       req->message.phase == HTTP_PHASE_COMPLETE && req->message.body.len == 0 &&
+	       http_header(req, "Authorization") != NULL;
+}
+
 bool http_must_move(struct http_conn *conn, const char *path)
 {
 	const struct http_shared *shared = conn->server->shared;
@@ -18,7 +27,8 @@ bool http_must_move(struct http_conn *conn, const char *path)
 		return false;
 	const struct http_route *route = path != NULL ? http_find_route(acceptor, conn->port, path)
 						      : NULL;
-	bool is_probe = route != NULL && route->monitoring;
+	bool is_probe = route != NULL && route->monitoring &&
+			!(route->takes_login && has_login_to_check(conn));
 	if (is_probe == (conn->server == acceptor))
 		return false;
 	conn->destination =

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The limits of roles with real processes: the pando command, kazoo, HTTP callers and monitoring."""
 
+import base64
 import importlib.util
 import os
 import sys
@@ -13,9 +14,11 @@ import httpapi  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
 from command import Tool  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
 
-ROOT = ("--auth", "digest:root:secret")
+SUPER = "root:secret"
+ROOT = ("--auth", "digest:" + SUPER)
 ANN = "ann:secret"
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "root:J1scEM42CKaLPP5+ElgpgGsuONg=", "ioThreads": 2}
 ROLES = """mode enforce
@@ -29,6 +32,10 @@ bind shop digest:ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=
 def load(t, server, *limits):
     lines = "".join("  limit  shop\t%s\n" % limit for limit in limits)
     Tool(t, server).must(*ROOT, "access", "load", "-", data=(ROLES + lines).encode())
+
+
+def basic(login):
+    return {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()}
 
 
 def anns_client(server):
@@ -92,9 +99,10 @@ bind metrics ip:127.0.0.3
     def named(text):
         return [role for role in ("payroll", "shop") if role in text]
 
-    def over_http(source):
+    def over_http(source, login=None):
         port = web.Port(server.api.port, source=source)
-        return [named(port.get(path).body.decode()) for path in ("/metrics", "/metrics?format=json", "/commands/mntr")]
+        return [named(port.get(path, login and basic(login)).body.decode())
+                for path in ("/metrics", "/metrics?format=json", "/commands/mntr")]
     tool.must(*ROOT, "access", "load", "-", data=policy.encode())
     wanted = {"127.0.0.1": [], "127.0.0.2": ["payroll"], "127.0.0.3": ["payroll", "shop"]}
     wait_until(lambda: over_http("127.0.0.3")[0], "the roles")
@@ -103,8 +111,48 @@ bind metrics ip:127.0.0.3
     t.eq([named(server.word(word)) for word in ("mntr", "diag")], [[], []], "four-letter commands")
     for login, roles in (ROOT, ["payroll", "shop"]), (("--auth", "digest:" + ANN), ["shop"]), ((), []):
         t.eq(named(tool.run(*login, "top", "-n", "1")[1].decode()), roles, "top with %s" % (login,))
+    for login, roles in (SUPER, ["payroll", "shop"]), (ANN, ["shop"]), (ANN + "x", []), (SUPER + "x", []):
+        t.eq(over_http("127.0.0.1", login), [roles] * 3, "over HTTP as " + login)
+    t.eq(over_http("127.0.0.2", ANN), [["payroll", "shop"]] * 3, "by address and login")
     tool.must(*ROOT, "access", "mode", "dry-run")
     t.eq(named(server.word("mntr")), ["payroll", "shop"], "without enforcement")
+
+
+def metrics_outlast_a_login(t):
+    port = web.Port()
+    with Ensemble(t.server_class, start=False, settings=SETTINGS) as members:
+        last, *others = members
+        last.own["httpAddress"] = port.address
+        for member in members:
+            member.start()
+        members.wait_whole()
+        Tool(t, last).must(*ROOT, "user", "add", "--file", "-", "bob", data=b"bobs-own-secret")
+        policy = ROLES.replace("grant all rm /", "grant all r /") + "limit shop sessions 5\n"
+        Tool(t, last).must(*ROOT, "access", "load", "-", data=policy.encode())
+        connection = port.connection()
+
+        def scrape(login):
+            connection.request("GET", "/metrics", headers=basic(login))
+            reply = connection.getresponse()
+            return reply.status, b"shop" in reply.read()
+        t.eq([scrape(login) for login in (SUPER, "bob:wrong", SUPER)], [(200, True), (200, False), (200, True)],
+             "a refused login on a connection that stays open")
+        for member in others:
+            member.kill9()
+        wait_until(lambda: port.metrics()["pando_serving"] == 0, "the loss of the quorum")
+        t.eq(scrape(SUPER)[0], 200, "without a quorum")
+        connection.close()
+
+
+def top_at_the_limit(t, server):
+    load(t, server, "sessions 1", "requests 100")
+
+    def usage():
+        role, = Tool(t, server).json("--auth", "digest:" + ANN, "top", "-n", "1")["roles"]
+        return [role[key] for key in ("sessions", "refused", "requestsPerSecond")]
+    t.eq(usage(), [0, 0, 0], "top does not count itself")
+    server.api.as_caller(ANN).session()
+    t.eq(usage(), [1, 0, 0], "a role that is at its limit")
 
 
 def http_callers(t, server):
@@ -166,8 +214,9 @@ def main():
         with httpapi.serve(t, SETTINGS) as server:
             case(t, server)
 
-    for case in (commands, monitoring, who_sees_a_role, http_callers):
+    for case in (commands, monitoring, who_sees_a_role, top_at_the_limit, http_callers):
         runner.run(case.__name__, alone, case)
+    runner.run("metrics_outlast_a_login", metrics_outlast_a_login)
     if importlib.util.find_spec("kazoo"):
         runner.run("kazoo keeps its session", alone, kazoo_keeps_its_session)
     runner.run("HTTP memory that other requests hold", http_memory_of_others)

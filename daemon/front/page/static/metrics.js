@@ -1,10 +1,11 @@
 // Rates and latency of the member that served the page. The server keeps only totals, so the history is the page's
 // own: it samples from the moment it is opened, in every view.
-import { attempt, get } from './api.js';
+import { attempt, request } from './api.js';
 import { Chart } from './chart.js';
 import { h, note, patch, problem } from './dom.js';
 import { compact, count, duration, latency, size } from './format.js';
 import { repeat } from './live.js';
+import { login } from './login.js';
 import { rolesCard } from './roles.js';
 
 const PERIOD_MS = 2000;
@@ -21,7 +22,8 @@ const total = numbers => numbers.reduce((sum, number) => sum + number, 0);
 class Sample {
   #families;
 
-  constructor({ metrics }) {
+  constructor({ metrics }, loginId) {
+    this.loginId = loginId;
     this.at = Date.now();
     this.#families = new Map(metrics.map(family => [family.name, family.samples]));
   }
@@ -77,8 +79,9 @@ function pointBetween(before, after) {
 
 export function startSampling(signal) {
   repeat(signal, PERIOD_MS, async () => {
-    const result = await attempt(get('metrics', { format: 'json' }));
-    const sample = result.value && new Sample(result.value), now = Date.now();
+    const { id, authorization } = login, headers = authorization && { Authorization: authorization };
+    const result = await attempt(request('metrics', { query: { format: 'json' }, headers }));
+    const sample = result.value && new Sample(result.value.body, id), now = Date.now();
     if (latest) points.push(sample ? pointBetween(latest, sample) : { at: now });
     points = points.filter(point => point.at > now - HISTORY_MS);
     [previous, latest, failure] = [latest, sample, result.failure];
@@ -115,7 +118,8 @@ export function metricsView(root, signal) {
     note('This member since the page was opened, for up to ten minutes. The page’s own reads count too.')));
   onSample = () => {
     if (signal.aborted) return;
-    patch(top, failure ? problem(failure) : [h('div.tiles', TILES.map(tile)), rolesCard(previous, latest)]);
+    const roles = latest?.loginId === login.id && rolesCard(previous, latest); // samples outlast a login
+    patch(top, failure ? problem(failure) : [h('div.tiles', TILES.map(tile)), roles]);
     for (const chart of charts) chart.draw(points);
   };
   onSample();
