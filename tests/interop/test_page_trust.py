@@ -135,6 +135,28 @@ def delete_covers_what_it_showed(t, page, server):
     t.eq(page.texts("dialog button"), ["Close"], "a lock in the subtree is refused before the confirmation")
     close_dialog(page)
 
+    put(server, "/busy/a", "/busy/b")
+    page.node("/busy")
+    page.click("button", "Delete")
+    page.find("dialog p", "2 nodes below")
+    page.click("dialog input")
+    server.api.delete("/nodes/busy/a")
+    page.click("dialog button", "Delete")
+    page.find("dialog p", "1 node below")
+    t.eq(page.text("dialog code"), "pando delete -r /busy", "a child has vanished")
+    page.click("dialog input")
+    page.click("dialog button", "Delete")
+    page.find("#notice", "Deleted /busy")
+
+    server.api.put("/nodes/above/closed?json&parents", {"acl": ["world:anyone:cd"]})
+    server.api.txn({"op": "create", "path": "/above/closed/child"})
+    page.node("/above")
+    page.click("button", "Delete")
+    page.click("dialog input")
+    page.click("dialog button", "Delete")
+    page.find("dialog .problem", "nodes here that you may not list")
+    close_dialog(page)
+
     put(server, "/wide")
     server.api.txn(*[{"op": "create", "path": "/wide/%d" % i} for i in range(999)])
     page.node("/wide")
@@ -331,6 +353,12 @@ def keys_of_etcd_and_consul(t, page):
         t.eq(page.text("dialog code"), "pando cp -r --split /etcd/app /plain", "keys are left to the command")
         close_dialog(page)
 
+        consul.put("held", b"", acquire=consul.session())
+        t.eq([server.api.get("/nodes/consul/" + name)["stat"].get("leased") for name in ("held=", "app/leader=")],
+             [True, None], "the server says which key has a lease")
+        page.node("/consul/held=")
+        page.find(".badge", "leased")
+
         page.node("/consul/app")
         page.click("button", "Delete")
         page.click("dialog input")
@@ -358,6 +386,20 @@ def a_wrong_password(t, page):
         page.type("[name=password]", "wrong" + ENTER)
         page.find("dialog .problem")
         t.eq(page.texts("dialog .problem button"), [], "no way to a second dialog")
+        page.open("about:blank")
+
+
+def roles_of_a_password(t, page):
+    policy = "mode enforce\ngrant shop rwcd /\nbind shop %s\nlimit shop sessions 5\n" % digest("ann:pw")
+    with httpapi.serve(t, SETTINGS) as server:
+        Tool(t, server).must("--auth", "digest:" + SUPER, "access", "load", "-", data=policy.encode())
+        page.load(server.api.port)
+        page.log_in("ann", "pw")
+        page.go("metrics")
+        page.find("tbody tr", "shop")
+        page.click("#login", "Log out")
+        page.find("#login", "Log in")
+        t.eq(traces(page, "shop"), [], "after logging out")
         page.open("about:blank")
 
 
@@ -394,7 +436,7 @@ def main():
                          searches_follow_the_address, forms_keep_their_input, a_silent_server_is_not_live,
                          refusals_are_true, secrets_stay_encrypted):
                 t.run(case.__name__, lambda _, case=case: afresh(case))
-        for case in keys_of_etcd_and_consul, a_wrong_password:
+        for case in keys_of_etcd_and_consul, a_wrong_password, roles_of_a_password:
             t.run(case.__name__, checked, case, page)
     t.run("a_client_certificate", a_client_certificate)
     t.finish()

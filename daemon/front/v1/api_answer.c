@@ -1,6 +1,7 @@
 /* What callers are told: errors, headers and the JSON of nodes. */
 #include "daemon/front/v1/api_int.h"
 
+#include "common/history/past.h"
 #include "common/text/base64.h"
 
 static const struct {
@@ -195,7 +196,18 @@ json_t *api_json_identity(struct rt_slice scheme, struct rt_slice id)
 	return object;
 }
 
-json_t *api_json_stat(const struct wire_stat *stat)
+void api_json_mark_leased(json_t *object, struct rt_slice path, int64_t owner)
+{
+	if (owner == 0)
+		return;
+	char *text = rt_calloc(1, path.len + 1);
+	memcpy(text, path.p, path.len);
+	if (past_looks_leased(text, owner))
+		os_json_set(object, "leased", json_true());
+	rt_free(text);
+}
+
+json_t *api_json_stat(struct rt_slice path, const struct wire_stat *stat)
 {
 	uint64_t owner = (uint64_t)stat->ephemeral_owner;
 	bool container = owner == WIRE_OWNER_CONTAINER, ttl = owner > WIRE_OWNER_TTL;
@@ -212,6 +224,7 @@ json_t *api_json_stat(const struct wire_stat *stat)
 	os_json_set(object, "dataLength", json_integer(stat->data_length));
 	os_json_set(object, "numChildren", json_integer(stat->num_children));
 	os_json_set(object, "pzxid", json_integer(stat->pzxid));
+	api_json_mark_leased(object, path, stat->ephemeral_owner);
 	if (container)
 		os_json_set(object, "container", json_true());
 	if (ttl)

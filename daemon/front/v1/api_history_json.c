@@ -8,14 +8,15 @@ static json_t *text_of(struct rt_buf *text)
 	return value;
 }
 
-static json_t *stat_json(const struct pando_stat *s)
+static json_t *stat_json(const char *path, const struct pando_stat *s)
 {
 	uint64_t owner = s->container    ? WIRE_OWNER_CONTAINER
 			 : s->ttl_ms > 0 ? WIRE_OWNER_TTL + (uint64_t)s->ttl_ms
 					 : (uint64_t)s->ephemeral_owner;
-	return api_json_stat(&(struct wire_stat){ s->czxid, s->mzxid, s->ctime, s->mtime,
-		s->version, s->cversion, s->aversion, (int64_t)owner, s->data_length,
-		s->num_children, s->pzxid });
+	return api_json_stat(
+		rt_slice_str(path), &(struct wire_stat){ s->czxid, s->mzxid, s->ctime, s->mtime,
+					    s->version, s->cversion, s->aversion, (int64_t)owner,
+					    s->data_length, s->num_children, s->pzxid });
 }
 
 static json_t *acl_json(const struct pando_acl *acl)
@@ -61,7 +62,7 @@ void history_json_set_node(json_t *object, const struct pando_past_node *node, b
 			object, (struct rt_slice){ node->data, (uint32_t)node->data_len });
 	if (node->acl != NULL)
 		os_json_set(object, "acl", acl_json(node->acl));
-	os_json_set(object, "stat", stat_json(node->stat));
+	os_json_set(object, "stat", stat_json(node->path, node->stat));
 }
 
 void history_json_set_version(

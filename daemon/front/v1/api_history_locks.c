@@ -40,6 +40,7 @@ static json_t *tenure_json(struct call *call, size_t index)
 						  : rt_slice_str("")));
 	os_json_set(object, "node", os_json_text(rt_slice_str(tenure->path)));
 	os_json_set(object, "session", api_json_session(tenure->session_id));
+	api_json_mark_leased(object, rt_slice_str(tenure->path), tenure->session_id);
 	os_json_set(object, "shared", json_boolean(tenure->shared));
 	os_json_set(object, "state", json_string(past_tenure_state(tenure)));
 	if (tenure->guess != NULL)

@@ -264,7 +264,9 @@ void call_set_acl_etag(struct call *call, const struct wire_stat *stat);
 /* {"path": path} */
 json_t *api_json_at(struct rt_slice path);
 /* A Stat; its owner may also say that the node is a container or has a TTL. */
-json_t *api_json_stat(const struct wire_stat *stat);
+json_t *api_json_stat(struct rt_slice path, const struct wire_stat *stat);
+/* Adds "leased": true if the node's owner stands for the lease of a key, and not for a session. */
+void api_json_mark_leased(json_t *object, struct rt_slice path, int64_t owner);
 /* A session's id in hexadecimal. */
 json_t *api_json_session(int64_t id);
 /* {"scheme": scheme, "id": id} */

@@ -127,6 +127,7 @@ json_t *line_contender_json(
 	os_json_set(object, "fence", json_integer(node->stat.czxid));
 	os_json_set(object, "shared", json_boolean(mark != RC_EXCLUSIVE));
 	os_json_set(object, "session", api_json_session(node->stat.ephemeral_owner));
+	api_json_mark_leased(object, path, node->stat.ephemeral_owner);
 	os_json_set(object, "since", json_integer(node->stat.ctime));
 	os_json_set(object, "node", os_json_text(path));
 	return object;

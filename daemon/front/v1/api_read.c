@@ -30,7 +30,7 @@ static struct read_call *read_of(struct call *call) { return (struct read_call *
 static json_t *node_json(struct call *call, const struct wire_stat *stat)
 {
 	json_t *object = api_json_at(rt_slice_str(call->path));
-	os_json_set(object, "stat", api_json_stat(stat));
+	os_json_set(object, "stat", api_json_stat(rt_slice_str(call->path), stat));
 	return object;
 }
 

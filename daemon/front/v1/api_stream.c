@@ -132,7 +132,7 @@ static void put_node(struct call *call, struct rt_slice path, const struct rt_sl
 	bool has_loan = data != NULL && is_lent(call, *data);
 	if (data != NULL && !has_loan)
 		api_json_set_data(object, *data);
-	os_json_set(object, "stat", api_json_stat(stat));
+	os_json_set(object, "stat", api_json_stat(path, stat));
 	put_unclosed(call, object, has_loan ? "}" : "");
 	if (has_loan)
 		put_loan(call, format_last_member);

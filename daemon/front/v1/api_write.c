@@ -185,7 +185,7 @@ static void answer_written(struct call *call, struct reply *reply)
 	else
 		API_DECODE(reply, stat, &node.stat);
 	json_t *object = api_json_at(node.path);
-	os_json_set(object, "stat", api_json_stat(&node.stat));
+	os_json_set(object, "stat", api_json_stat(node.path, &node.stat));
 	if (reply->op == WIRE_OP_SET_ACL)
 		call_set_acl_etag(call, &node.stat);
 	else

@@ -751,6 +751,22 @@ paths:
                       properties: {scheme: {type: string}, id: {type: string}}
         default: {$ref: "#/components/responses/Error"}
 
+  /v1/limits:
+    get:
+      operationId: getLimits
+      summary: Get the bounds that a request must keep to
+      responses:
+        "200":
+          description: They are the same for all callers.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [maxTxnItems]
+                properties:
+                  maxTxnItems: {type: integer, description: "Operations of a transaction, and also its conditions."}
+        default: {$ref: "#/components/responses/Error"}
+
   /v1/openapi.yaml:
     get:
       operationId: getDescription
@@ -991,6 +1007,9 @@ components:
       type: array
       minItems: 1
       items: {type: string, pattern: "^[^:]+:.*:[cdrwa]*$", examples: ["world:anyone:r"]}
+    Leased:
+      const: true
+      description: The node's owner stands for the lease of an etcd or Consul key, and is no session.
     Stat:
       type: object
       required:
@@ -1007,6 +1026,7 @@ components:
         ephemeralOwner: {$ref: "#/components/schemas/SessionId", description: 0x0 for none.}
         dataLength: {type: integer}
         numChildren: {type: integer}
+        leased: {$ref: "#/components/schemas/Leased"}
         container: {const: true, description: Only in replies to reads.}
         ttlMs: {type: integer, description: Only in replies to reads.}
     Node:
@@ -1176,6 +1196,7 @@ components:
         fence: {type: integer, description: The fencing token. It is larger for each later holder.}
         shared: {type: boolean, description: Whether it is a reader or has a semaphore's lease.}
         session: {$ref: "#/components/schemas/SessionId"}
+        leased: {$ref: "#/components/schemas/Leased"}
         since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}
         node: {type: string, description: Its node. A transaction that checks it is fenced.}
         lease: {type: string, description: The etcd lease or Consul session after which its key is named.}
@@ -1338,6 +1359,7 @@ components:
               id: {type: string}
               node: {type: string}
               session: {$ref: "#/components/schemas/SessionId"}
+              leased: {$ref: "#/components/schemas/Leased"}
               shared: {type: boolean}
               state: {enum: [waiting, holding, ended, gave-up], description: One that gave up never held the lock.}
               guess: {type: string, description: "Why it is only a guess that it held the lock, if it is."}

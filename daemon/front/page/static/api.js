@@ -4,7 +4,6 @@ import { encodePath, fitsUrl, isWithin, namesOf } from './paths.js';
 
 const TIMEOUT_MS = 40000; // the server gives up after 30 s
 const PARALLEL = 3;
-export const TXN_ITEMS_MAX = 1000; // operations, and also conditions
 
 /** The string, number and other tokens of valid JSON. */
 export const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[-+.\w]+|\S/g;
@@ -122,9 +121,14 @@ export async function getNodes(paths, signal) {
   return (await request('v1/txn', { method: 'POST', body, signal })).body.results;
 }
 
+let limits;
+
+/** How many operations a transaction may have, and also how many conditions. */
+export const maxTxnItems = async () => (limits ??= await get('v1/limits')).maxTxnItems;
+
 /** Writes a transaction, whose conditions may have large zxids as strings. Throws `changed` if one does not hold. */
 export async function transact(txn, options) {
-  if (txn.ops.length > TXN_ITEMS_MAX || txn.if?.length > TXN_ITEMS_MAX) throw tooLarge();
+  if (Math.max(txn.ops.length, txn.if?.length ?? 0) > await maxTxnItems()) throw tooLarge();
   const body = JSON.stringify(txn).replace(/("[cmp]zxid":)"(\d+)"/g, '$1$2');
   const reply = await write('v1/txn', { method: 'POST', body, ...options });
   if (reply.body.branch === 'else') throw new Failure({ code: 'changed' });
@@ -150,10 +154,7 @@ export async function mapRequests(items, work) {
 
 export const isEphemeral = stat => stat.ephemeralOwner !== '0x0';
 
-/** Whether the owner stands for the lease of a key, and not for a session. */
-export const isLeased = (path, owner) => path.endsWith('=') && /^0x7f[0-9a-f]{14}$/.test(owner);
-
-export const ownerKind = (path, stat) => isLeased(path, stat.ephemeralOwner) ? 'leased' : 'ephemeral';
+export const ownerKind = stat => stat.leased ? 'leased' : 'ephemeral';
 
 /** Sets or deletes a node only if it is still the one that was read as {path, etag, stat}. */
 export const writeIfUnchanged = (node, options) =>

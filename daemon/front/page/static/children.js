@@ -13,7 +13,7 @@ const VALUE_BYTES = 256;
 function row(node) {
   const { path, stat } = node, link = h('a.name', { href: treeHref(path) }, unmasked(nameOf(path)));
   if (!stat) return [link, h('span.dim', 'No permission'), '', '', ''];
-  return [[link, isEphemeral(stat) && h('span.tag', ownerKind(path, stat))], stat.dataLength > 0 && excerpt(node),
+  return [[link, isEphemeral(stat) && h('span.tag', ownerKind(stat))], stat.dataLength > 0 && excerpt(node),
     stat.dataLength > 0 && size(stat.dataLength), stat.numChildren > 0 && count(stat.numChildren),
     stat.mtime > 0 && h('span', { title: `Modified ${dateTime(stat.mtime)}` }, age(stat.mtime))];
 }

@@ -1,7 +1,7 @@
 // Copying, moving and importing a subtree in one transaction, by the rules of pando cp, mv and load. For what takes
 // more than that, the page writes nothing and shows the command.
 import {
-  Failure, TXN_ITEMS_MAX, attempt, getNode, getNodes, isEphemeral, mapRequests, tooLarge, touchesKeyspace, transact,
+  Failure, attempt, getNode, getNodes, isEphemeral, mapRequests, maxTxnItems, tooLarge, touchesKeyspace, transact,
 } from './api.js';
 import { hasSecret } from './data.js';
 import { dialog, field, h, leftToCommand, note, patch, problem } from './dom.js';
@@ -38,7 +38,7 @@ async function checkPlaces(tops, nodes) {
 
 /** The subtree in the form of a dump, with all values as of one zxid. */
 async function readSource(path, signal) {
-  const { nodes, next } = await getNode(path, { tree: true, data: false, limit: TXN_ITEMS_MAX }, signal);
+  const { nodes, next } = await getNode(path, { tree: true, data: false, limit: await maxTxnItems() }, signal);
   if (next !== undefined) throw tooLarge();
   const acls = await aclsOf(nodes, signal);
   const values = await getNodes(nodes.map(node => node.path), signal);

@@ -1,6 +1,6 @@
 // Deleting a node or a subtree, after saying what that would break. The page deletes only the nodes that it has
 // counted, and no more than it can undo.
-import { Failure, TXN_ITEMS_MAX, attempt, get, getNode, transact, writeIfUnchanged } from './api.js';
+import { Failure, attempt, get, getNode, maxTxnItems, transact, writeIfUnchanged } from './api.js';
 import { dialog, h, leftToCommand, note, problem } from './dom.js';
 import { commandLine, plural, unmasked } from './format.js';
 import { isWithin, parentOf, treeHref } from './paths.js';
@@ -19,15 +19,16 @@ async function useOf(path) {
   return { lock, warning, isClear: isWhole && !lock };
 }
 
-/** The nodes of a subtree, parents first. It stops once there are too many to compare. */
+/** The nodes of a subtree, parents first. Each takes a condition, and the top two, which limits their number. */
 async function list(path) {
-  const nodes = [];
+  const nodes = [], limit = await maxTxnItems();
   let after;
   do {
-    const page = await getNode(path, { tree: true, truncate: 0, limit: TXN_ITEMS_MAX, after });
+    const page = await getNode(path, { tree: true, truncate: 0, limit, after });
     nodes.push(...page.nodes);
+    if (nodes.length >= limit) throw tooLarge(path);
     after = page.next;
-  } while (after !== undefined && nodes.length < TXN_ITEMS_MAX);
+  } while (after !== undefined);
   return nodes;
 }
 
@@ -61,11 +62,29 @@ const inUse = lock => new Failure({
   remedy: 'stop its client or revoke the lock first',
 });
 
-export async function askToDelete(node) {
+const shapeOf = nodes => JSON.stringify(nodes.map(({ path, stat }) => [path, stat?.pzxid]));
+
+/** Asks again if nodes have come or gone since `shown` was listed, and otherwise throws the cause of the failure. */
+async function askAgain(node, shown, failure) {
+  const nodes = await list(node.path);
+  if (nodes[0].stat?.mzxid !== node.stat.mzxid) throw new Failure({ code: 'changed' });
+  if (shapeOf(nodes) !== shapeOf(shown)) return askToDelete(node, { hasChanged: true });
+  throw failure.code !== 'not_empty' ? failure : new Failure({
+    title: 'Nothing was written', message: 'there are nodes here that you may not list',
+    remedy: 'log in as somebody who may read the whole subtree',
+  });
+}
+
+const changedMeanwhile = path => new Failure({
+  title: 'Nothing was written', message: 'nodes have come or gone since they were counted',
+  remedy: 'confirm again, or use the command if they keep changing', command: commandLine('delete', '-r', path),
+});
+
+export async function askToDelete(node, { hasChanged } = {}) {
   const { path } = node, title = `Delete ${unmasked(path)}?`;
   const [{ value: nodes, failure }, { value: history }] =
     await Promise.all([attempt(list(path)), attempt(get('v1/history'))]);
-  if (failure || nodes.length >= TXN_ITEMS_MAX || undoBytes(nodes) > history?.maxUndoBytes) {
+  if (failure || undoBytes(nodes) > history?.maxUndoBytes) {
     return dialog(title, problem(failure ?? tooLarge(path)));
   }
   // After the list, so that a lock is either found here or fails a condition.
@@ -77,11 +96,14 @@ export async function askToDelete(node) {
     const outcome = await attempt(recursive ? removeSubtree(node, nodes, options)
       : writeIfUnchanged(node, { method: 'DELETE', ...options }));
     if (outcome.failure?.code === 'in_use') throw inUse(outcome.failure);
+    if (['changed', 'not_empty', 'no_node'].includes(outcome.failure?.code)) {
+      return askAgain(node, nodes, outcome.failure);
+    }
     if (outcome.failure) throw outcome.failure.status === 413 ? tooLarge(path) : outcome.failure;
     offerUndo(`Deleted ${path}${recursive ? ' and all below it' : ''}.`, path, history && outcome.value.zxid);
     location.hash = treeHref(parentOf(path));
   };
-  dialog(title, [warning && h('p.warning', warning),
+  dialog(title, [hasChanged && problem(changedMeanwhile(path)), warning && h('p.warning', warning),
     recursive && [h('p', `This also deletes ${plural(nodes.length - 1, 'node')} below it.`),
       h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
     reason ? h('p.warning', `Do not count on undoing this: ${reason}.`)

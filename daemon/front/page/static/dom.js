@@ -80,7 +80,6 @@ const EXPLANATIONS = {
   not_monitor: ['No permission'],
   no_node: ['No such node'],
   node_exists: ['The node exists already', 'Choose another name.'],
-  not_empty: ['The node has children now', 'Nothing was deleted.'],
   changed: ['The node has changed', 'Nothing was written. Look at it again first.'],
   history_off: ['No history', 'This member keeps none.'],
   history_pruned: ['Too old', 'This member’s history does not reach back so far.'],

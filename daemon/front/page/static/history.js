@@ -1,5 +1,5 @@
 // The past of a path: its commands, its changes, who held it as a lock, and the subtree as it was.
-import { attempt, get, isLeased, request, subtreesAt, urlOf } from './api.js';
+import { attempt, get, isEphemeral, request, subtreesAt, urlOf } from './api.js';
 import { ChangeList } from './changelist.js';
 import { changesTable, historyLink, omissions, showVersions, when, withSessionLink } from './changes.js';
 import { badge, button, card, field, h, note, patch, problem, sentence, sessionLink, table, whileBusy } from './dom.js';
@@ -27,10 +27,10 @@ const endingOf = ({ ended, session }) => withSessionLink(sentence(ended.text
 
 // Whether it is worth asking the server for holders. A contender's own history has none.
 function mayShowLock(lock, { path, before, after }) {
-  const owners = [before, after].map(version => version?.stat?.ephemeralOwner ?? '0x0');
+  const stats = [before?.stat, after?.stat].filter(Boolean);
   const isNumbered = NUMBERED.test(path) || /\/[0-9a-f]+=$/.test(path);
-  if (path === lock) return !isNumbered && owners.some(owner => isLeased(path, owner));
-  return parentOf(path) === lock && isNumbered && owners.some(owner => owner !== '0x0');
+  if (path === lock) return !isNumbered && stats.some(stat => stat.leased);
+  return parentOf(path) === lock && isNumbered && stats.some(isEphemeral);
 }
 
 const idOf = change => change.command?.id ?? hex(change.zxid);
@@ -56,7 +56,7 @@ function tenuresCard({ tenures, hidden }) {
   const held = tenures.filter(hasHeld).slice(-TENURES_SHOWN).reverse();
   const row = tenure => [[h('span.name', unmasked(tenure.id.slice(0, 200)) || '(unnamed)'), ' ',
     tenure.shared && badge('shared')],
-  isLeased(tenure.node, tenure.session) ? historyLink(tenure.node) : sessionLink(tenure.session),
+  tenure.leased ? historyLink(tenure.node) : sessionLink(tenure.session),
   tenure.acquired ? when(tenure.acquired) : h('span.dim', 'earlier'),
   tenure.ended ? when(tenure.ended) : holdsBadge(tenure.guess),
   tenure.ended && endingOf(tenure)];

@@ -1,5 +1,5 @@
 // Who holds each lock and who waits for it. The server keeps no list of locks: a lock is a directory with contenders.
-import { attempt, get, getNode, isLeased, urlOf } from './api.js';
+import { attempt, get, getNode, urlOf } from './api.js';
 import { badge, button, card, h, note, patch, pathLink, problem, sentence, sessionLink, table } from './dom.js';
 import { age, count, dateTime, plural, unmasked } from './format.js';
 import { RECORD_SUFFIX, jobsCard } from './jobs.js';
@@ -37,7 +37,7 @@ export const holdsBadge = guess => badge(guess ? 'may hold' : 'holds', 'good');
 export function lineTable({ path, holders, waiters, numWaiters, guess }) {
   const row = (contender, state) => [[state, contender.shared && badge('shared')],
     h('a.name', { href: treeHref(contender.node) }, nameText(contender.id)),
-    isLeased(contender.node, contender.session) ? h('span.mono', contender.lease) : sessionLink(contender.session),
+    contender.leased ? h('span.mono', contender.lease) : sessionLink(contender.session),
     contender.node !== path && h('span.mono', String(contender.fence)),
     contender.node !== path && h('span', { title: dateTime(contender.since) }, age(contender.since)),
     holders.includes(contender) && button('Revoke', () => askToRevoke(path, contender), { kind: 'quiet' })];

@@ -1,6 +1,6 @@
 // The pane of the selected node: data, lock, children, Stat and ACL, kept current by the node's event stream.
 import { aclCard, readAcl } from './acl.js';
-import { attempt, getNode, isEphemeral, isLeased, ownerKind, request, subtreesAt, urlOf, write } from './api.js';
+import { attempt, getNode, isEphemeral, ownerKind, request, subtreesAt, urlOf, write } from './api.js';
 import { childrenTable } from './children.js';
 import { askToCopy, askToImport, askToMove } from './copy.js';
 import { contentOf, dataView } from './data.js';
@@ -28,7 +28,7 @@ function breadcrumbs(path) {
   return h('h1.name', lineage(path).map((each, i) => [i > 1 && h('span.dim', '/'), link(each)]));
 }
 
-function statCard({ path, stat }) {
+function statCard({ stat }) {
   const zxid = value => h('span.mono', { title: String(value) }, hex(value));
   const when = (ms, value) => [ms > 0 && `${dateTime(ms)} `, h('span.dim', 'zxid ', zxid(value))];
   return card(h('h2', 'Stat'), facts([
@@ -36,8 +36,7 @@ function statCard({ path, stat }) {
     ['Modified', when(stat.mtime, stat.mzxid)],
     ['Created', when(stat.ctime, stat.czxid)],
     ['Children', [count(stat.numChildren), h('span.dim', ' last change at zxid ', zxid(stat.pzxid))]],
-    isLeased(path, stat.ephemeralOwner)
-      ? ['Lease', ['granted at zxid ', zxid(BigInt.asUintN(56, BigInt(stat.ephemeralOwner)))]]
+    stat.leased ? ['Lease', ['granted at zxid ', zxid(BigInt.asUintN(56, BigInt(stat.ephemeralOwner)))]]
       : isEphemeral(stat) && ['Session', sessionLink(stat.ephemeralOwner)],
   ]));
 }
@@ -106,7 +105,7 @@ export class NodePane {
     const [{ value: node, failure }, acl] =
       await Promise.all([attempt(this.#read()), attempt(readAcl(this.#path, this.#signal))]);
     const children = node?.stat.numChildren ?? 0;
-    const mayBeLock = children > 0 ? children <= LOCK_MAX_CHILDREN : isLeased(this.#path, node?.stat.ephemeralOwner);
+    const mayBeLock = children > 0 ? children <= LOCK_MAX_CHILDREN : Boolean(node?.stat.leased);
     const line = mayBeLock && await attempt(readLine(this.#path, this.#signal));
     const ask = query => attempt(getNode(this.#path, query, this.#signal));
     if (node && isEphemeral(node.stat)) node.isOfLock = Boolean((await ask({ use: true })).value?.owned[0]?.lock);
@@ -150,7 +149,7 @@ export class NodePane {
     const node = this.#node, stat = node?.stat, disabled = !node;
     const isLive = stat && isEphemeral(stat), isFixed = disabled || isLive || this.#path === '/';
     return [breadcrumbs(this.#path),
-      h('span.grow', stat && [isLive && badge(ownerKind(this.#path, stat), 'info'),
+      h('span.grow', stat && [isLive && badge(ownerKind(stat), 'info'),
         stat.container && badge('container'), stat.ttlMs && badge(`TTL ${duration(stat.ttlMs)}`)]),
       h('span.live', this.#live && h('span.dot.good', { title: 'Changes appear as they happen' }, 'live')),
       h('span.actions',

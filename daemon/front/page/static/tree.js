@@ -185,7 +185,7 @@ class Outline {
     !row.isNode ? h(row.action ? 'span.pager' : 'span.dim', row.label) : [
       nameView(row.path),
       hasDraft(row.path) && h('span.tag.draft', 'draft'),
-      stat && isEphemeral(stat) && h('span.tag', ownerKind(row.path, stat)),
+      stat && isEphemeral(stat) && h('span.tag', ownerKind(stat)),
       stat && hasChildren && h('span.tag', count(stat.numChildren))]);
   }
 
