@@ -1,6 +1,7 @@
 /* The commands that describe the members. Their addresses come from /zookeeper/config. */
 #include "daemon/admin/admin_commands_int.h"
 
+#include "common/text/host_port.h"
 #include "daemon/admin/admin_standing.h"
 
 void capture_members(const struct admin_report *r, struct command_page page, struct rt_buf *out)
@@ -38,8 +39,12 @@ static json_t *address(struct rt_slice host, int32_t port)
 {
 	if (host.len == 0)
 		host = rt_slice_str("0.0.0.0");
-	return command_text(memchr(host.p, ':', host.len) != NULL ? "[%.*s]:%d" : "%.*s:%d",
-		(int)host.len, (const char *)host.p, port);
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	host_port_put(&text, host, (uint32_t)port);
+	json_t *value = command_text("%.*s", (int)text.len, (const char *)text.p);
+	rt_buf_done(&text);
+	return value;
 }
 
 static json_t *client_address(const struct member *line)

@@ -54,19 +54,12 @@ static bool same_word(struct rt_slice s, const char *word)
 /* A name or an address in front of a colon, or the whole rest. */
 static int take_host(struct rt_slice *rest, struct rt_slice *ret, struct rt_err *ret_err)
 {
-	struct rt_slice host;
-	bool brackets = rest->len > 0 && rest->p[0] == '[';
-	if (brackets) {
-		struct rt_slice inside = rt_slice_of(rest->p + 1, rest->len - 1);
-		if (!next_part(&inside, ']', &host) || inside.p == NULL ||
-			(inside.len > 0 && inside.p[0] != ':'))
-			return rt_err_set(ret_err, PANDO_EINVAL,
-				"malformed IPv6 address: [ADDRESS] must be followed by a colon" FORM);
-		*rest = inside.len > 0 ? rt_slice_of(inside.p + 1, inside.len - 1)
-				       : (struct rt_slice){ NULL, 0 };
-	} else if (!next_part(rest, ':', &host)) {
-		host = rt_slice_of("", 0);
-	}
+	struct host_port parts;
+	if (!host_port_split_first(*rest, &parts))
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"malformed IPv6 address: [ADDRESS] must be followed by a colon" FORM);
+	struct rt_slice host = parts.host;
+	*rest = parts.port;
 	bool good = host.len > 0 && host.len <= HOST_BYTES_MAX;
 	for (uint32_t i = 0; i < host.len; i++)
 		good = good && host.p[i] > 0x20 && host.p[i] != 0x7f &&

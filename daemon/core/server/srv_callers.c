@@ -1,5 +1,7 @@
 #include "daemon/core/server/srv_int.h"
 
+#include "common/text/host_port.h"
+
 #define LISTED_MS 60000
 
 void callers_add(
@@ -35,9 +37,9 @@ void callers_list(const struct srv_callers *callers, int64_t now_ms, struct rt_b
 		const struct srv_caller *one = &callers->all[i];
 		if (one->until_ms <= now_ms)
 			continue;
-		rt_buf_fmt(out, strchr(one->peer.address, ':') != NULL ? " /[%s]" : " /%s",
-			one->peer.address);
-		rt_buf_fmt(out, ":0[0](queued=0,recved=%llu,sent=%llu)%s%s",
+		rt_buf_str(out, " /");
+		host_port_put(out, rt_slice_str(one->peer.address), 0);
+		rt_buf_fmt(out, "[0](queued=0,recved=%llu,sent=%llu)%s%s",
 			(unsigned long long)one->received, (unsigned long long)one->sent,
 			one->is_http ? " http" : "",
 			one->stranger_until_ms <= now_ms ? " admitted" : "");

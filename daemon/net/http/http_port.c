@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/text/host_port.h"
 #include "daemon/base/minmax.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_socket.h"
@@ -148,8 +149,8 @@ static void name_caller(struct http_caller *caller, const struct sockaddr *from,
 	bool is_mapped = strncmp(host, "::ffff:", 7) == 0 && strchr(host, '.') != NULL;
 	const char *address = is_mapped ? host + 7 : host;
 	evutil_snprintf(caller->address, sizeof caller->address, "%s", address);
-	evutil_snprintf(caller->name, sizeof caller->name,
-		strchr(address, ':') != NULL ? "[%s]:%s" : "%s:%s", address, port);
+	host_port_print(caller->name, sizeof caller->name, rt_slice_str(address),
+		(uint32_t)strtoul(port, NULL, 10));
 }
 
 /* False if there is none to accept now. */

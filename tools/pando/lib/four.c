@@ -108,7 +108,7 @@ static void name_by_address(struct four *f)
 	char host[100], port[8];
 	if (getnameinfo((const struct sockaddr *)&f->to.address, f->to.len, host, sizeof host, port,
 		    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
-		snprintf(f->server, sizeof f->server, is_ipv6(f) ? "[%s]:%s" : "%s:%s", host, port);
+		host_port_print(f->server, sizeof f->server, rt_slice_str(host), (uint32_t)strtoul(port, NULL, 10));
 }
 
 /* A name's IPv4 and IPv6 addresses are the same servers, which may listen on only one of the two. So only the family in

@@ -87,7 +87,10 @@ static int append_host(struct app *a, struct ensemble_conf *conf, const char *wh
 
 char *server_line_ports(const char *value)
 {
-	return strchr(value + (value[0] == '[' ? strcspn(value, "]") : 0), ':');
+	struct host_port parts;
+	(void)host_port_split_first(rt_slice_str(value), &parts);
+	return parts.port.p != NULL ? strchr(value + strlen(value) - parts.port.len - 1, ':')
+				    : NULL;
 }
 
 bool server_line_is_anywhere(const char *value)
@@ -207,14 +210,15 @@ struct conf_value setup_host_like(
 {
 	struct conf_value like = { .is_set = true };
 	char address[FIELD_BYTES];
-	const char *port = tls_is_address(listens) ? NULL : server_line_ports(listens);
-	int len = (int)(port != NULL ? (size_t)(port - listens) : strlen(listens));
-	int brackets = len > 2 && listens[0] == '[';
-	(void)snprintf(address, sizeof address, "%.*s", len - 2 * brackets, listens + brackets);
-	if (strcasecmp(address, other->name) == 0)
-		(void)snprintf(like.text, sizeof like.text,
-			port != NULL && strchr(host->name, ':') != NULL ? "[%s]%s" : "%s%s",
-			host->name, port ?: "");
+	struct host_port parts;
+	(void)host_port_split(rt_slice_str(listens), &parts);
+	copy_field(parts.host, address);
+	bool is_other = strcasecmp(address, other->name) == 0;
+	if (is_other && parts.port.p != NULL)
+		host_port_print(like.text, sizeof like.text, rt_slice_str(host->name),
+			(uint32_t)strtoul((const char *)parts.port.p, NULL, 10));
+	else if (is_other)
+		(void)snprintf(like.text, sizeof like.text, "%s", host->name);
 	else if (setup_address_is_anywhere(address) || address[strspn(address, DIGITS)] == 0 ||
 		 strcmp(address, "127.0.0.1") == 0 || strcmp(address, "::1") == 0 ||
 		 strcmp(address, "localhost") == 0)

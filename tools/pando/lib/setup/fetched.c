@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/files/revisions.h"
+#include "common/text/host_port.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_shell.h"
 
@@ -245,18 +246,20 @@ static int append_server(const struct fetched *f, const struct conf_line *line, 
 		}
 	}
 	const char *ports = server_line_ports(own.text), *end = server_line_ports(named.text);
-	if (ports == NULL || end == NULL || !server_line_is_anywhere(own.text))
+	if (ports == NULL || end == NULL || !server_line_is_anywhere(own.text)) {
 		rt_buf_fmt(out, "%s=%s\n", line->key, own.text);
-	else if (!server_line_is_anywhere(named.text))
+	} else if (!server_line_is_anywhere(named.text)) {
 		rt_buf_fmt(
 			out, "%s=%.*s%s\n", line->key, (int)(end - named.text), named.text, ports);
-	else if (ssh_name != NULL)
-		rt_buf_fmt(out, strchr(ssh_name, ':') ? "%s=[%s]%s\n" : "%s=%s%s\n", line->key,
-			ssh_name, ports);
-	else
+	} else if (ssh_name != NULL) {
+		rt_buf_fmt(out, "%s=", line->key);
+		host_put(out, rt_slice_str(ssh_name));
+		rt_buf_fmt(out, "%s\n", ports);
+	} else {
 		return app_fail(f->dir->app, FAILED,
 			"the hosts' files have no name for %s; name all members after --pull",
 			line->key);
+	}
 	return OK;
 }
 

@@ -1,12 +1,13 @@
 #include "tools/pando/lib/setup/setup_secure.h"
 
 #include "common/files/durable.h"
+#include "common/text/host_port.h"
 #include "tools/pando/lib/setup/admin_env.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_shell.h"
 
 #define SECRET "members.secret"
-#define HTTPS_PORT ":8443"
+#define HTTPS_PORT "8443"
 
 static struct conf_value shared(const struct setup_dir *dir, const char *key)
 {
@@ -113,12 +114,11 @@ static int give_secret(struct setup_dir *dir)
 static int open_https_on(struct setup_dir *dir, const struct setup_host *host)
 {
 	struct conf_value address = host_conf_plain_address(dir, host);
-	char value[sizeof address.text + sizeof "[]" HTTPS_PORT];
+	char value[sizeof address.text + sizeof "[]:65535"];
 	struct rt_buf own;
-	(void)snprintf(value, sizeof value,
-		strchr(address.text, ':') != NULL && *address.text != '[' ? "[%s]" HTTPS_PORT
-									  : "%s" HTTPS_PORT,
-		*address.text != 0 ? address.text : "*");
+	struct host_port parts;
+	(void)host_port_split(rt_slice_str(*address.text != 0 ? address.text : "*"), &parts);
+	host_port_print(value, sizeof value, parts.host, (uint32_t)strtoul(HTTPS_PORT, NULL, 10));
 	rt_buf_init(&own, SIZE_MAX);
 	int r = host_conf_own(dir, host, &own);
 	conf_text_set(&own, "httpsAddress", value);
@@ -138,7 +138,7 @@ static int open_https(struct setup_dir *dir)
 		anywhere &= setup_address_is_anywhere(
 			host_conf_plain_address(dir, &dir->conf.hosts[i]).text);
 	if (anywhere)
-		set_default(dir, "httpsAddress", "*" HTTPS_PORT);
+		set_default(dir, "httpsAddress", "*:" HTTPS_PORT);
 	for (int i = 0; r == OK && !anywhere && i < dir->conf.count; i++)
 		if (!host_conf_get(dir, &dir->conf.hosts[i], "httpsAddress").is_set)
 			r = open_https_on(dir, &dir->conf.hosts[i]);
