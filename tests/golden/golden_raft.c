@@ -24,7 +24,6 @@
  *   mute A>B                    what A sends from now on does not reach B
  *   contact                     for how long each server has not been sure of a leader that hears it
  *   propose ID VALUE [bytes=N] [from=ID]    a client's write, made so long; forwarded by that server
- *   old ID...                   they run a release without the fast path
  *   far ID...                   they measure a round trip of 10 ms
  *   read ID...                  a read that sees everything
  *   change ID MEMBER...         new members: 1 2 3, 4l learns
@@ -448,9 +447,8 @@ static bool to_each(struct scenario *s, const struct golden_line *l, struct rt_s
 	bool job = rt_slice_is(verb, "job"), read = rt_slice_is(verb, "read");
 	bool cut = rt_slice_is(verb, "cut"), wait = rt_slice_is(verb, "wait");
 	bool stuck = rt_slice_is(verb, "stuck"), spoil = rt_slice_is(verb, "spoil");
-	bool rot = rt_slice_is(verb, "rot"), old = rt_slice_is(verb, "old");
-	bool far = rt_slice_is(verb, "far");
-	bool any = start || sync || job || read || cut || wait || stuck || spoil || rot || old || far;
+	bool rot = rt_slice_is(verb, "rot"), far = rt_slice_is(verb, "far");
+	bool any = start || sync || job || read || cut || wait || stuck || spoil || rot || far;
 	for (size_t i = 1; i < l->count && any; i++) {
 		uint32_t id = server(l->words[i]);
 		if (start)
@@ -467,8 +465,6 @@ static bool to_each(struct scenario *s, const struct golden_line *l, struct rt_s
 			s->w.servers[id].spoils_state = true;
 		else if (rot)
 			s->w.servers[id].rotten = s->w.servers[id].status.durable;
-		else if (old)
-			s->w.servers[id].old = true;
 		else if (far)
 			raft_round_trip(s->w.servers[id].raft, 10);
 		else if (wait)

@@ -7,7 +7,7 @@
 #include "tests/lib/c/zk_client.h"
 
 enum place { AT_FOLLOWER, AT_LEADER, AT_LEARNER };
-enum oddity { NONE, OLD_LEADER, OLD_FOLLOWER, THIRD_IS_OLD, THIRD_IS_DOWN };
+enum oddity { NONE, THIRD_IS_DOWN };
 
 static const struct row {
 	uint32_t voters, learners;
@@ -18,12 +18,9 @@ static const struct row {
 	{ 3, 0, AT_FOLLOWER, NONE, 2 },
 	{ 3, 0, AT_LEADER, NONE, 2 },
 	{ 3, 0, AT_FOLLOWER, THIRD_IS_DOWN, 2 },
-	{ 3, 0, AT_FOLLOWER, THIRD_IS_OLD, 2 },
 	{ 3, 2, AT_FOLLOWER, NONE, 2 },
 	{ 2, 0, AT_FOLLOWER, NONE, 2 },
 	/* the ordinary path */
-	{ 3, 0, AT_FOLLOWER, OLD_LEADER, 4 },
-	{ 3, 0, AT_FOLLOWER, OLD_FOLLOWER, 4 },
 	{ 3, 1, AT_LEARNER, NONE, 4 },
 	{ 4, 0, AT_FOLLOWER, NONE, 4 },
 	{ 5, 0, AT_FOLLOWER, NONE, 4 },
@@ -71,9 +68,6 @@ TEST(test_delays_of_a_write_a_sync_and_a_linearizable_read, .to = sizeof rows / 
 		[AT_FOLLOWER] = follower, [AT_LEADER] = leader, [AT_LEARNER] = e.count
 	};
 	struct zk_client *c = open_session(places[row->place]);
-	e.servers[third].old = row->oddity == THIRD_IS_OLD;
-	e.servers[leader].old = row->oddity == OLD_LEADER;
-	e.servers[follower].old = row->oddity == OLD_FOLLOWER;
 	e.away = row->oddity == THIRD_IS_DOWN ? third : 0;
 
 	zk_create(c, "/a", "x", 0);

@@ -4,7 +4,6 @@
  *
  * Three to five servers, later others, on slow and lossy networks and disks, with clocks of their own; they crash,
  * lose what was not synced, find damage, are cut off, are told to hand over, to change members, to drop their log.
- * In some runs old releases are among them, and a restart upgrades or downgrades a server.
  * What must hold is asserted by raft_world.h. Then everything is mended, and the ensemble must go on: a new entry is
  * committed and on every member, and every read answered.
  *
@@ -66,7 +65,6 @@ struct sim {
 	/* The sync under way: until when, and up to which write. What comes meanwhile waits for the next one. */
 	int64_t synced_ms[WORLD_SERVERS];
 	uint64_t syncing[WORLD_SERVERS];
-	uint32_t old_percent; /* of starts, which are of an old release */
 	bool far;             /* leaders announce their durable index to every follower */
 	uint32_t voters_min; /* of any configuration that there was */
 	int64_t faults_end_ms;
@@ -210,12 +208,6 @@ static void crash(struct sim *s, uint32_t id)
 	}
 }
 
-static void start(struct sim *s, uint32_t id)
-{
-	s->w.servers[id].old = below(&s->acts, 100) < s->old_percent;
-	world_start(&s->w, id);
-}
-
 static bool mends(const struct world_server *x)
 {
 	return x->damaged || x->hard_state.mend_index != 0 || x->status.mending;
@@ -236,7 +228,7 @@ static void lose_log(struct sim *s, uint32_t id, uint64_t from, uint64_t term)
 {
 	total_damages++;
 	world_damage(&s->w, id, from, term);
-	start(s, id);
+	world_start(&s->w, id);
 	if (verbose)
 		printf("  server %u lost its log from %llu on\n", id, (unsigned long long)from);
 }
@@ -365,7 +357,7 @@ static void do_act(struct sim *s, enum act act)
 	else if (act == ACT_CHANGE)
 		change(s);
 	else if (act == ACT_START && down != 0)
-		start(s, down);
+		world_start(&s->w, down);
 	else if (act == ACT_DAMAGE && down != 0)
 		damage(s, down);
 	if (up == 0 || act == ACT_HEAL || act == ACT_CUT || act == ACT_CHANGE)
@@ -388,7 +380,7 @@ static void do_act(struct sim *s, enum act act)
 	else if (act == ACT_STALL)
 		s->stalled_ms[up] = w->now_ms + below(&s->acts, 1500);
 	if (act == ACT_BOUNCE) /* back before anybody noticed */
-		start(s, up);
+		world_start(&s->w, up);
 	else if (act == ACT_HINT || act == ACT_TRANSFER) {
 		struct raft *r = world_begin(w, up);
 		if (act == ACT_HINT)
@@ -541,9 +533,6 @@ static void draw(struct sim *s)
 	s->far = below(&r, 2) == 0;
 	/* So would staggering, in the end. Without either, only syncs that vary can break a lockstep. */
 	s->w.config.unstaggered = s->w.config.fixed_timeout && seed % 2 == 1;
-	s->old_percent = below(&r, 3) == 0 ? 40 : 0;
-	for (uint32_t id = 1; id < WORLD_SERVERS; id++)
-		s->w.servers[id].old = below(&r, 100) < s->old_percent;
 	world_found(&s->w, s->voters_min);
 }
 

@@ -4,7 +4,6 @@
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/inproc_int.h"
-#include "tests/lib/c/old_release.h"
 
 #define TICK_MS 10
 #define ELECTION_MS 2000
@@ -20,8 +19,6 @@ static void on_send(void *arg, uint32_t to, struct rt_slice bytes)
 {
 	const struct ensemble_server *from = arg;
 	struct ensemble *e = from->ensemble;
-	if ((from->old || e->servers[to].old) && is_new_message(bytes.p))
-		return;
 	if (e->servers[to].deaf || from->mute)
 		return;
 	if (e->servers[to].lagging && bytes.p[0] == PEER_MESSAGE_APPEND)

@@ -17,7 +17,6 @@ struct ensemble_server {
 	bool deaf;    /* it runs, but no message reaches it */
 	bool mute;    /* no message leaves it */
 	bool lagging; /* it stays in contact, but appends reach it without their entries */
-	bool old; /* like a release without the fast path, it neither sends nor reads those messages */
 };
 
 struct ensemble {

@@ -3,7 +3,6 @@
 #include "schema/disk_gen.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/c/old_release.h"
 
 struct blob_chunk {
 	struct raft_chunk chunk;
@@ -244,14 +243,14 @@ static void check_reads(struct world_server *s, const struct raft_effects *fx)
 	s->read_count = kept;
 }
 
-/* An old release waits for whatever read index it is given, even if no later leader ever reaches it. */
+/* Q4 in raft_read.c: only the answer to a FAST_READ may have an index that is not committed. */
 static void check_read_index(const struct world *w, struct rt_slice message)
 {
 	struct peer_header h;
 	struct peer_read_index m;
 	struct rt_reader rd = rt_reader_of(message.p, message.len);
 	if (peer_header_decode(&rd, &h) == 0 && h.kind == PEER_MESSAGE_READ_INDEX &&
-		peer_read_index_decode(&rd, &m) == 0 && m.life == w->servers[h.to].old_life)
+		peer_read_index_decode(&rd, &m) == 0 && !w->delivers_fast_read)
 		ASSERT(m.index <= raft_committed(w->servers[h.from].raft));
 }
 
@@ -271,17 +270,6 @@ static void check_commit(struct world *w, const struct world_server *s)
 
 /* ---- turns ---- */
 
-/* Notes the life by which an old release asks for reads. */
-static void note_old_life(struct world_server *s, struct rt_slice message)
-{
-	struct peer_header h;
-	struct peer_read m;
-	struct rt_reader rd = rt_reader_of(message.p, message.len);
-	if (peer_header_decode(&rd, &h) == 0 && h.kind == PEER_MESSAGE_READ &&
-		peer_read_decode(&rd, &m) == 0)
-		s->old_life = m.life;
-}
-
 static void send(struct world *w, struct world_message *m)
 {
 	rt_list_init(&m->link);
@@ -296,10 +284,6 @@ static void take_messages(struct world *w, struct world_server *s, const struct 
 {
 	for (uint32_t i = 0; i < fx->message_count; i++) {
 		const struct raft_message *from = &fx->messages[i];
-		if (s->old && is_new_message(from->bytes.p))
-			continue;
-		if (s->old)
-			note_old_life(s, from->bytes);
 		check_read_index(w, from->bytes);
 		struct world_message *m = rt_alloc(sizeof *m + from->bytes.len);
 		*m = (struct world_message){
@@ -548,18 +532,14 @@ struct world_message *world_copy(const struct world_message *m)
 	return copy;
 }
 
-static bool is_ignored(const struct world_server *s, const struct world_message *m)
-{
-	return s->old && is_new_message(m->bytes);
-}
-
 void world_deliver(struct world *w, struct world_message *m)
 {
 	rt_list_remove(&m->link);
-	if (m->to < WORLD_SERVERS && w->servers[m->to].raft != NULL &&
-		!is_ignored(&w->servers[m->to], m)) {
+	if (m->to < WORLD_SERVERS && w->servers[m->to].raft != NULL) {
+		w->delivers_fast_read = m->bytes[0] == PEER_MESSAGE_FAST_READ;
 		raft_receive(world_begin(w, m->to), rt_slice_of(m->bytes, m->len));
 		world_end(w, m->to);
+		w->delivers_fast_read = false;
 	}
 	rt_free(m);
 }

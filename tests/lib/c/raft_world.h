@@ -69,8 +69,6 @@ struct world_server {
 	uint32_t id;
 	struct raft *raft; /* NULL: down */
 	bool exists;
-	bool old; /* loses all the fast path's hints */
-	uint64_t old_life; /* in the last READ that it sent as such */
 
 	/* the disk */
 	bool damaged; /* until the hard state says so */
@@ -112,6 +110,7 @@ struct world {
 	struct safety safety;
 	uint64_t installs; /* of states */
 	uint64_t follower_commits; /* times that a follower committed before anybody else */
+	bool delivers_fast_read; /* in the turn that is under way */
 	void *arg;
 	/* Called for every message that leaves its server; it belongs to whoever takes it. NULL: into net. */
 	void (*sent)(struct world *w, struct world_message *m);
