@@ -149,17 +149,19 @@ def platforms(t, k):
 
 
 def previous_chart(t, k):
-    """Its values lack the newer keys, and it ignored global.storageClass."""
-    if k.shell(f"git -C {pandotest.ROOT} cat-file -e {releases.COMMITS['0.6.0']}")[0]:
+    """An upgrade that reuses its values, which lack the newer keys."""
+    if k.shell(f"git -C {pandotest.ROOT} cat-file -e {releases.LAST_COMMIT}")[0]:
         t.skip("this checkout lacks the history")
-    k.must(f"""mkdir previous; git -C {pandotest.ROOT} archive {releases.COMMITS["0.6.0"]}:{CHART} | tar -xC previous
-        helm install old ./previous --set replicas=0,global.storageClass=all,image.tag=same""")
+    k.must(f"""mkdir previous; git -C {pandotest.ROOT} archive {releases.LAST_COMMIT}:{CHART} | tar -xC previous
+        helm install old ./previous --set replicas=0,image.tag=same""")
     expected = k.get("statefulset/old-pando")["spec"]
     expected["template"]["spec"]["containers"][0].update(
-        lifecycle={"preStop": {"exec": {"command": ["sleep", "5"]}}},
         resizePolicy=[{"resourceName": "memory", "restartPolicy": "RestartContainer"}])
     k.must(f"helm upgrade old {CHART} --reuse-values")
-    t.eq(k.get("statefulset/old-pando")["spec"], expected, "the StatefulSet, which gains only the hook and the policy")
+    t.eq(k.get("statefulset/old-pando")["spec"], expected, "the StatefulSet, which gains only the policy")
+    # Its volumes have no class, as do those of charts that ignored global.storageClass.
+    k.must(f"helm upgrade old {CHART} --reuse-values --set global.storageClass=all")
+    t.eq(k.get("statefulset/old-pando")["spec"], expected, "the StatefulSet, after a global class is set")
     apply = f"helm template old {CHART} -s templates/members.yaml --set replicas=0,global.storageClass=all%s | " \
         "kubectl apply --dry-run=server -f -"
     expect(t, k.shell(apply % ""), 1, "Forbidden")

@@ -80,13 +80,10 @@ def build(options):
         call("podman", "load", "-qi", options.archive)
         return
     call("sh", "-c", 'tar -cC "$0" --exclude=*.deb . | podman import -q - base', debian.minimal_root())
-    # The second is the path in the guide of 0.5.0. It finds all layers in the cache.
-    for line in BUILD, BUILD.replace("tools/deploy/", "tools/"):
-        *words, context = shlex.split(line)
-        if options.buildtype:
-            words.append(f"--build-arg=BUILDTYPE={options.buildtype}")
-        call(*words, "--isolation=chroot", "--pull-never", "--build-arg=BASE=localhost/base", context,
-             cwd=pandotest.ROOT)
+    *words, context = shlex.split(BUILD)
+    if options.buildtype:
+        words.append(f"--build-arg=BUILDTYPE={options.buildtype}")
+    call(*words, "--isolation=chroot", "--pull-never", "--build-arg=BASE=localhost/base", context, cwd=pandotest.ROOT)
     if options.archive:
         call("podman", "save", "-qo", options.archive, IMAGE)
 

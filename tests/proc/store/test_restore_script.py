@@ -99,12 +99,12 @@ def members_that_do_not_answer(t, s):
     s.until("pando status")
 
 
-def begun_by_an_older_release(t, s):
+def begun_by_the_last_release(t, s):
     def released(path):
-        shown = subprocess.run(["git", "-C", pandotest.ROOT, "show", f"{releases.COMMITS['0.7.0']}:{path}"],
+        shown = subprocess.run(["git", "-C", pandotest.ROOT, "show", f"{releases.LAST_COMMIT}:{path}"],
                                capture_output=True, text=True, check=False)
         if shown.returncode != 0:
-            t.skip("the script of 0.7.0 is not in git's history")
+            t.skip(f"the script of {releases.LAST} is not in git's history")
         return re.sub(r"(?m)^\. (tools/\S+)\n", lambda line: released(line[1]), shown.stdout)
 
     (s.directory / "older").write_text(released("tools/pando/setup/scripts/restore.sh"))
@@ -342,7 +342,7 @@ def main():
              3, 0, "dataLogDir=logs\ndb.autocreate=true\n"),
             ("mistakes", [[unknown_members], [an_outdated_directory], [changes_that_a_lost_host_has_missed],
                           [other_scripts_in_between]], 3),
-            ("obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_an_older_release]], 3),
+            ("obstacles", [[members_that_do_not_answer], [behind_a_bastion], [begun_by_the_last_release]], 3),
             ("a standby", [[restore_and_go_back], [a_lost_site]], 3, 1),
             ("one host", [[restore_and_go_back]], 1),
         ]):
