@@ -12,8 +12,10 @@ static inline const char *secret_narrow_to_line(const char **text, size_t *len)
 	size_t bom_len = utf8_bom_len(*text, *len);
 	*text += bom_len;
 	*len -= bom_len;
-	while (*len > 0 && ((*text)[*len - 1] == '\n' || (*text)[*len - 1] == '\r'))
-		--*len;
+	/* Blank lines may follow. Blanks at the end of the line itself may be part of the secret. */
+	for (size_t end = *len; end > 0 && memchr(" \t\r\n", (*text)[end - 1], 4) != NULL; end--)
+		if ((*text)[end - 1] == '\n' || (*text)[end - 1] == '\r')
+			*len = end - 1;
 	if (memchr(*text, '\0', *len) != NULL)
 		return "contains a NUL byte; save it as UTF-8 text";
 	if (memchr(*text, '\n', *len) != NULL || memchr(*text, '\r', *len) != NULL)

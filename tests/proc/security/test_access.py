@@ -16,11 +16,23 @@ sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 import zkwire  # noqa: E402
-from command import TOOL, environment  # noqa: E402
+from command import TOOL, Tool, environment  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from roles import ANN, ANN_HASH, ROOT, SETTINGS, confine_ann, run_as  # noqa: E402
 from zkwire import NOAUTH  # noqa: E402
+
+
+def pasted_files(t, server):
+    tool = Tool(t, server)
+    tool.fails(2, "line 2: the line has a no-break space", "--auth", ROOT, "access", "load", "-",
+               data="mode off\ngrant\xa0app r /\n".encode())
+    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
+        file.write(ROOT + "\r\n \t\r\n\n")
+        t.ok("super:" in tool.must("--auth-file", file.name, "whoami"), "blank lines after a password")
+    with tempfile.NamedTemporaryFile("w", buffering=1) as file:
+        file.write(ROOT + " \n")
+        tool.fails(0, "ends with a blank", "--auth-file", file.name, "whoami")
 
 
 def commands(t, server):
@@ -269,6 +281,8 @@ def main():
                 print("# kazoo is not installed")
 
     runner.run("the pando command, four-letter commands and kazoo", standalone)
+    with runner.server(SETTINGS) as server:
+        runner.run("files as people save them", pasted_files, server)
     runner.run("roles of certificates", certificates)
     runner.run("roles survive restarts and snapshots", ensemble)
     runner.finish()

@@ -432,6 +432,16 @@ static int put_line(struct app *a, const struct lines *from, char *line, struct 
 	return OK;
 }
 
+/* A line that was pasted from a web page looks right, so the parser's complaint would not help. */
+static bool has_no_break_space(struct rt_slice text, unsigned line_number)
+{
+	const uint8_t *space = text.len > 0 ? memmem(text.p, text.len, "\xc2\xa0", 2) : NULL;
+	unsigned number = 1;
+	for (const uint8_t *at = text.p; space != NULL && at < space; at++)
+		number += *at == '\n';
+	return space != NULL && number == line_number;
+}
+
 /* *ret is NULL, after a message, unless this returns OK. */
 static int read_policy(struct app *a, const char *name, struct policy **ret)
 {
@@ -446,6 +456,8 @@ static int read_policy(struct app *a, const char *name, struct policy **ret)
 		(r = lines_next(a, &lines, &line, &len)) == OK && line != NULL)
 		r = put_line(a, &lines, line, &text);
 	*ret = r == OK ? policy_parse(rt_slice_of(text.p, text.len), &error) : NULL;
+	if (r == OK && *ret == NULL && has_no_break_space(rt_buf_view(&text), error.line))
+		error.what = "the line has a no-break space; retype it";
 	if (r == OK && *ret == NULL)
 		r = error.line > 0 ? app_fail(a, USAGE, "%s, line %u: %s", lines.name, error.line,
 					     error.what)

@@ -112,6 +112,9 @@ int login_read(struct app *a, const struct login *login, int row, struct secret 
 		return app_fail(a, USAGE, "%s", err.text);
 	if (secret->world_readable)
 		app_warn(a, "%s: every user can read %s; restrict it with chmod o-r", what, path);
+	if (secret->len > 0 && strchr(" \t", secret->p[secret->len - 1]) != NULL)
+		app_warn(a, "%s: %s ends with a blank, which counts as part of the password", what,
+			path);
 	return OK;
 }
 
