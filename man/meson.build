@@ -46,6 +46,6 @@ if not with_programs
   subdir_done()
 endif
 # Status 77 is a skip. The pages have a version and no date, so that builds are reproducible.
-test('man pages', find_program('sh'), suite: ['man', 'quick'], args: ['-c',
+test('man pages', find_program('sh'), suite: ['tidy', 'quick'], args: ['-c',
   'command -v mandoc >/dev/null || exit 77; ! mandoc -Tlint -Wwarning "$@" 2>&1 | grep -v "missing date"', 'sh',
   man_pages])

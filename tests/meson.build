@@ -19,8 +19,8 @@
 #   hosts      needs hosts of its own: in tools/test --hosts, and not in CI
 #   apps       needs a program from conda-forge: in tools/test --apps, and not in CI
 #
-# fast, proc, docs, client and recipes mostly wait for servers, so tools/steps.sh runs more of them at once. tidy, man
-# and install check the source, the manual pages and an installation, and run under no sanitizer.
+# fast, proc, client and recipes mostly wait for servers, so tools/steps.sh runs more of them at once. tidy checks the
+# source and the manual pages, and install an installation; they run under no sanitizer.
 fs = import('fs')
 
 # ZooKeeper's C client has no pkg-config file. meson would remember a failed search even after tools/test has installed

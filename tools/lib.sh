@@ -177,10 +177,10 @@ plain_addresses() {
 }
 
 # Which of the sanitizers' builds run which tests; the rest says nothing new there, or is too slow.
-ADDRESS_TESTS=(--no-suite={long,apps,ci,interop,tidy,big,store,tsan,man})
+ADDRESS_TESTS=(--no-suite={long,apps,ci,interop,tidy,big,store,tsan})
 THREAD_TESTS=(--suite={tsan,threads})
 # All that run the programs; not what reads sources and pages, nor what takes hours in any build.
-ALL_TESTS=(--no-suite={long,apps,ci,tidy,man})
+ALL_TESTS=(--no-suite={long,apps,ci,tidy})
 
 # targets_of_tests DIRECTORY OPTION...: the ninja targets that the tests depend on which these options of
 # `meson test` select. Each is --suite=NAME or --no-suite=NAME.

@@ -10,7 +10,7 @@ commit=$(git describe --always --dirty --abbrev=12 --exclude='*' 2>/dev/null) ||
 
 # Tests that start real servers mostly wait, and have real timeouts. Builds use their idle time at low priority, but
 # the CPU-bound tests run after them. These suites tell the two kinds apart.
-server_suites=(fast proc docs client recipes interop)
+server_suites=(fast proc client recipes interop)
 waiting_suites=("${server_suites[@]}" threads tsan)
 export PANDO_WAITING_SUITES="${waiting_suites[*]} hosts apps"
 waiting_tests=("${waiting_suites[@]/#/--suite=}")

@@ -75,7 +75,7 @@ test('client-exports', python, suite: ['fast', 'client'],
 
 pages_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_LIBRARY': client_lib.full_path()})
 test('client-pages', debian_python, args: [files('test_pages.py')], env: pages_env, depends: [pandod_exe, client_lib],
-  suite: ['fast', 'client', 'man'], timeout: 600)
+  suite: ['fast', 'client', 'tidy'], timeout: 600)
 
 # TLS, in the library and in the command.
 client_tls_exe = executable('client_tls', 'tls.c', dependencies: [pando_dep, event_dep, threads_dep],
