@@ -129,7 +129,7 @@ static void reason(const struct metric_input *in, struct metric_value *ret)
 }
 
 /* The letter keeps a collector from taking a single id for a number. Telegraf drops the whole reply if a value begins
- * with a bracket, and the command of release 0.7.0 skips exactly one character. */
+ * with a bracket. */
 static void voter_ids(const struct metric_input *in, struct metric_value *ret)
 {
 	ret->absent = true;

@@ -136,9 +136,6 @@ bool keys_reply(struct rt_reader *body, int32_t op, struct pando_reply *reply)
 	case KEYS_STATUS_NOT_EMPTY:
 		reply->result = PANDO_NOT_EMPTY;
 		return true;
-	case KEYS_STATUS_OLD_ENSEMBLE:
-		reply->result = PANDO_UNIMPLEMENTED;
-		return true;
 	default:
 		return false;
 	}

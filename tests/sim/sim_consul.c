@@ -539,7 +539,7 @@ void consul_take_answer(struct sim_client *c, int64_t zxid, struct rt_reader *r)
 	require(c, keys_header_decode(r, &h) == 0, "an answer has no header");
 	c->answered++;
 	/* A read gives up if the member keeps forgetting the revision at which it began. */
-	if (h.status == (kmodel_is_write(op) ? KEYS_STATUS_OLD_ENSEMBLE : KEYS_STATUS_COMPACTED))
+	if (!kmodel_is_write(op) && h.status == KEYS_STATUS_COMPACTED)
 		return;
 	c->sim->check.key_replies++;
 	require(c, h.revision == consul_state_at(c->sim->check.consul, h.revision)->revision,

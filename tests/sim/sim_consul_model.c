@@ -348,8 +348,7 @@ void consul_check_entry(struct sim *sim, int64_t zxid)
 	};
 	if (h.kind == DISK_ENTRY_KIND_LEASE_EXPIRE && m->seen.ended != 0)
 		expire(&s, m->seen.ended);
-	else if (kmodel_is_write(e->op) && e->has_reply && e->err == ZK_OK &&
-		 h.level >= DISK_KEYSPACE_LEVEL)
+	else if (kmodel_is_write(e->op) && e->has_reply && e->err == ZK_OK)
 		run_request(&s, e);
 	compare_changes(&s, &m->seen);
 	m->seen = (struct consul_changes){ .ended = 0 };

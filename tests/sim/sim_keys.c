@@ -329,11 +329,6 @@ static void take_answer(
 	if (keys_header_decode(r, &h) != 0)
 		wrong(c, &h, "an answer has no header");
 	c->answered++;
-	if (h.status == KEYS_STATUS_OLD_ENSEMBLE) {
-		if (kmodel_revision(model_of(c), q->floor) > 1)
-			wrong(c, &h, "an ensemble that has keys is called too old for them");
-		return;
-	}
 	if (h.revision != kmodel_revision(model_of(c), h.revision))
 		wrong(c, &h, "the keyspace has never had that revision");
 	if (h.revision < c->keys->revision)

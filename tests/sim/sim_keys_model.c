@@ -445,14 +445,12 @@ static enum keys_status run_write(
 	return renew_or_revoke(m, zxid, op, q.id, out);
 }
 
-void kmodel_write(struct kmodel *m, int64_t zxid, uint32_t level, int32_t op,
-	struct rt_slice request, struct rt_buf *reply)
+void kmodel_write(
+	struct kmodel *m, int64_t zxid, int32_t op, struct rt_slice request, struct rt_buf *reply)
 {
 	struct rt_buf answer;
 	rt_buf_init(&answer, RESULT_BYTES);
-	enum keys_status status = level < DISK_KEYSPACE_LEVEL
-					  ? KEYS_STATUS_OLD_ENSEMBLE
-					  : run_write(m, zxid, op, request, &answer);
+	enum keys_status status = run_write(m, zxid, op, request, &answer);
 	m->exists = m->exists || status == KEYS_STATUS_OK;
 	MAKE(reply, keys_header,
 		{ (uint8_t)status, kmodel_revision(m, KMODEL_NOW),

@@ -57,8 +57,8 @@ void kmodel_done(struct kmodel *m);
 /* Whether kmodel_write takes this operation. */
 bool kmodel_is_write(int32_t op);
 /* Applies a request in the entry with that zxid and level, and appends the body of its reply. */
-void kmodel_write(struct kmodel *m, int64_t zxid, uint32_t level, int32_t op,
-	struct rt_slice request, struct rt_buf *reply);
+void kmodel_write(
+	struct kmodel *m, int64_t zxid, int32_t op, struct rt_slice request, struct rt_buf *reply);
 /* The leader has found that a lease was not renewed after renewed_zxid. */
 void kmodel_expire(struct kmodel *m, int64_t zxid, int64_t lease_id, int64_t renewed_zxid);
 

@@ -425,7 +425,7 @@ static void write_keys(
 		return;
 	}
 	bool existed = m->keys.exists;
-	kmodel_write(&m->keys, m->zxid, level, e->op, e->request, &e->reply);
+	kmodel_write(&m->keys, m->zxid, e->op, e->request, &e->reply);
 	if (m->keys.exists && !existed)
 		(void)mtree_create(&m->tree, txn, &root, 0, &root.path);
 }

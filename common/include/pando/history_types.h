@@ -28,7 +28,7 @@ struct pando_past_node {
 	enum pando_key_role key_role;
 	bool lease_ended; /* of a key: the lease that its ephemeral_owner stands for has ended since */
 	uint64_t key_flags; /* of a key: Consul's Flags */
-	bool is_consul; /* its keyspace is Consul's; a server before release 0.4.0 does not say */
+	bool is_consul;     /* its keyspace is Consul's */
 	bool is_contender; /* with PANDO_WITH_CONTENDERS: a key that is named by its lease, as in etcd's locks */
 };
 

@@ -950,7 +950,6 @@ void node_status(const struct node *n, struct node_status *ret)
 	*ret = (struct node_status){
 		.leader = n->now.has_leader ? n->now.leader : 0,
 		.level = n->level,
-		.agreed_level = members_agreed_level(n),
 		.digest_index = n->digests.compared,
 		.digest_other = n->digests.other,
 		.digest_has_other = n->digests.has_other,

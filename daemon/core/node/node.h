@@ -373,7 +373,6 @@ struct node_status {
 	bool refuse_growth;        /* too few of the voters' disks have room */
 	uint64_t unanswered;       /* writes of its clients that wait for a leader, or its answer */
 	uint32_t level;            /* of apply that new entries need: what all members know */
-	uint32_t agreed_level;     /* the same, or what their hellos show before any entry does */
 	uint64_t
 		digest_index; /* newest entry after which a majority had one state; 0: not compared yet */
 	uint32_t

@@ -223,8 +223,6 @@ struct node_changes {
 void members_done(struct node *n);
 /* At the leader: whether that other member is responsive and has nearly the whole log. */
 bool members_has_caught_up(const struct node *n, uint32_t server_id);
-/* See agreed_level in node_status. */
-uint32_t members_agreed_level(const struct node *n);
 /* Where it stands among the other members; member_count when it is none. */
 uint32_t members_place(const struct node *n, uint32_t server_id);
 /* A new entry names them. */

@@ -8,7 +8,7 @@
  * A4  a follower under repair may have forgotten a later term, so it is no part of a quorum. It checks that itself,
  *     since the leader may not have heard yet
  *
- * Both messages are hints. If one is lost, or an older release ignores it, the ordinary path does the work.
+ * Both messages are hints. If one is lost, the ordinary path does the work.
  *
  * - A write. The leader sends entries before its own disk has them, and then announces its durable index (DURABLE).
  *   The follower commits the highest entry that is announced, durable locally, known to match the leader's log, and
@@ -32,8 +32,7 @@
  *    before that.
  * 4. A read index is committed before it is used. An announced entry may yet be lost with its leader, and a read
  *    that waited for its index could wait for ever. So the answer is held until the index is committed, and the read
- *    is asked again if the leader changes first. On the ordinary path it is the leader that holds the answer, which
- *    protects followers on 0.1.0.
+ *    is asked again if the leader changes first. On the ordinary path it is the leader that holds the answer.
  * 5. A fast read has its quorum. The follower was in term T when it asked, and the leader when it answered, both
  *    after the read began. A later leader needs the vote of one of them, so none had been elected when the read
  *    began.

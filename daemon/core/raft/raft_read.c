@@ -9,7 +9,7 @@
  * Q2  a leader does not know what is committed before an entry of its own term is (6.4)
  * Q3  a question carries the life of who asks: the answer to an earlier life's question is no answer
  * Q4  an answer is held until its index is committed. Otherwise the next leader's log could end before that index, and
- *     the read would wait for ever. After a round the leader holds it, because older releases do not */
+ *     the read would wait for ever. After a round the leader holds it, as it does for its own reads */
 #include "daemon/core/raft/raft_int.h"
 
 uint64_t raft_read(struct raft *r)

@@ -206,8 +206,6 @@ static struct refusal refusal_of_status(uint8_t status)
 		[KEYS_STATUS_LEASE_FULL] = { 413,
 			"A session may hold at most 100000 keys with 32 MiB of paths, and 32 MiB of values "
 			"that it would release; use more sessions" },
-		[KEYS_STATUS_OLD_ENSEMBLE] = { 500,
-			"Consul's API needs release 0.3 or later on every member; finish the upgrade" },
 		[KEYS_STATUS_ROOT_OPEN] = { 500,
 			"This port requires a login, but everybody may read consulRoot; restrict its ACL "
 			"as pando-consul(7) describes" },

@@ -56,8 +56,6 @@ static const struct etcd_status of_keys[] = {
 		"budget; ask for fewer values, or raise memoryBudgetBytes" },
 	[KEYS_STATUS_LEASE_FULL] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: a lease may have at most 100000 keys with 32 MiB of paths; use more leases" },
-	[KEYS_STATUS_OLD_ENSEMBLE] = { GRPC_UNAVAILABLE,
-		"pando: etcd's API needs release 0.3 or later on every member; finish the upgrade" },
 	[KEYS_STATUS_PAST_IN_WRITE] = { GRPC_INVALID_ARGUMENT,
 		"pando: a transaction that can write cannot read a past revision; read it separately" },
 	[KEYS_STATUS_ROOT_OPEN] = { GRPC_FAILED_PRECONDITION,

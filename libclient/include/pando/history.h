@@ -26,7 +26,7 @@ enum pando_history_scope {
 	PANDO_SCOPE_SESSION = 3,     /* a session's opening, reconnections and end */
 	PANDO_SCOPE_SESSION_ALL = 4, /* those, its writes, and all changes of its ephemeral nodes */
 	/* One command's changes in the subtree; hidden_count counts those elsewhere. session_id is the low 64 bits of
-	 * `after_zxid << 24 | nonce`. This scope and the next need a server with PANDO_COMMANDS. */
+	 * `after_zxid << 24 | nonce`. */
 	PANDO_SCOPE_COMMAND = 5,
 	/* Likewise for one session's requests, or with session_id 0 for all changes of one zxid. */
 	PANDO_SCOPE_WRITER = 6
@@ -38,17 +38,16 @@ enum pando_history_flag {
 	PANDO_WITH_ACL = 2,     /* include their ACLs */
 	PANDO_NEWEST_FIRST = 4, /* list changes backwards */
 	/* Return what is known instead of failing. A list with PANDO_NEWEST_FIRST then includes the first of the folded
-	 * changes, whose `fold` describes the rest. In a state, each node says what is missing in `unknown`. A server
-	 * before release 0.3.0 answers PANDO_BAD_ARGUMENTS. */
+	 * changes, whose `fold` describes the rest. In a state, each node says what is missing in `unknown`. */
 	PANDO_PARTIAL = 8,
-	/* Say what nodes are to their keyspaces. A server without PANDO_KEYSPACES may answer PANDO_BAD_ARGUMENTS. */
+	/* Say what nodes are to their keyspaces. */
 	PANDO_WITH_KEYS = 16,
-	/* With that, also set is_contender. Likewise for a server without PANDO_AMEND. */
+	/* With that, also set is_contender. */
 	PANDO_WITH_CONTENDERS = 32,
-	/* Set each change's command. Likewise for a server without PANDO_COMMANDS. */
+	/* Set each change's command. */
 	PANDO_WITH_COMMANDS = 64,
 	/* Only for a subtree, with PANDO_NEWEST_FIRST: leave out most changes of ephemeral nodes, and of the parents
-	 * that are made for them. A server before release 0.10.0 answers PANDO_BAD_ARGUMENTS. */
+	 * that are made for them. */
 	PANDO_SKIP_LOCKS = 128
 };
 

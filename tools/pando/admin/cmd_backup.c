@@ -121,7 +121,7 @@ static int refused(struct app *a, int result)
 			"none, set backupFromLoopback=true there and connect to its loopback address");
 	case PANDO_UNIMPLEMENTED:
 		return app_fail(a, FAILED,
-			"this server cannot make backups: it is a ZooKeeper or an older pandod; "
+			"this server cannot make backups: it is a ZooKeeper; "
 			"use `pando dump`, or copy a stopped member's data directory");
 	case PANDO_THROTTLED_OP:
 		return app_fail(a, REFUSED,

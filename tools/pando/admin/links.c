@@ -34,7 +34,7 @@ static int loss_percent(const struct end *from, const struct end *to)
 	return lost < LOST_PACKETS_MIN ? 0 : lost >= sent ? 100 : (int)(100 * lost / sent);
 }
 
-/* An older member never says that it is connecting, and any may have connected since the other end was asked. */
+/* A member may have connected since the other end was asked. */
 static bool has_just_started(const struct end *end)
 {
 	double uptime_ms = four_number(end->mntr, "zk_uptime");

@@ -7,7 +7,7 @@
 
 enum { VOTERS_BYTES = 512 };
 
-/* Sets `ret` to the voters' ids, as in "v1,2,3" or release 0.7.0's "[1,2,3]", or to "" if they are unknown. */
+/* Sets `ret` to the voters' ids, as in "v1,2,3", or to "" if they are unknown. */
 static void ask_voters(struct app *a, char ret[VOTERS_BYTES])
 {
 	char server[400];

@@ -167,9 +167,8 @@ static int report_revocation(struct app *a, struct pando *t, const char *node, i
 	if (result == PANDO_WRONG_TIME && rc_may_be_curators_latch(strrchr(node, '/') + 1))
 		return app_fail(a, FAILED,
 			"%s was not revoked: it is named like Curator's LeaderLatch, which ignores the request "
-			"while others take it for the leader's id; stop the leader's program instead. If all "
-			"contenders are of pando 0.5 or older, use `set %s " RC_REVOKE_TEXT "`",
-			node, node);
+			"while others take it for the leader's id; stop the leader's program instead",
+			node);
 	if (result == PANDO_WRONG_TIME)
 		return app_fail(a, FAILED,
 			"%s was not revoked: the next in line is named like Curator's LeaderLatch, which would "

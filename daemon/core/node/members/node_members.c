@@ -205,7 +205,7 @@ static bool has_taken_part(const struct node *n, uint32_t server_id)
 /* Entries use only what every member supports, so that old and new releases can serve side by side. A member that this
  * server has not met since it started may run the oldest release. But a new ensemble does not wait for its last member,
  * or its first nodes would get the oldest rules. */
-uint32_t members_agreed_level(const struct node *n)
+static uint32_t members_agreed_level(const struct node *n)
 {
 	uint32_t level = n->config.level_max;
 	for (uint32_t i = 0; i < n->member_count; i++) {
@@ -260,8 +260,7 @@ void members_done(struct node *n)
 	rt_free(n->changes.v);
 }
 
-/* "leader=ID", alone in the joining servers, asks for a leadership transfer. To ZooKeeper and to
- * version 0.1.0 it is a malformed line. */
+/* "leader=ID", alone in the joining servers, asks for a leadership transfer. To ZooKeeper it is a malformed line. */
 static uint32_t requested_leader(const struct peer_reconfig *q)
 {
 	static const char prefix[] = "leader=";
@@ -527,7 +526,7 @@ static void begin_transfer(struct node *n, struct node_change *x, const struct l
 		x->transferring = true;
 }
 
-/* Without asking the new leader, which may be too old to understand the request. */
+/* A transfer is done once this server knows that the wanted member leads. */
 static void answer_transfers(struct node *n)
 {
 	for (size_t i = 0; i < n->changes.count; i++) {

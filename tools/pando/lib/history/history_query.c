@@ -52,14 +52,8 @@ static struct pending *send_question(struct pando *client, struct question *q)
 	struct pending *p = rt_calloc(1, sizeof *p);
 	p->question = q;
 	q->history = NULL;
-	if (q->query != NULL) {
-		q->query->flags &=
-			~(unsigned)(PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS | PANDO_WITH_COMMANDS);
-		q->query->flags |= pando_features(client) & PANDO_COMMANDS ? PANDO_WITH_COMMANDS
-									   : 0;
-		q->query->flags |= pando_features(client) & PANDO_AMEND ? PANDO_WITH_CONTENDERS : 0;
-		q->query->flags |= pando_features(client) & PANDO_KEYSPACES ? PANDO_WITH_KEYS : 0;
-	}
+	if (q->query != NULL)
+		q->query->flags |= PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS | PANDO_WITH_COMMANDS;
 	if (q->kind == ASK_STATUS)
 		q->result = pando_history_status_async(client, q->time_ms, 0, on_answer, p);
 	else if (q->kind == ASK_CHANGES)
@@ -357,10 +351,8 @@ static int fail_question(struct app *a, const struct question *q)
 		pando_features(a->main.client) & PANDO_READ_ONLY_SERVER)
 		return app_refused(a, PANDO_NOT_READ_ONLY, NULL);
 	if (q->result == PANDO_UNIMPLEMENTED)
-		return app_fail(a, NO_HISTORY, "%s",
-			link_is_pandod(&a->main)
-				? "this pandod is too old to keep a history; upgrade it"
-				: "the server is a ZooKeeper, which keeps no history; only pandod does");
+		return app_fail(a, NO_HISTORY,
+			"the server is a ZooKeeper, which keeps no history; only pandod does");
 	if (q->result == PANDO_HISTORY_OFF)
 		return app_fail(a, NO_HISTORY,
 			"history is switched off on this server; see history.enable in pando.conf(5)");
