@@ -70,7 +70,7 @@ static struct api_glance glance(void *run, const char *path)
 	return found;
 }
 
-static bool judges_logins(void *run)
+static bool checks_logins(void *run)
 {
 	struct run *r = run;
 	os_rwlock_read(&r->tree);
@@ -110,7 +110,7 @@ static void on_started(struct http_thread *t)
 	port_hub_set_defers(t->hub, defers, r);
 	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
 		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_templates, r });
-	api_set_tree(t->api, (struct api_tree){ glance, judges_logins, r });
+	api_set_tree(t->api, (struct api_tree){ glance, checks_logins, r });
 	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
 	etcd_start(t->etcd, t->hub);
 	consul_start(t->consul, t->hub);

@@ -69,7 +69,7 @@ static void check_monitors_login(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "format", NULL };
 	struct api *api = arg;
-	if (!api->tree.judges_logins(api->tree.arg) || http_unknown_query(req, known) != NULL) {
+	if (!api->tree.checks_logins(api->tree.arg) || http_unknown_query(req, known) != NULL) {
 		http_pass_on(req, (struct rt_vec){ 0 });
 		return;
 	}

@@ -19,7 +19,7 @@ struct api_glance {
 struct api_tree {
 	struct api_glance (*glance)(void *arg, const char *path);
 	/* Whether roles are enforced, and this member has the leader that it takes to check a login without delay. */
-	bool (*judges_logins)(void *arg);
+	bool (*checks_logins)(void *arg);
 	void *arg;
 };
 

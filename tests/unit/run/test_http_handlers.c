@@ -151,6 +151,15 @@ TEST(test_deferred_reply)
 	ck_assert_uint_eq(closes, 0);
 }
 
+/* Also without a body, so that a handler's mistake does not wait for a client that sends one. */
+TEST(test_a_parked_request_has_no_body_to_read, .signal = SIGABRT, .to = 2)
+{
+	begin(_i == 0 ? "PUT /a HTTP/1.1\r\nContent-Length: 2\r\n\r\nhi"
+		      : "GET /a HTTP/1.1\r\n\r\n");
+	http_park(held);
+	(void)http_body(held);
+}
+
 TEST(test_request_outlives_its_client)
 {
 	begin("GET /a HTTP/1.1\r\nX-Name: value\r\n\r\n");

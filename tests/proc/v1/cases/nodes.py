@@ -21,6 +21,12 @@ def fill(server, paths):
             c.must("multi", [("create", path) for path in paths[at:at + 1000]])
 
 
+def test_the_limit_of_a_transaction_is_the_stated_one(t, server):
+    most = server.api.get("/limits")["maxTxnItems"]
+    t.eq([server.api.txn(*[{"op": "get", "path": "/"}] * count).status for count in (most, most + 1)], [200, 400],
+         "at the limit and above it")
+
+
 def test_reads_open_no_session(t, server):
     api = server.api
     before = api.get("/nodes/?tree").index
