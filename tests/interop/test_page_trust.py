@@ -390,16 +390,20 @@ def a_wrong_password(t, page):
 
 
 def roles_of_a_password(t, page):
-    policy = "mode enforce\ngrant shop rwcd /\nbind shop %s\nlimit shop sessions 5\n" % digest("ann:pw")
+    policy = "mode enforce\ngrant shop rwcda /shop\nbind shop %s\nlimit shop sessions 5\n" % digest("ann:pw")
     with httpapi.serve(t, SETTINGS) as server:
+        put(server, "/shop/ids/dXNlcg==")
         Tool(t, server).must("--auth", "digest:" + SUPER, "access", "load", "-", data=policy.encode())
         page.load(server.api.port)
         page.log_in("ann", "pw")
+        page.relocate("Copy", "/shop/ids", "/shop/ids2")
+        page.find("#notice .text, dialog .problem")
+        t.eq(page.texts("dialog .problem"), [], "a name like a key's, for a login that may not see the keyspaces")
         page.go("metrics")
         page.find("tbody tr", "shop")
         page.click("#login", "Log out")
         page.find("#login", "Log in")
-        t.eq(traces(page, "shop"), [], "after logging out")
+        t.eq(traces(page, "Roles with limits"), [], "after logging out")
         page.open("about:blank")
 
 

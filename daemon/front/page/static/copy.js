@@ -26,14 +26,17 @@ async function orShowCommand(words, work) {
   if (failure) throw failure;
 }
 
-// Keys have flags, and rules for their ACLs, which only the command knows. For a login that may not see where the
-// keyspaces are, any node that is named like a key may be one.
+/**
+ * Keys have flags, and rules for their ACLs, which only the command knows. Returns true if the login may not see where
+ * the keyspaces are. As for the command, only the server's refusal then shows that there is one.
+ */
 async function checkPlaces(tops, nodes) {
   if (tops.some(top => isWithin(top, '/zookeeper'))) throw refusal('/zookeeper is reserved', 'name other nodes');
   const answers = await Promise.all(tops.map(top => touchesKeyspace(top)));
-  if (nodes.some(node => node.keyspace) || answers.some(has => has ?? nodes.some(node => node.path.endsWith('=')))) {
+  if (nodes.some(node => node.keyspace) || answers.includes(true)) {
     throw new Failure({ code: 'keyspace', message: 'the page does not copy etcd or Consul keys' });
   }
+  return answers.includes(undefined);
 }
 
 /** The subtree in the form of a dump, with all values as of one zxid. */
@@ -97,14 +100,18 @@ async function write(verb, nodes, to, signal) {
   const from = nodes[0].path, isLive = node => node.stat?.ephemeralOwner !== undefined && isEphemeral(node.stat);
   if (!to.startsWith('/') || to === '/' || !fitsUrl(to)) throw refusal('that is no path', 'give one such as /app/copy');
   if (verb !== 'load' && isWithin(to, from)) throw refusal('the new path is within the old one', 'choose another');
-  await checkPlaces(verb === 'load' ? [to] : [to, from], nodes);
+  const mayHaveKeys = await checkPlaces(verb === 'load' ? [to] : [to, from], nodes);
   const live = nodes.filter(isLive);
   if (isLive(nodes[0]) || (verb === 'mv' && live.length > 0)) {
     throw refusal(`${unmasked(live[0].path)} is ephemeral`, 'stop its client first');
   }
   const copies = nodes.filter(node => !isLive(node))
     .map(node => ({ ...node, path: node.path === from ? to : childOf(to, node.path.slice(childOf(from, '').length)) }));
-  const zxid = await commit(verb, nodes, copies, signal);
+  const { value: zxid, failure } = await attempt(commit(verb, nodes, copies, signal));
+  if (failure?.status === 400 && mayHaveKeys) {
+    throw new Failure({ code: 'keyspace', message: `${failure.message}; there may be etcd or Consul keys here` });
+  }
+  if (failure) throw failure;
 
   // A transaction can raise only one counter.
   const raises = counterRaises(copies), raised = await mapRequests(raises, op => attempt(transact({ ops: [op] })));
