@@ -286,7 +286,7 @@ void session_results(struct cl *cl, const struct wire_reply_header *h, uint8_t *
 void session_begin(struct cl *cl)
 {
 	rt_list_move(&cl->first, &cl->identities);
-	if (cl->lease.proving_ms == 0) /* L4 in cl_lease.c */
+	if (cl->lease.proving_ms == 0) /* no resumed session awaits its proof: L4 in cl_lease.c */
 		session_ready(cl);
 }
 

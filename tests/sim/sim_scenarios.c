@@ -276,7 +276,7 @@ static struct inproc_client *send_burst(struct sim *sim)
 /* The last server observes, and clients stay with one server each. */
 static void start_with_observer(struct sim *sim)
 {
-	sim->plan.timeout_ms = 15000; /* G3 in sim_progress.c */
+	sim->plan.timeout_ms = 15000; /* long enough for a commit: G3 in sim_progress.c */
 	sim->plan.servers = sim->plan.founders + 1;
 	start_founders(sim);
 	while ((server_members(sim) >> sim->plan.servers & 1) == 0) {

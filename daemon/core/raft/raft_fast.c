@@ -92,7 +92,7 @@ void fast_announce(struct raft *r, struct peer *p)
 uint64_t fast_read_index(const struct raft *r)
 {
 	ASSERT(r->role == RAFT_LEADER);
-	ASSERT(r->committed >= r->term_first);      /* Q2 in raft_read.c */
+	ASSERT(r->committed >= r->term_first); /* it has committed in its term: Q2 in raft_read.c */
 	return max_u64(r->committed, r->announced); /* A3 */
 }
 
@@ -103,7 +103,7 @@ void receive_fast_read(struct raft *r, const struct peer_header *h, const struct
 	if (r->role != RAFT_LEADER || p == NULL || !is_quorum_with(r, p))
 		return;
 	if (r->committed < r->term_first)
-		return; /* Q2 in raft_read.c */
+		return; /* it does not know yet what is committed: Q2 in raft_read.c */
 	p->answered = (struct question){ .life = m->life, .number = m->number };
 	p->answered.index = fast_read_index(r);
 	p->awaited = max_u64(p->awaited, p->answered.index);

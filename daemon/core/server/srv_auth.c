@@ -177,7 +177,8 @@ enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_requ
 		   c->auth.is_beside_account == is_beside_account(s, c)) {
 		refuse_login(s, c, h->xid);
 	} else {
-		ASSERT(c->phase == CONN_OPEN && rt_list_empty(&c->ready)); /* S1 in srv_conn.c */
+		/* It may be in only one list: S1 in srv_conn.c. */
+		ASSERT(c->phase == CONN_OPEN && rt_list_empty(&c->ready));
 		c->auth.header = *h;
 		c->phase = CONN_AUTH;
 		rt_list_append(&s->want_login, &c->ready);

@@ -213,7 +213,7 @@ enum served fair_admit_renewal(const struct srv *s, const struct srv_conn *c)
 void fair_wait(struct srv *s, struct srv_conn *c, enum served what)
 {
 	ASSERT(what == WAIT_ROOM || what == WAIT_SHARE);
-	ASSERT(rt_list_empty(&c->ready)); /* S1 in srv_conn.c */
+	ASSERT(rt_list_empty(&c->ready)); /* one list at most: S1 in srv_conn.c */
 	struct fair *f = &s->fair;
 	if (what == WAIT_ROOM)
 		rt_list_append(&f->want_room, &c->ready);
