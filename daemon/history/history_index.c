@@ -5,6 +5,7 @@
  * are hashes, so a lookup may name a block too many, but never one too few. */
 #include "daemon/history/history_int.h"
 
+#include "daemon/base/minmax.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -13,6 +14,8 @@
 #define POSTINGS_STEP (32u << 10)
 #define BUCKET_POSTINGS 576u /* which fit a page */
 #define BUCKET_BITS_MAX 10u
+/* Of the open segment, looked up at a time. It has no table, and a page of changes should not pay for all of it. */
+#define OPEN_BLOCKS 8u
 #define SEGMENTS_MIN 16u /* in a full file */
 
 /* ---- keys ---- */
@@ -311,13 +314,22 @@ static void mark(struct candidates *c, uint32_t block)
 		c->bits[block / 64] |= UINT64_C(1) << block % 64;
 }
 
-static void find_open(struct history *h, int64_t lowest, uint32_t key, struct candidates *c)
+/* The postings are in the order of their blocks. */
+static void find_open(struct history *h, uint32_t key, struct candidates *c)
 {
-	const struct index *x = &h->index;
-	for (size_t i = x->postings.count;
-		i-- > 0 && x->open_block + x->postings.v[i].block >= lowest;)
-		if (x->postings.v[i].key == key)
-			mark(c, x->postings.v[i].block);
+	const struct postings *p = &h->index.postings;
+	uint32_t first = (uint32_t)(c->first_block - h->index.open_block);
+	size_t low = 0;
+	for (size_t high = p->count; low < high;) {
+		size_t middle = low + (high - low) / 2;
+		if (p->v[middle].block < first)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	for (size_t i = low; i < p->count && p->v[i].block - first < OPEN_BLOCKS; i++)
+		if (p->v[i].key == key)
+			mark(c, p->v[i].block - first);
 }
 
 static void find_sealed(
@@ -384,12 +396,15 @@ struct wire_history_position folds_start(struct history *h, int64_t zxid)
 	return (struct wire_history_position){ head.last_zxid, head.last_index + 1 };
 }
 
-static void find_any(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
-	struct candidates *ret)
+static void find_any(
+	struct history *h, int64_t block, const struct keys *keys, struct candidates *ret)
 {
 	const struct segment *s = sealed_segment_of(&h->index, block);
-	ret->first_block = s != NULL ? s->first_block : h->index.open_block;
-	ret->used_end_block = ret->end_block = s != NULL ? s->end_block : h->meta.next_block;
+	ret->first_block = s != NULL ? s->first_block
+				     : block - (block - h->index.open_block) % OPEN_BLOCKS;
+	ret->used_end_block = ret->end_block =
+		s != NULL ? s->end_block
+			  : min_i64(h->meta.next_block, ret->first_block + OPEN_BLOCKS);
 	/* H3: a segment has every block */
 	ASSERT(ret->first_block <= block && block < ret->end_block);
 	memset(ret->bits, keys->count == 0 ? 0xff : 0, sizeof ret->bits);
@@ -399,19 +414,18 @@ static void find_any(struct history *h, int64_t block, int64_t lowest, const str
 		if (s != NULL)
 			find_sealed(h, s, keys->v[i], ret);
 		else
-			find_open(h, lowest, keys->v[i], ret);
+			find_open(h, keys->v[i], ret);
 	}
 }
 
-void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
-	struct candidates *ret)
+void index_find(struct history *h, int64_t block, const struct keys *keys, struct candidates *ret)
 {
-	find_any(h, block, lowest, keys, ret);
+	find_any(h, block, keys, ret);
 	if (!keys->needs_fold)
 		return;
 	struct keys folds = keys_of_folds(h);
 	struct candidates folded;
-	find_any(h, block, lowest, &folds, &folded);
+	find_any(h, block, &folds, &folded);
 	for (size_t i = 0; i < sizeof ret->bits / sizeof *ret->bits; i++)
 		ret->bits[i] &= folded.bits[i];
 }

@@ -407,9 +407,8 @@ static inline bool candidates_have(const struct candidates *c, int64_t block)
 	uint64_t bit = (uint64_t)(block - c->first_block);
 	return block < c->used_end_block && (c->bits[bit / 64] >> bit % 64 & 1) != 0;
 }
-/* Finds the candidates in the segment that has the block. In the open segment, it ignores blocks before `lowest`. */
-void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
-	struct candidates *ret);
+/* Finds the candidates in the segment that has the block, or in a part of it that has the block. */
+void index_find(struct history *h, int64_t block, const struct keys *keys, struct candidates *ret);
 
 /* ---- history_tombstones.c ---- */
 

@@ -84,7 +84,7 @@ static void purge_subtree(struct history *h, struct rt_slice path)
 		block < h->meta.next_block && history_is_usable(h);
 		block = index_next_block(h, block)) {
 		if (block >= c.end_block)
-			index_find(h, block, block, &keys, &c);
+			index_find(h, block, &keys, &c);
 		if (candidates_have(&c, block))
 			purge_block(h, block, &out);
 		if (h->uncommitted_bytes >= prune_wal_bytes(h) / 2) {

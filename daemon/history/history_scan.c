@@ -85,7 +85,7 @@ static bool scan_blocks(struct history *h, struct scan *scan)
 			return false;
 		}
 		if (block < c.first_block || block >= c.end_block)
-			index_find(h, block, low, &scan->keys, &c);
+			index_find(h, block, &scan->keys, &c);
 		if (candidates_have(&c, block) && !scan_block(h, scan, block))
 			return false;
 	}
