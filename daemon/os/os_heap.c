@@ -41,8 +41,9 @@ void heap_init(void)
 	 * Small blocks still come from a cache of each thread's, without a lock. */
 	mallopt(M_ARENA_MAX, 1);
 	/* buffers of a turn come and go: keep their memory instead of asking the kernel each time; what is larger goes
-	 * back to it when it is freed */
-	mallopt(M_MMAP_THRESHOLD, 128 << 10);
+	 * back to it when it is freed. Unless memory is scarce, the largest value is such a buffer too: each of its
+	 * copies would otherwise begin with a page fault for every 4 KiB. */
+	mallopt(M_MMAP_THRESHOLD, economical ? 128 << 10 : 4 << 20);
 	mallopt(M_TRIM_THRESHOLD, 4 * (economical ? SMALL_STEP_BYTES : STEP_BYTES));
 	mallopt(M_TOP_PAD, economical ? SMALL_STEP_BYTES : STEP_BYTES);
 }

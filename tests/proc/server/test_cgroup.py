@@ -168,6 +168,19 @@ def fragmented_heap(t):
         write_all(e[1], "create", range(first, first + 1000), bytes(1000))
 
 
+def gaps_of_large_values(t):
+    """From this size of container on, they come from the heap, whose free pages only the guard returns."""
+    with confined(t, 3, 1, mib=1200) as e:
+        first, filled = 0, []
+        for value_bytes in 200_000, 450_000, 950_000:
+            with connect(e[1]) as client:
+                end = max(bulk.fill(client, os.urandom(value_bytes), first), default=first)
+            filled.append(e[1].metric("zk_approximate_data_size"))
+            write_all(e[1], "delete", range(first, end, 2))
+            first = end
+        t.ok(min(filled) > 0.95 * max(filled), f"the tree gets as large each time: {filled}")
+
+
 def changed_acls(t):
     """Each of these short requests copies a large value."""
     with confined(t, 1, 1) as e, connect(e[1]) as client:
@@ -245,6 +258,7 @@ def main():
     runner.run("a herd is served beside a full tree and stalled readers", herds)
     runner.run("a watcher of everything returns to each of eight I/O threads", returning_watcher)
     runner.run("a fragmented heap ends in a refusal", fragmented_heap)
+    runner.run("the gaps that large values leave are given back", gaps_of_large_values)
     runner.run("old versions are bounded when ACLs change", changed_acls)
     runner.run("offline commands on large nodes fit, or spare the member", offline_commands, 3000)
     runner.run("offline commands on small nodes fit, or spare the member", offline_commands, 100)
