@@ -4,6 +4,7 @@
  * S2  its writes on their way are writes[0 .. count) of the ring, oldest first, and their results come in that order
  * S3  a FINISHED connection serves nothing any more
  * S4  in.p is NULL when nothing waits in it; likewise out.p */
+#include "daemon/base/minmax.h"
 #include "daemon/core/server/srv_int.h"
 
 #include "schema/keys_gen.h"
@@ -489,8 +490,9 @@ uint8_t *srv_input_room(struct srv *s, struct srv_conn *c, size_t *ret_room)
 		if (!rt_buf_reserve(&c->in, grow))
 			return NULL;
 	}
-	size_t room = c->in.cap - c->in.len;
-	*ret_room = room < LIMIT_READ_BYTES ? room : LIMIT_READ_BYTES;
+	/* A large frame has been admitted as a whole, so its rest need not come in turns. */
+	size_t need = frame_bytes(c), rest = need > input_waiting(c) ? need - input_waiting(c) : 0;
+	*ret_room = min_u64(c->in.cap - c->in.len, max_u64(rest, LIMIT_READ_BYTES));
 	return c->in.p + c->in.len;
 }
 
