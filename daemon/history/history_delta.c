@@ -9,6 +9,10 @@
 #define PROBES 4u
 #define PROBE_BYTES 48u
 #define PROBE_REACH_BYTES 1024u
+#define SAMPLES 5u
+#define SAMPLE_BYTES 256u
+#define SAMPLED_BYTES_MIN 8192u
+#define RANDOM_DIFFERENT_MIN 140u
 
 static size_t common_prefix(const uint8_t *a, const uint8_t *b, size_t most)
 {
@@ -45,6 +49,24 @@ static bool are_alike(struct rt_slice base, struct rt_slice value)
 			return true;
 	}
 	return false;
+}
+
+/* Whether every sample has as many different bytes as random or encrypted data: about 162 in 256, where text has fewer
+ * than 100. Zstandard would only copy such a value, at several times the cost of a copy. */
+static bool looks_random(struct rt_slice value)
+{
+	for (size_t i = 0; i < SAMPLES && value.len >= SAMPLED_BYTES_MIN; i++) {
+		const uint8_t *sample = value.p + (value.len - SAMPLE_BYTES) / (SAMPLES - 1) * i;
+		bool is_seen[256] = { 0 };
+		unsigned different = 0;
+		for (size_t at = 0; at < SAMPLE_BYTES; at++) {
+			different += !is_seen[sample[at]];
+			is_seen[sample[at]] = true;
+		}
+		if (different < RANDOM_DIFFERENT_MIN)
+			return false;
+	}
+	return value.len >= SAMPLED_BYTES_MIN;
 }
 
 static size_t must(size_t result)
@@ -92,6 +114,8 @@ struct rt_slice delta_encode(ZSTD_CCtx *compressor, struct rt_slice base, struct
 		return middle;
 	if (!are_alike(old, middle))
 		old.len = 0;
+	if (old.len == 0 && looks_random(middle))
+		return middle;
 	struct rt_slice packed = compress(compressor, old, middle, scratch);
 	if (packed.len > middle.len - middle.len / SAVING_RATIO)
 		return middle;
