@@ -270,6 +270,30 @@ static int32_t leases(struct keys_client *c, struct keys_lease_state *ret_first)
 	return list.leases.count;
 }
 
+/* How many barriers it takes to answer a request for a lease. */
+static uint64_t barriers_for(struct keys_client *c, int64_t id, bool with_keys, const char *answer)
+{
+	struct rt_buf body = { .max = SIZE_MAX };
+	uint64_t before = p->barriers[0];
+	MAKE(&body, keys_leases_request, { c->space, id, with_keys });
+	keys_send(c, WIRE_OP_PANDO_KEYS_LEASES, make_slice(&body));
+	ck_heard(c, answer);
+	rt_buf_done(&body);
+	return p->barriers[0] - before;
+}
+
+TEST(test_only_the_remaining_time_of_a_known_lease_needs_no_barrier)
+{
+	keys_send_grant(ann, 1, 60000);
+	ck_heard(ann, "OK\n");
+	ck_assert_uint_eq(barriers_for(ann, 1, false, "OK\n"), 0);
+	ck_assert_uint_eq(barriers_for(ann, 1, true, "OK\n"), 1);
+	ck_assert_uint_eq(barriers_for(ann, 0, false, "OK\n"), 1);
+	ck_assert_uint_eq(barriers_for(ann, 2, false, "LEASE_NOT_FOUND\n"), 1);
+	set_policy("grant app r /elsewhere\n");
+	ck_assert_uint_eq(barriers_for(caller("eve", EVE), 1, false, "NO_AUTH\n"), 1);
+}
+
 TEST(test_leases_and_their_keys_come_in_slices)
 {
 	keys_begin_with((struct inproc_config){ .key_steps = 3 });

@@ -36,6 +36,21 @@ static size_t closed_root_of(const struct srv *s, const struct keys_space *space
 	return i;
 }
 
+static bool waits_for_barrier(const struct key_request *q)
+{
+	int32_t op = q->header->op;
+	return (q->space.flags & KEYS_SPACE_FLAG_STALE) == 0 &&
+	       (op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES ||
+		       op == WIRE_OP_PANDO_KEYS_WATCH);
+}
+
+/* The leader vouches for a lease's remaining time, as for a renewal. So only a refusal has to follow a barrier. */
+static bool defers_barrier(const struct srv *s, const struct key_request *q)
+{
+	return q->header->op == WIRE_OP_PANDO_KEYS_LEASES && q->refusal == KEYS_STATUS_OK &&
+	       waits_for_barrier(q) && lease_read_is_of_time(s, q->body);
+}
+
 static enum served serve_in_pass(struct key_pass *pass, const struct key_request *q)
 {
 	const struct wire_request_header *h = q->header;
@@ -48,6 +63,9 @@ static enum served serve_in_pass(struct key_pass *pass, const struct key_request
 		shard_keys_of(pass->s)->root_exists[closed] = true;
 	if (q->refusal != KEYS_STATUS_OK)
 		status = q->refusal;
+	if (defers_barrier(pass->s, q) && !lease_read_would_succeed(pass, q->body) &&
+		!barrier_has_passed(pass))
+		return WAIT_BARRIER;
 
 	if (h->op == WIRE_OP_PANDO_KEYS_UNWATCH || h->op == WIRE_OP_PANDO_KEYS_PROGRESS)
 		serve_control(pass, q, status);
@@ -77,14 +95,6 @@ static enum served serve_with_view(
 	return served;
 }
 
-static bool waits_for_barrier(const struct key_request *q)
-{
-	int32_t op = q->header->op;
-	return (q->space.flags & KEYS_SPACE_FLAG_STALE) == 0 &&
-	       (op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES ||
-		       op == WIRE_OP_PANDO_KEYS_WATCH);
-}
-
 /* Pairs are lent, so a read takes little memory here unless it has many slices. */
 static bool has_memory(struct srv *s, struct srv_conn *c, int32_t op)
 {
@@ -108,6 +118,7 @@ static enum served serve_locally(struct srv *s, struct srv_conn *c, const struct
 		reply_error(s, c, h->xid, h->op, ZK_NOT_READ_ONLY);
 		return SERVED;
 	}
+	syncs = syncs && !defers_barrier(s, q);
 	if (syncs && !sync_passed(s, c, frame_bytes))
 		return WAIT_BARRIER;
 	if (view != NULL && !has_memory(s, c, h->op))

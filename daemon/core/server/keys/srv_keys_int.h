@@ -220,12 +220,18 @@ size_t key_read_bytes(const struct key_read *read); /* NULL is fine, in these tw
 void key_read_free(struct key_read *read);
 enum served lease_read_serve(
 	struct key_pass *pass, const struct wire_request_header *h, struct rt_slice body);
-size_t lease_read_bytes(const struct lease_read *read); /* likewise */
+/* Whether a KEYS_LEASES is for the remaining time of one of etcd's leases, without its keys. */
+bool lease_read_is_of_time(const struct srv *s, struct rt_slice body);
+/* Whether this member has that lease, and the caller may read it. */
+bool lease_read_would_succeed(struct key_pass *pass, struct rt_slice body);
+size_t lease_read_bytes(const struct lease_read *read); /* NULL is fine, in these two */
 void lease_read_free(struct lease_read *read);
 
 /* srv_keys_renew.c. They return SERVED, or what the request has to wait for before it is served again. */
 enum served lease_renew_serve(
 	struct key_pass *pass, const struct wire_request_header *h, struct rt_slice body);
+/* sync_passed for the request being served. */
+bool barrier_has_passed(struct key_pass *pass);
 /* The leader's answer about a lease that is in the tree, for the request being served. It is given out once.
  * After LEASE_UNDECIDED the request has been answered, with WOULD_BLOCK. */
 enum served lease_ask_leader(struct key_pass *pass, const struct wire_request_header *h, int64_t id,

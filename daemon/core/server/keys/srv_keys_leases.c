@@ -150,6 +150,24 @@ static enum served find_remaining(struct lease_read *read, struct key_pass *pass
 	return SERVED;
 }
 
+bool lease_read_is_of_time(const struct srv *s, struct rt_slice body)
+{
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct keys_leases_request q;
+	return keys_leases_request_decode(&r, &q) == 0 && q.space.dialect == KEYS_DIALECT_ETCD &&
+	       q.id != 0 && !q.keys;
+}
+
+bool lease_read_would_succeed(struct key_pass *pass, struct rt_slice body)
+{
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct keys_leases_request q;
+	const struct znode *lease = keys_leases_request_decode(&r, &q) == 0
+					    ? keyspace_lease_node(pass->ks, q.id)
+					    : NULL;
+	return lease != NULL && may_read_node(pass, lease);
+}
+
 static struct lease_read *lease_read_of(struct conn_keys *keys)
 {
 	if (keys->lease_read == NULL) {

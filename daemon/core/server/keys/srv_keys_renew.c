@@ -129,7 +129,7 @@ static bool take_answer(struct conn_keys *keys, int32_t xid, struct lease_item *
 	return false;
 }
 
-static bool barrier_has_passed(struct key_pass *pass)
+bool barrier_has_passed(struct key_pass *pass)
 {
 	struct srv_conn *c = pass->c;
 	return sync_passed(pass->s, c, 4 + (size_t)rt_load32(c->in.p + c->in_at));
