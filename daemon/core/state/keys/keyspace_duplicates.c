@@ -135,6 +135,14 @@ static bool take_txn(struct finder *f, const struct keys_txn *q)
 	return true;
 }
 
+static bool repeats_a_key(const struct finder *f)
+{
+	for (uint32_t i = 1; i < f->key_count; i++)
+		if (rt_slice_eq(f->keys[i - 1], f->keys[i]))
+			return true;
+	return false;
+}
+
 bool txn_has_duplicates(const struct keys_txn *q, uint32_t writes)
 {
 	struct finder f = { .keys = rt_alloc(writes * sizeof *f.keys),
@@ -143,7 +151,8 @@ bool txn_has_duplicates(const struct keys_txn *q, uint32_t writes)
 	collect_puts(&f, q->success);
 	collect_puts(&f, q->failure);
 	qsort(f.keys, f.key_count, sizeof *f.keys, by_key);
-	bool has_duplicates = !take_txn(&f, q);
+	bool has_deletes = f.key_count < writes;
+	bool has_duplicates = (has_deletes || repeats_a_key(&f)) && !take_txn(&f, q);
 	rt_free(f.keys);
 	rt_free(f.sums);
 	rt_free(f.taken);
