@@ -9,6 +9,8 @@
 #define PAGE_FLAGS (PAGE_DETAIL_FLAGS | WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE)
 /* Adding a child to an index counts as copying so much. */
 #define INDEXED_CHILD_BYTES UINT64_C(32)
+/* A page costs the same in any directory, unless its index is dropped before apply, which then has to build it. */
+#define PAGED_CHILDREN_MAX 131072u
 
 struct listed {
 	const struct znode *node;
@@ -19,7 +21,6 @@ struct walk {
 	const struct state *state;
 	struct feed_batch *batch; /* NULL while it only prices */
 	uint64_t max_bytes;
-	uint32_t max_children;
 	bool has_failed;
 	struct capture_cost cost;
 	uint64_t lent_bytes;  /* of cost.shared_bytes: a reply does not copy large values */
@@ -121,12 +122,12 @@ static struct node_image *add_node(struct walk *w, const struct znode *n, bool w
 	return image;
 }
 
-/* False if there is nothing to list. */
-static bool begin_names(struct walk *w, const struct znode *n)
+/* False if there is nothing to list. Only the price depends on max_children. */
+static bool begin_names(struct walk *w, const struct znode *n, uint32_t max_children)
 {
 	const struct kids *kids = n != NULL ? znode_kids(n) : NULL;
 	w->cost.listings++;
-	w->has_failed |= kids != NULL && kids->count > w->max_children;
+	w->has_failed |= w->batch == NULL && kids != NULL && kids->count > max_children;
 	rt_buf_clear(&w->names);
 	return kids != NULL && !w->has_failed;
 }
@@ -180,7 +181,7 @@ static void walk_path(struct walk *w, int32_t op, struct rt_slice path)
 	w->cost.nodes++;
 	if (n != NULL && op == WIRE_OP_GET_ACL)
 		w->cost.shared_bytes += state_node_acl(w->state, n).bytes;
-	if (op_def(op)->cost != OP_COST_CHILDREN || !begin_names(w, n) ||
+	if (op_def(op)->cost != OP_COST_CHILDREN || !begin_names(w, n, LIMIT_SLICE_CHILDREN) ||
 		(image != NULL && share_names(w, n, image)))
 		return;
 
@@ -221,7 +222,7 @@ static void walk_page(struct walk *w, struct rt_reader *body)
 	struct node_image *image = add_node(w, n, false);
 	uint32_t limit = page_bounded(request.limit, LIMIT_PAGE_CHILDREN);
 	w->cost.nodes += 1 + (request.flags & PAGE_DETAIL_FLAGS ? limit : 0);
-	if (!begin_names(w, n))
+	if (!begin_names(w, n, PAGED_CHILDREN_MAX))
 		return;
 
 	/* Only apply has the tree to itself, and can finish an index. */
@@ -255,9 +256,7 @@ bool state_capture_cost(const struct state *s, int32_t op, struct rt_slice body,
 	struct capture_cost *ret)
 {
 	ASSERT(state_can_capture(op));
-	struct walk w = {
-		.state = s, .max_bytes = max_bytes, .max_children = LIMIT_SLICE_CHILDREN
-	};
+	struct walk w = { .state = s, .max_bytes = max_bytes };
 	walk_request(&w, op, body);
 	*ret = w.cost;
 	return !w.has_failed;
@@ -281,9 +280,7 @@ static struct capture *take_capture(struct walk *w, int32_t op, struct rt_slice 
 void state_capture(const struct state *s, struct rt_slice requests, struct feed_origin origin,
 	struct feed_batch *fb)
 {
-	struct walk w = {
-		.state = s, .batch = fb, .max_bytes = CAPTURE_BYTES_MAX, .max_children = UINT32_MAX
-	};
+	struct walk w = { .state = s, .batch = fb, .max_bytes = CAPTURE_BYTES_MAX };
 	uint8_t storage[256];
 	rt_buf_init(&w.nodes, SIZE_MAX);
 	rt_buf_borrow(&w.nodes, storage, sizeof storage);

@@ -214,6 +214,30 @@ TEST(test_listings_that_have_grown_wait_for_memory, .to = 2)
 	finish();
 }
 
+static void ask_for_a_page(void)
+{
+	struct rt_buf body = { .max = SIZE_MAX };
+	MAKE(&body, wire_children_page_request, { .path = rt_slice_str("/n"), .limit = 1 });
+	zk_send(a, WIRE_OP_PANDO_CHILDREN_PAGE, make_slice(&body));
+	rt_buf_done(&body);
+}
+
+/* A client with many waiters for one lock sends a page between any two of their creates. */
+TEST(test_a_page_of_a_large_directory_holds_up_no_write)
+{
+	begin_with_node();
+	grow(LIMIT_SLICE_CHILDREN + 1, 1);
+	inproc_settle(p);
+	ask_for_a_page(); /* builds the index */
+	inproc_settle(p);
+	zk_set(a, "/n", "1");
+	ask_for_a_page();
+	zk_set(a, "/n", "2");
+	ck_assert_uint_eq(writes_in_flight(), 2);
+	inproc_settle(p);
+	finish();
+}
+
 TEST(test_a_capture_answers_a_listing_that_is_half_done)
 {
 	begin_with_node();
