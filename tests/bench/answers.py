@@ -7,15 +7,20 @@ GNU time; the views need Chromium.
 """
 
 import argparse
+import base64
 import contextlib
 import functools
 import itertools
+import json
 import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator
+
+import yaml
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
@@ -25,30 +30,54 @@ import bulk  # noqa: E402
 import command  # noqa: E402
 import figures  # noqa: E402
 import pandotest  # noqa: E402
+import roles  # noqa: E402
 import web  # noqa: E402
 import zkwire  # noqa: E402
 from webpage import Page  # noqa: E402
 
-# $AT is a zxid before the last change, and $ID that change's. Those in the last line read every node by their nature.
+# Lines for sh, which runs them in order as the super user. $AT is a zxid before the last change, and $ID that change's.
 COMMANDS = """
 ls /big; tree /big/app; get /big/app/a; stat /big; check /big; count /big; sync /big; acl get /big; whoami
-history /big; history status; why /big/app/a; log -r --from $AT /big; diff --from $AT /big; ls --at $AT /big
-restore -n --at $AT /big; undo -n $ID; undo -n /big; undo -n --since $AT /big
-locks; holders /big/app/lock; ephemerals; sessions; status; doctor; top -n 1; members
-quota get; access list; user list; team list; keyspace list; config render; config history; service list /big/app
-set /big/app/a x; put /big/app/b x; create /big/app/c; cp -r /big/app/c /big/app/d; mv /big/app/d /big/app/e
-delete -r /big/app/e; acl set /big/app/c world:anyone:cdrwa; lock /big/app/l -- true; elect /big/app/l -- true
-semaphore /big/app/s 1 -- true; barrier set /big/app/g; barrier lift /big/app/g; barrier wait /big/app/g
-queue put /big/app/q x; queue take /big/app/q; config set application k=v; config get k; config unset application k
-quota set -N 100000000 /big; quota delete /big
-find /big --name needle; du /big; dump /big
+history /big; history /big/app; history status; why /big/app/a; log -r --from $AT /big; diff --from $AT /big
+ls --at $AT /big; restore -n --at $AT /big; undo -n $ID; undo -n /big; undo -n --since $AT /big
+locks; holders /big/app/lock; ephemerals; sessions; status; doctor; top -n 1; members; audit head
+watch -r -n 1 --from $AT /big; set /big/app/a x; put /big/app/b x; edit /big/app/a; multi script; shell script
+create /big/app/c; cp -r /big/app/c /big/app/d; mv /big/app/d /big/app/e; delete -r /big/app/e
+acl set /big/app/c world:anyone:cdrwa; history purge /big/app/c
+lock /big/app/l -- true; elect /big/app/l -- true; semaphore /big/app/s 1 -- true; revoke /big/app/lock
+barrier set /big/app/g; barrier lift /big/app/g; barrier wait /big/app/g; barrier join /big/app/j 1
+queue put /big/app/q x; queue take /big/app/q; service register /big/app/v web 80 -- true; service list /big/app/v
+config set application k=v; config import application.properties; config get k; config explain; config render
+config watch k; config history; config diff 1; config unset application k; config rollback 1; config protect
+config prune --keep 1; key new ring; --keyring ring key rotate /big/app; --keyring ring key rebind --from /x /big/app
+quota set -N 100000000 /big; quota get; quota delete /big
+keyspace create /big/keys; keyspace import /big/keys keys; keyspace list; keyspace close /big/keys --acl role:any:cdrwa
+dump /big/app >dump; load --replace dump; import --replace $PANDO_SERVERS /big/app; bench get --count 10 --warmup 0
+user add --generate ann; user passwd --generate ann; user map ann $DIGEST; user unmap ann $DIGEST; user list; user mode
+token new ann a; token import ann b <token; token revoke ann a; access grant app all /big; access bind app user:ann
+access limit app sessions 9; access test user:ann /big; access list; access mode dry-run; access unbind app user:ann
+access revoke app r /big; access delete app; user delete ann; team add shop; team list; team delete shop
+access load roles; access close --force
+find /big --name needle; du /big; dump /big; backup backup
 """
+# The last line above reads every node by its nature. These ask no server:
+OFFLINE = "acl id", "cert", "key list", "key use", "key remove", "setup", "sim", "audit verify", "help", "version"
+FILES = {"script": "set /big/app/a y\n", "application.properties": "k=w\n", "roles": "mode off\n",
+         "token": "0123456789abcdef" * 2,
+         "keys": '{"header": {"revision": 2}, "kvs": [{"key": "aw==", "value": "dg=="}], "count": 1}'}
+# Each request has the session that the first one opens. A stream is read up to its first event.
 ROUTES = """
+POST /v1/session {}; GET /v1/session; PUT /v1/session; GET /v1/whoami; GET /v1/limits; GET /v1/openapi.yaml
 GET /v1/nodes/big; GET /v1/nodes/big?children; GET /v1/nodes/big?tree&limit=10; GET /v1/nodes/big?use
 GET /v1/history; GET /v1/history/changes/big?scope=tree&from=$AT; GET /v1/history/nodes/big?at=$AT
 GET /v1/history/diff/big?from=$AT; GET /v1/history/commands/big; GET /v1/history/locks/big/app/lock
-POST /v1/history/restore/big?at=$AT&dry-run; POST /v1/history/undo/big?id=$ID&dry-run; GET /v1/locks/big/app/lock
-GET /v1/config/application/default; GET /v1/whoami; GET /metrics; GET /commands/sessions; GET /commands/dump
+GET /v1/history/sessions/$SESSION; GET /v1/history/events/big?scope=tree&from=$AT; GET /v1/events/big?recursive
+POST /v1/history/restore/big?at=$AT&dry-run; POST /v1/history/undo/big?id=$ID&dry-run
+PUT /v1/nodes/big/app/h x; DELETE /v1/nodes/big/app/h?recursive; POST /v1/txn {"then":[{"op":"get","path":"/big"}]}
+PUT /v1/locks/big/app/k; GET /v1/locks/big/app/k; DELETE /v1/locks/big/app/k
+PUT /v1/elections/big/app/k; GET /v1/elections/big/app/k; DELETE /v1/elections/big/app/k
+GET /v1/config/application/default; GET /v1/config/application/default/main
+DELETE /v1/session; DELETE /v1/sessions/$SESSION; GET /metrics; GET /commands/sessions; GET /commands/dump
 """
 # An address, and what shows that its view is complete.
 VIEWS = {"tree/big": ".children td", "locks": ".page .card, .page .note", "sessions": "tbody tr", "members": "tbody tr",
@@ -58,6 +87,20 @@ HEAD = ["Status", "Time", "Requests", "Client's CPU", "Client's peak", "Server's
 
 def lines_of(text: str) -> list[str]:
     return re.split(r"; |\n", text.strip())
+
+
+def missing_rows(tool: str) -> list[str]:
+    """The commands of `pando help all` and the operations of openapi.yaml that nothing here measures."""
+    listed = subprocess.check_output([tool, "help", "all"], text=True)
+    commands = [re.sub(r"^--keyring \w+ ", "", line) + " " for line in lines_of(COMMANDS)]
+    missing = [name for name in re.findall(r"(?m)^  ([a-z]+(?: [a-z]+)?) ", listed)
+               if not name.startswith(OFFLINE) and not any(line.startswith(name + " ") for line in commands)]
+    spec = yaml.safe_load(pathlib.Path(pandotest.ROOT, "daemon/front/v1/openapi.yaml").read_text())
+    routes = [f"{method.upper()} {path}" for path, item in spec["paths"].items()
+              for method in item.keys() - {"parameters"}]
+    patterns = {route: re.sub(r"\{\w+\}", ".+", route) + r"($|[ ?])" for route in routes}
+    return missing + [route for route in routes
+                      if not any(re.match(patterns[route], line) for line in lines_of(ROUTES))]
 
 
 def ballast(shape: str) -> Iterator[str]:
@@ -70,14 +113,14 @@ def ballast(shape: str) -> Iterator[str]:
 
 
 def plant(client: zkwire.Client, shape: str, nodes: int) -> dict[str, str]:
-    """Returns the values of $AT and $ID."""
+    """Returns the values of the rows' variables."""
     bulk.write(client, "create", ["/big", "/big/app", "/big/app/a", "/big/app/lock"], b"old")
     paths = ballast(shape)
     for batch in bulk.batches(range(nodes), 100):
         assert bulk.write(client, "create", itertools.islice(paths, len(batch)), b"v" * 50), "the server is full"
     client.must("create", "/big/app/lock/lock-", b"me", zkwire.OPEN_ACL, zkwire.EPHEMERAL | zkwire.SEQUENTIAL)
     zxid = client.call("set", "/big/app/a", b"new").zxid
-    return {"$AT": hex(zxid - 1), "$ID": hex(zxid)}
+    return {"$AT": hex(zxid - 1), "$ID": hex(zxid), "$DIGEST": "digest:ann:" + roles.ANN_HASH}
 
 
 def cpu_ms(server: pandotest.Server) -> float:
@@ -85,15 +128,28 @@ def cpu_ms(server: pandotest.Server) -> float:
     return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e6
 
 
-def run_command(tool: str, server: pandotest.Server, line: str) -> list[str]:
-    said = subprocess.run(["time", "-f", "%U %S %M", tool, *line.split()], env=command.environment(server), check=False,
+def run_command(tool: str, server: pandotest.Server, folder: str, line: str) -> list[str]:
+    env = command.environment(server, PANDO_AUTH=roles.ROOT, VISUAL="sed -i s/x/z/")
+    limit = "timeout 0.5" if line.startswith("config watch") else ""  # it never ends by itself
+    said = subprocess.run(["sh", "-c", f'exec time -f "%U %S %M" {limit} "$0" {line}', tool], env=env, cwd=folder,
+                          check=False,
                           stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
     user, system, peak_kb = map(float, said.stderr.split()[-3:])
     return [str(said.returncode), f"{1000 * (user + system):,.0f} ms", f"{peak_kb / 1000:,.0f} MB"]
 
 
-def run_route(port: web.Port, line: str) -> list[str]:
-    return [str(port.request(*line.split()).status), "", ""]
+def run_route(port: web.Port, headers: dict[str, str], line: str) -> list[str]:
+    method, path, *body = line.split()
+    with contextlib.closing(port.connection()) as connection:
+        connection.request(method, path, "".join(body) or None, headers)
+        response = connection.getresponse()
+        is_stream = response.headers.get_content_type() == "text/event-stream"
+        text = response.readline() if is_stream else response.read()
+    if (method, path) == ("POST", "/v1/session"):
+        headers["Pando-Session"] = json.loads(text)["token"]
+    elif (method, path) == ("DELETE", "/v1/session"):
+        headers.pop("Pando-Session", None)
+    return [str(response.status), "", ""]
 
 
 def run_view(page: Page, port: web.Port, view: str) -> list[str]:
@@ -115,16 +171,20 @@ def measure(server: pandotest.Server, work: Callable[[], list[str]]) -> list[str
 
 def table(run: figures.Run, options: argparse.Namespace, page: Page | None, shape: str, nodes: int) -> list[str]:
     port = web.Port(patience=600)
-    settings = {"httpAddress": port.address, "maxSessionTimeout": 3600000, "4lw.commands.whitelist": "*"}
-    with pandotest.Pandod(settings) as server, server.client(timeout=3600000) as client:
-        points = plant(client, shape, nodes)
+    settings = {**roles.SETTINGS, "httpAddress": port.address, "maxSessionTimeout": 3600000}
+    with (pandotest.Pandod(settings) as server, server.client(timeout=3600000) as client,
+          server.client(timeout=3600000) as doomed, tempfile.TemporaryDirectory() as folder):
+        points = plant(client, shape, nodes) | {"$SESSION": hex(doomed.session.id)}
+        headers = {"Authorization": "Basic " + base64.b64encode(roles.ROOT.split(":", 1)[1].encode()).decode()}
+        for name, text in FILES.items():
+            pathlib.Path(folder, name).write_text(text)
         figures.settle([server], patience_s=60)
 
         def filled(line: str) -> str:
-            return re.sub(r"\$\w+", lambda name: points[name[0]], line)
+            return re.sub(r"\$\w+", lambda name: points.get(name[0], name[0]), line)
         rows = {f"#/{view}": functools.partial(run_view, page, port, view) for view in VIEWS if page}
-        rows |= {line: functools.partial(run_route, port, filled(line)) for line in lines_of(ROUTES)}
-        rows |= {"pando " + line: functools.partial(run_command, run.built("tools/pando"), server, filled(line))
+        rows |= {line: functools.partial(run_route, port, headers, filled(line)) for line in lines_of(ROUTES)}
+        rows |= {"pando " + line: functools.partial(run_command, run.built("tools/pando"), server, folder, filled(line))
                  for line in lines_of(COMMANDS)}
         body = [[f"`{name}`", *measure(server, work)] for name, work in rows.items() if re.search(options.only, name)]
     return figures.markdown([f"{nodes:,} nodes, {shape}", *HEAD], body)
@@ -137,6 +197,8 @@ def main() -> None:
     parser.add_argument("--only", default="", metavar="REGEX", help="measure the rows whose names match")
     options = parser.parse_args()
     run = figures.Run(options)
+    if missing := missing_rows(run.built("tools/pando")):
+        sys.exit("add rows for " + ", ".join(missing))
     wants_page = not browser.missing() and any(re.search(options.only, "#/" + view) for view in VIEWS)
     with Page() if wants_page else contextlib.nullcontext() as page:
         run.finish([line for shape in options.shapes for nodes in options.nodes
