@@ -18,6 +18,7 @@ import disks  # noqa: E402
 import pandotest  # noqa: E402
 import roles  # noqa: E402
 from command import PATIENCE, expect, pando  # noqa: E402
+from cycles import IN_C, IN_THE_SHELL, REQUESTS_MAX  # noqa: E402
 from jobs import until  # noqa: E402
 from kazoo import exceptions  # noqa: E402
 from kazoo.client import KazooClient  # noqa: E402
@@ -27,18 +28,6 @@ from zkwire import ADMIN, ALL, CREATE, DELETE, NOAUTH, READ, WRITE, acl_world  #
 ANN, BOB = "ann:secret", "bob:secret"
 NUMBERS = itertools.count()
 STATUSES = {0: "OK", 3: "NO_NODE", 7: "NO_AUTH", 10: "QUOTA_EXCEEDED"}
-REQUESTS_MAX = 60  # for one cycle, with its session and login
-IN_C = "lock", "leader", "semaphore", "barrier", "double-barrier", "queue", "counter", "service", "settings"
-IN_THE_SHELL = {
-    "lock": ["lock % -- true"],
-    "leader": ["elect % -- true"],
-    "semaphore": ["semaphore % 2 -- true"],
-    "barrier": ["barrier set %", "barrier lift %", "barrier wait %"],
-    "double-barrier": ["barrier join % 1"],
-    "queue": ["queue put % job", "queue take % -- true"],
-    "service": ["service register % web 80 -- true"],
-    "settings": ["config set --root % application password=hush"],
-}
 IN_KAZOO = {
     "lock": lambda zk, path: zk.Lock(path).acquire(),
     "barrier": lambda zk, path: (zk.Barrier(path).create(), zk.Barrier(path).remove()),

@@ -21,10 +21,11 @@ import pandotest  # noqa: E402
 import proxy  # noqa: E402
 import zkwire  # noqa: E402
 from command import PATIENCE, TOOL, environment  # noqa: E402
-from test_matrix import IN_C, IN_THE_SHELL, NUMBERS, REQUESTS_MAX  # noqa: E402
+from cycles import IN_C, IN_THE_SHELL, REQUESTS_MAX  # noqa: E402
 
 STATUSES = {0: "OK", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended", 128 + signal.SIGTERM: "ended",
             -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
+NUMBERS = itertools.count()
 UNCOUNTED = {zkwire.i32(zkwire.OPS[op]) for op in ("ping", "close")}
 
 

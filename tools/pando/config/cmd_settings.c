@@ -432,7 +432,9 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 	if (r != OK)
 		return r;
 	const char *key = NULL;
-	size_t missing = set || !root_is_valid(c) || !layer_name_ok(c->args[0]) ? 0 : layer_count_missing(a, t, root_of(c), &edits[1], (size_t)count, &key);
+	size_t missing = 0;
+	if (!set && root_is_valid(c) && layer_name_ok(c->args[0]))
+		missing = layer_count_missing(a, t, root_of(c), &edits[1], (size_t)count, &key);
 	if (missing < (size_t)count)
 		r = change_layer(a, c, t, edits, (size_t)count);
 	else

@@ -1,4 +1,5 @@
-/* What `config set` and `config unset` notice about edits that would not do what was meant. All edits are of one layer. */
+/* What `config set` and `config unset` notice about edits that would not do what was meant. All edits are of
+ * one layer. */
 #ifndef PANDO_TOOL_LAYER_CHECKS_H
 #define PANDO_TOOL_LAYER_CHECKS_H
 
