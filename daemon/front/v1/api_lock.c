@@ -39,11 +39,7 @@ struct lock_call {
 	int64_t czxid;
 	bool has_leases, in_leases; /* while it looks for foreign contenders */
 	size_t ahead;
-	struct {
-		struct rt_buf names; /* encoded */
-		int32_t count;
-		call_step_fn *then;
-	} listing;
+	call_step_fn *after_listing;
 	struct line line; /* the last page that was read */
 };
 
@@ -64,7 +60,6 @@ static void clean_lock(struct call *call)
 {
 	struct lock_call *lock = lock_of(call);
 	rt_buf_done(&lock->uuid);
-	rt_buf_done(&lock->listing.names);
 	rt_buf_done(&lock->node);
 	rt_buf_done(&lock->id);
 	rt_buf_done(&lock->scratch);
@@ -81,43 +76,43 @@ static bool take_page(
 	return reply->err == ZK_NO_NODE || call_expect_ok(call, reply);
 }
 
-static call_reply_fn on_listed;
-
-static void list_after(struct lock_call *lock, struct rt_slice after)
-{
-	const struct wire_children_page_request page = { .path = rt_slice_str(lock->call.path),
-		.after = after,
-		.contains = rt_buf_view(&lock->uuid) };
-	line_read(&lock->call, page, rc_blocking_infixes(RC_EXCLUSIVE), on_listed);
-}
-
 static void on_listed(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
-	struct rt_buf *names = &lock->listing.names;
-	struct wire_children_page_response page;
-	if (!take_page(call, reply, &page))
+	struct wire_get_ephemerals_response own;
+	if (!call_expect_ok(call, reply))
 		return;
-	rt_buf_put(names, page.children.p, page.children.bytes);
-	lock->listing.count += page.children.count;
-	if (page.next.p != NULL) {
-		list_after(lock, page.next);
-		return;
+	API_DECODE(reply, get_ephemerals_response, &own);
+	struct rt_reader paths = rt_reader_of_vec(own.ephemerals);
+	size_t dir_len = strlen(call->path) + 1;
+	struct rt_buf names;
+	int32_t count = 0;
+	rt_buf_init(&names, SIZE_MAX);
+	for (int32_t i = 0; i < own.ephemerals.count; i++) {
+		struct rt_slice path = rt_get_slice(&paths);
+		struct rt_slice name = rt_slice_of(path.p + dir_len, path.len - dir_len);
+		if (memchr(name.p, '/', name.len) != NULL ||
+			memmem(name.p, name.len, lock->uuid.p, lock->uuid.len) == NULL)
+			continue;
+		api_put_slice(&names, name);
+		count++;
 	}
-	line_take_names(&lock->line,
-		(struct rt_vec){ names->p, (uint32_t)names->len, lock->listing.count });
-	lock->listing.then(call);
+	line_take_names(&lock->line, (struct rt_vec){ names.p, (uint32_t)names.len, count });
+	rt_buf_done(&names);
+	lock->after_listing(call);
 }
 
-/* Puts the session's nodes into `line`. There is at most one, unless requests have raced. The server has to search the
- * whole queue for them. */
+/* Puts the session's nodes into `line`. There is at most one, unless requests have raced. A name begins with its
+ * number, so they are looked for among the session's nodes, and not in a queue that may be long. */
 static void list(struct call *call, call_step_fn *then)
 {
 	struct lock_call *lock = lock_of(call);
-	rt_buf_clear(&lock->listing.names);
-	lock->listing.count = 0;
-	lock->listing.then = then;
-	list_after(lock, (struct rt_slice){ 0 });
+	struct rt_buf prefix;
+	rt_buf_init(&prefix, SIZE_MAX);
+	lock->after_listing = then;
+	API_PUT(call_body(call), get_ephemerals_request, line_path(call, "", &prefix));
+	rt_buf_done(&prefix);
+	call_read(call, WIRE_OP_GET_EPHEMERALS, CALL_SESSION, on_listed);
 }
 
 static void delete_own(struct lock_call *lock, int32_t version, call_reply_fn *next)
@@ -762,7 +757,7 @@ static void contend(
 		return;
 	struct call *call = &lock->call;
 	rt_buf_init(&lock->uuid, SIZE_MAX);
-	lock->node = lock->id = lock->scratch = lock->listing.names = lock->uuid;
+	lock->node = lock->id = lock->scratch = lock->uuid;
 	lock->infix = infix;
 	lock->mark = RC_EXCLUSIVE;
 	call->clean = clean_lock;

@@ -151,7 +151,7 @@ def test_a_node_with_its_name_is_not_its_lock(t, server):
     node = api.put("/locks/forged", None, session)["node"]
     with server.client() as c:
         c.must("multi", [("delete", node), ("create", node, b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)])
-        t.eq(api.put("/locks/forged", None, session).outcome, (409, "place_taken"), "another session owns it")
+        t.eq(api.put("/locks/forged", None, session).outcome, (409, "busy"), "another session owns it")
 
 
 def test_kazoos_names(t, server):
