@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "434041eacf5e2499"
+    pando/template: "f85162c614521d4f"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.12.0-dev"
+          image: "pando:0.12.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
