@@ -25,11 +25,9 @@ from command import expect, pando
 from machines import call, until
 from programs import Service
 
-# The guide has advice of its own for this release's chart.
 RELEASE = releases.LAST
 RELEASE_COMMIT = releases.COMMITS[RELEASE]
 CHART = "tools/deploy/container/chart"
-RELEASED_CHART = "tools/deploy/container/chart"
 SMALL = f"onePerNode=false,resources.requests.cpu=50m,resources.requests.memory=64Mi,image.repository={kubelet.IMAGE}"
 ADMIN = "pando --ca pki/ca.crt --cert pki/admin.crt --key pki/admin.key --timeout 60s -s pando"
 INSTALL = f"helm install pando {CHART} --set {SMALL}\n"
@@ -267,8 +265,8 @@ def load_release(k, packages):
     for package in packages.glob("*.deb"):
         call("dpkg-deb", "--extract", package, released)
     call("tar", "-xC", released,
-         input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, RELEASED_CHART]))
-    tag = re.search(r"^version: (.*)", (released / RELEASED_CHART / "Chart.yaml").read_text(), re.M)[1]
+         input=subprocess.check_output(["git", "-C", pages.ROOT, "archive", RELEASE_COMMIT, CHART]))
+    tag = re.search(r"^version: (.*)", (released / CHART / "Chart.yaml").read_text(), re.M)[1]
     kubelet.load_pando(tag, released / "usr/sbin/pandod")
 
 

@@ -22,9 +22,11 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 import attached  # noqa: E402
 import image  # noqa: E402
 import kubelet  # noqa: E402
+import pages  # noqa: E402
 import pandotest  # noqa: E402
+import shared_lock  # noqa: E402
 from chart_cluster import (  # noqa: E402
-    ADMIN, AT_ONCE, CHART, INSTALL, MANAGE, ONE_IS_MISSING, PATIENCE, RELEASE, RELEASED_CHART, RESTART, ROLLOUT, SMALL,
+    ADMIN, AT_ONCE, CHART, INSTALL, MANAGE, ONE_IS_MISSING, PATIENCE, RELEASE, RESTART, ROLLOUT, SMALL,
     add_team, advised, commands_in, guide, install, install_secure, is_ready, login, main, members, new_volume,
     prepare_import, replace_certificate, restore, without_release)
 from command import expect  # noqa: E402
@@ -516,47 +518,49 @@ def leaving_the_service(t, k):
     k.must(ROLLOUT)
 
 
-def released_neighbour(t, k):
+def a_neighbour_of_pod_names(t, k):
     """Its members call the pods' addresses, so only pandod can tell that they mean somebody else."""
-    k.must(INSTALL.replace(CHART, "released/" + RELEASED_CHART))
+    k.must(INSTALL.strip() + ",memberNames=pods")
     k.bootstrap()
     install_neighbour(t, k)
 
 
-def released_plain(t, k):
-    upgrade = """apply updateStrategy=OnDelete
-        for n in 2 1 0; do
-            until kubectl wait --for=condition=Ready pod/pando-{0,1,2}; do sleep 2; done
-            kubectl exec pando-$n -- bash -c '[[ $ZOO_SERVERS == *-member-* ]] || kill 1' || true
-            until kubectl exec pando-$n -- bash -c '[[ $ZOO_SERVERS == *-member-* ]] && pando status'; do sleep 2; done
-        done
-        until kubectl exec pando-0 -- pando status --strict; do sleep 2; done
-        kubectl wait --for=jsonpath='{.status.readyReplicas}'=3 --timeout=10m statefulset/pando
-        change updateStrategy=RollingUpdate\n"""
-    k.must(INSTALL.replace(CHART, "released/" + RELEASED_CHART))
-    k.bootstrap()
-    with attached.Applications(attached.Target("pando:2181")) as applications:
-        with k.down("pando-0"), k.harmless(applications, "an upgrade while a member is down"):
-            k.refuses(t, "members=3", "wait for it")
-            k.interrupt(upgrade, "timed out")
-        k.step(applications, upgrade * 2)
-        k.wait_for_voters(3, "pando -s pando")
-        expect(t, k.shell("pando -s pando members"), 0, "pando-member-0")
+def released_and_back(t, k):
+    """With entryLevel to this release and back, and then without it. Old and new commands share a lock."""
+    def has(step, release, level):
+        check_lock(step)
+        t.eq(k.must(f"{ADMIN} status").count(RELEASE), 3 * (release == RELEASE), "old members after " + step)
+        for pod in k.pods().values():
+            k.eventually(f"curl -fs {pod['status']['podIP']}:8080/metrics | grep -x 'zk_pando_entry_level {level}'")
+
+    version = re.search(r"^version: (.*)", (pages.ROOT / CHART / "Chart.yaml").read_text(), re.M)[1]
+    newest = int(re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1])
+    target = install_secure(k, adapt=lambda text: text.replace(CHART, "released/" + CHART))
+    with attached.Applications(target) as applications, shared_lock.shared(t, target) as check_lock:
+        k.step(applications, f"helm upgrade pando released/{CHART} --reuse-values --set settings.entryLevel=10"
+                             f"; {ROLLOUT}")
+        k.step(applications, "change image.tag=" + version)
+        has("the upgrade", version, 10)
+        k.step(applications, "change image.tag=" + RELEASE)
+        has("going back", RELEASE, 10)
+        k.step(applications, f"change image.tag={version},settings.entryLevel=null")
+        has("the upgrade without entryLevel", version, newest)
+        k.must(login("tulip"))
         applications.hand_over()
 
 
 def released_secure(t, k):
-    # Its guide's certificate has only the pods' names.
+    """Its certificate has only the pods' names."""
     certificates = """pando cert init pki; pando cert issue pki admin
         pando cert issue pki server --member 'pando,pando.shop.svc,*.pando-peers.shop.svc.cluster.local'
         for name in server admin; do
             kubectl create secret generic pando-$name --from-file=pki/ca.crt,tls.crt=pki/$name.crt,tls.key=pki/$name.key
         done"""
-    target = install_secure(k, adapt=lambda text: text.replace(CHART, "released/" + RELEASED_CHART)
+    target = install_secure(k, adapt=lambda text: text.replace(CHART, "released/" + CHART)
                             .replace("memberNames: services", "").replace(f"{MANAGE} certificates pki", certificates))
     target.servers, target.etcd = "pando:2181", "pando:2379"
     with attached.Applications(target) as applications:
-        k.step(applications, f"helm upgrade pando {RELEASED_CHART} --reuse-values; {ROLLOUT}")
+        k.step(applications, f"helm upgrade pando {CHART} --reuse-values; {ROLLOUT}")
         k.changes_nothing(t, "change members=3", 0)
         t.ok(RELEASE not in k.must(f"{ADMIN} status"), "the members are upgraded")
         k.refuses(t, "memberNames=services", "lacks the name pando-member-0")
@@ -609,9 +613,10 @@ CASES = {case.__name__ + " without a release": functools.partial(without_release
          for case in (scaling, stopping, mistakes)} | {
     case.__name__.replace("_", " "): case
     for case in (scaling, restoring, survivor, reconfig, restoring_with_a_member_down, survivor_with_a_member_down,
-                 volumes, stopping, changing_values, released_secure, restoring_on_a_new_install, released_plain,
-                 one_member, installing, importing, importing_with_a_member_down, addresses, released_neighbour,
-                 undoing_a_restore, no_room_to_grow, one_command, one_node, failed_checks, leaving_the_service)}
+                 volumes, stopping, changing_values, released_secure, restoring_on_a_new_install, released_and_back,
+                 one_member, installing, importing, importing_with_a_member_down, addresses,
+                 a_neighbour_of_pod_names, undoing_a_restore, no_room_to_grow, one_command, one_node, failed_checks,
+                 leaving_the_service)}
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name
 import debian  # noqa: E402
 import machines  # noqa: E402
 import pages  # noqa: E402
+import shared_lock  # noqa: E402
 from administrator import RELEASE, RELEASE_COMMIT, USER, blocks, complaints, drop_in, fresh_hosts  # noqa: E402
 from administrator import give_packages, home, in_sync, install, start, sudo_without_password  # noqa: E402
 from attached_site import APPLY, AT_ADMIN, VOTERS, AttachedEnsemble  # noqa: E402
@@ -35,6 +36,11 @@ done"""
 
 
 def upgrading(t, s):
+    with shared_lock.shared(t, s.apps.target) as check_lock:
+        upgrade_and_back(t, s, check_lock)
+
+
+def upgrade_and_back(t, s, check_lock):
     (upgrade,) = blocks("upgrading", "Rolling upgrade or restart")
     s.must("mkdir old; mv *.deb old; cp /packages/*.deb .; sudo apt-get install -y ./*.deb")
     t.eq(complaints(s.admin), [], "the new doctor, with the old directory and servers")
@@ -43,8 +49,10 @@ def upgrading(t, s):
     s.must(APPLY)
     s.thrice(upgrade, "the package needs a restart")
     t.eq(s.metrics("zk_pando_entry_level"), old_versions, "the way back is kept")
+    check_lock("the upgrade")
     s.thrice("prod/install old/*.deb", "the package needs a restart")
     t.eq(s.must("pando status").count(RELEASE), 3, "all have gone back")
+    check_lock("going back")
     s.configure("entryLevel")
     s.must(upgrade)
     newest = re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1]
@@ -58,6 +66,7 @@ def upgrading(t, s):
     t.ok(RELEASE not in s.must("pando status"), "all are upgraded")
     s.members[1].must("pando status", USER)
     s.check("the upgrade")
+    check_lock("the upgrade without entryLevel")
 
 
 def restarting(t, s):
