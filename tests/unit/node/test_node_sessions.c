@@ -282,10 +282,10 @@ TEST(test_an_imported_tree_waits_for_a_majority_of_voters, .to = 2)
 	n->claims.unconfirmed = true;
 	n->voters = _i ? 3 : 1;
 	claims_confirm(n);
-	ck_assert(n->claims.unconfirmed);
+	ck_assert(n->claims.unconfirmed && !members_accept_clients(n));
 	n->voters = _i ? 7 : 3;
 	claims_confirm(n);
-	ck_assert(!n->claims.unconfirmed);
+	ck_assert(!n->claims.unconfirmed && members_accept_clients(n));
 	n->voters = voters;
 }
 

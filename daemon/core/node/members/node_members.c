@@ -647,7 +647,7 @@ static bool is_unlisted(const struct node *n)
 
 bool members_accept_clients(const struct node *n)
 {
-	return raft_accepts(n->raft) && !is_unlisted(n);
+	return raft_accepts(n->raft) && !is_unlisted(n) && !n->claims.unconfirmed; /* K4 */
 }
 
 void members_tick(struct node *n)
