@@ -15,6 +15,8 @@
 
 #define ID_MAX_BYTES 1024
 
+#define SHORT_QUEUE 8
+
 struct lock_call {
 	struct call call;
 	const char *infix;
@@ -76,21 +78,16 @@ static bool take_page(
 	return reply->err == ZK_NO_NODE || call_expect_ok(call, reply);
 }
 
-static void on_listed(struct call *call, struct reply *reply)
+/* Keeps the session's places among these names, each of which follows `skipped` bytes of a path. */
+static void take_own_names(struct lock_call *lock, struct rt_vec all, size_t skipped)
 {
-	struct lock_call *lock = lock_of(call);
-	struct wire_get_ephemerals_response own;
-	if (!call_expect_ok(call, reply))
-		return;
-	API_DECODE(reply, get_ephemerals_response, &own);
-	struct rt_reader paths = rt_reader_of_vec(own.ephemerals);
-	size_t dir_len = strlen(call->path) + 1;
+	struct rt_reader reader = rt_reader_of_vec(all);
 	struct rt_buf names;
 	int32_t count = 0;
 	rt_buf_init(&names, SIZE_MAX);
-	for (int32_t i = 0; i < own.ephemerals.count; i++) {
-		struct rt_slice path = rt_get_slice(&paths);
-		struct rt_slice name = rt_slice_of(path.p + dir_len, path.len - dir_len);
+	for (int32_t i = 0; i < all.count; i++) {
+		struct rt_slice path = rt_get_slice(&reader);
+		struct rt_slice name = rt_slice_of(path.p + skipped, path.len - skipped);
 		if (memchr(name.p, '/', name.len) != NULL ||
 			memmem(name.p, name.len, lock->uuid.p, lock->uuid.len) == NULL)
 			continue;
@@ -99,20 +96,43 @@ static void on_listed(struct call *call, struct reply *reply)
 	}
 	line_take_names(&lock->line, (struct rt_vec){ names.p, (uint32_t)names.len, count });
 	rt_buf_done(&names);
-	lock->after_listing(call);
+	lock->after_listing(&lock->call);
 }
 
-/* Puts the session's nodes into `line`. There is at most one, unless requests have raced. A name begins with its
- * number, so they are looked for among the session's nodes, and not in a queue that may be long. */
+static void on_ephemerals(struct call *call, struct reply *reply)
+{
+	struct wire_get_ephemerals_response own;
+	if (!call_expect_ok(call, reply))
+		return;
+	API_DECODE(reply, get_ephemerals_response, &own);
+	take_own_names(lock_of(call), own.ephemerals, strlen(call->path) + 1);
+}
+
+/* A name begins with its number, so in a long queue it is cheaper to look among the session's nodes. */
+static void on_front_listed(struct call *call, struct reply *reply)
+{
+	struct wire_children_page_response page;
+	if (!take_page(call, reply, &page))
+		return;
+	if (page.next.p == NULL) {
+		take_own_names(lock_of(call), page.children, 0);
+		return;
+	}
+	struct rt_buf prefix, *body = call_body(call);
+	rt_buf_init(&prefix, SIZE_MAX);
+	API_PUT(body, get_ephemerals_request, line_path(call, "", &prefix));
+	rt_buf_done(&prefix);
+	call_read(call, WIRE_OP_GET_EPHEMERALS, CALL_SESSION, on_ephemerals);
+}
+
+/* Puts the session's nodes into `line`. There is at most one, unless requests have raced. A caller who may not read
+ * the queue is refused here, before it has a node that would block others. */
 static void list(struct call *call, call_step_fn *then)
 {
-	struct lock_call *lock = lock_of(call);
-	struct rt_buf prefix;
-	rt_buf_init(&prefix, SIZE_MAX);
-	lock->after_listing = then;
-	API_PUT(call_body(call), get_ephemerals_request, line_path(call, "", &prefix));
-	rt_buf_done(&prefix);
-	call_read(call, WIRE_OP_GET_EPHEMERALS, CALL_SESSION, on_listed);
+	const struct wire_children_page_request page = { .path = rt_slice_str(call->path),
+		.limit = SHORT_QUEUE };
+	lock_of(call)->after_listing = then;
+	line_read(call, page, rc_blocking_infixes(RC_EXCLUSIVE), on_front_listed);
 }
 
 static void delete_own(struct lock_call *lock, int32_t version, call_reply_fn *next)

@@ -151,7 +151,14 @@ def test_a_node_with_its_name_is_not_its_lock(t, server):
     node = api.put("/locks/forged", None, session)["node"]
     with server.client() as c:
         c.must("multi", [("delete", node), ("create", node, b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)])
-        t.eq(api.put("/locks/forged", None, session).outcome, (409, "busy"), "another session owns it")
+        t.eq(api.put("/locks/forged", None, session).outcome, (409, "place_taken"), "another session owns it")
+
+
+def test_a_caller_who_may_not_read_leaves_no_node(t, server):
+    with server.client() as c:
+        c.must("create", "/unreadable", acl=zkwire.acl_world(zkwire.CREATE | zkwire.DELETE))
+        t.eq(server.api.put("/locks/unreadable", None, server.api.session()).status, 401, "its request")
+        t.eq(c.err("delete", "/unreadable"), 0, "nothing is below the lock")
 
 
 def test_kazoos_names(t, server):
