@@ -73,7 +73,7 @@ def at_the_prompt(t, server):
     check_stored(t, server, "/prompt")
 
 
-PATTERNS = r"^\(a\)\*$", r"\\server", r"share=\\server", 'a:{"b":"c"}'
+PATTERNS = r"^\(a\)\*$", r"\\server\share", r"is=a\?$", 'a:{"b":"c"}'
 
 
 def other_scripts_keep_their_values(t, server):
@@ -84,7 +84,7 @@ def other_scripts_keep_their_values(t, server):
                 ('{"host":"a"}', '{"host":"a"}'), ('["a\\"b", {"c": "#"}] # note', '["a\\"b", {"c": "#"}]'),
                 ('key={"a":1}', 'key={"a":1}'), (r'\{\"a\":1\}', '{"a":1}'), ("name='two words'", "name=two words"),
                 (r"'C:\new'", r"C:\new"), (r"two\ words", "two words"), ("[::1]:2181", "[::1]:2181"),
-                (r"\^\(a\)\*\$", "^(a)*$"), (r"C:\\new", r"C:\new")]):
+                (r"\^\(a\)\*\$", "^(a)*$"), (r"\\\\host\\new", r"\\host\new"), (r"\${HOME}", "${HOME}")]):
             t.eq(tool.run(command, data=f"create /{command}{i} {typed}\n".encode())[0], 0, typed)
             t.eq(tool.json("get", f"/{command}{i}")["data"], stored, "what is stored")
         for typed in r"C:\data\new", r"^\d+$", r"a\.b", "#ff0000", "{'a':1}", '{"a":1,}', *PATTERNS:

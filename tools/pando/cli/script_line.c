@@ -33,23 +33,22 @@ static size_t value_offset(const char *word, size_t len)
 }
 
 /* What is doubtful in a word as it was typed, or NULL. No shell needs an escape before a letter, and whoever escapes a
- * word for a shell escapes all that is special in it: ^\(a\)$ is a pattern, and \\host a share. */
+ * word for a shell escapes its ^ and $ too: ^\(a\)$ is a pattern. */
 static const char *doubt_of(const char *word, size_t len)
 {
 	size_t value = value_offset(word, len);
 	bool is_bracketed = value < len && is_among(word[value], "{["), escapes_special = false,
-	     leaves_special = false;
+	     is_anchored = false;
 	char quote = 0;
 	for (size_t at = 0; at < len; at++) {
 		char c = word[at], next = word[at + 1 < len ? at + 1 : at];
 		if (quote == 0) {
 			escapes_special |= c == '\\' && is_among(next, SPECIAL);
-			leaves_special |= is_among(c, SPECIAL);
+			is_anchored |= (c == '^' && at == value) || (c == '$' && at + 1 == len);
 			is_bracketed |= is_among(c, "{[") && is_among(next, "'\"");
 		}
 		if (quote == 0 && c == '\\' &&
-			(isalnum((uint8_t)next) || is_among(next, "./-_:+@%=") ||
-				(at == value && next == '\\')))
+			(isalnum((uint8_t)next) || is_among(next, "./-_:+@%=")))
 			return LOST_BACKSLASH;
 		if (quote == 0 && is_bracketed && is_among(c, "'\""))
 			return "the quotes in a value that is not valid JSON would be dropped; correct it, "
@@ -59,7 +58,7 @@ static const char *doubt_of(const char *word, size_t len)
 		else if (quote != 0 ? c == quote : is_among(c, "'\""))
 			quote = (char)(quote != 0 ? 0 : c);
 	}
-	return escapes_special && leaves_special ? LOST_BACKSLASH : NULL;
+	return escapes_special && is_anchored ? LOST_BACKSLASH : NULL;
 }
 
 void script_split(struct words *ret, const char *line, size_t len)
