@@ -5,6 +5,7 @@
 #include "schema/runtime/rt_hex.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/layout.h"
 #include "tools/pando/config/key_usage.h"
 #include "tools/pando/config/keyring_file.h"
 #include "tools/pando/config/reencrypt.h"
@@ -135,6 +136,7 @@ static int remove_key(struct app *a, const struct keyring_file *f, const struct 
 		out_str(&a->out, "moved the key to ");
 		out_name(&a->out, retired);
 		out_str(&a->out, ", a ring for the secrets that may still need it\n");
+		layout_wrap(&a->out, LAYOUT_INDENT);
 	}
 	free(retired);
 	return r;
