@@ -268,8 +268,8 @@ class Run:
         if root != self.root and (parent_of(root) not in now or now[parent_of(root)].owner):
             root = self.root
         want = restored(subtree(then, root), subtree(now, root))
-        line = "restore --force --at %d %s" % (zxid, root)
-        # A random multi can look like a move. The model has no moves, so it cannot judge that warning.
+        line = "restore --force --skip-conflicts --at %d %s" % (zxid, root)
+        # A random multi can look like a move. The model has no moves, so it cannot judge that verdict.
         result, = (one for one in self.shell.ask(line) if "may have been moved" not in one.get("warning", ""))
         self.expect("%s: %s" % (line, result), result.get("atomic"), True)
         for step in result["steps"]:
