@@ -26,6 +26,7 @@ enum kind { LOCK, LEADER, READER, WRITER, SEMAPHORE, COUNTED_SEMAPHORE, SLOT, SE
 
 struct contender {
 	struct pando_grant *grant;
+	struct pando_grant *part; /* of a set, for its token */
 	unsigned client;
 	enum kind kind;
 	bool again, reentrant, kazoo;
@@ -70,14 +71,15 @@ static bool has_heard(struct contender *k, const char *events)
 	return same;
 }
 
-static struct pando_grant *new_set(struct pando *c, const struct pando_grant_options *options)
+static struct pando_grant *new_set(
+	struct pando *c, const struct pando_grant_options *options, struct pando_grant **ret_part)
 {
 	/* The set has to override its parts' options, and to sort them. */
 	const struct pando_grant_options ignored = {
 		.id = options->id, .again = true, .reentrant = true
 	};
 	struct pando_grant *parts[2] = { pando_lock_new(c, PATH "2", &ignored) };
-	parts[1] = pando_lock_new(c, PATH, &ignored);
+	*ret_part = parts[1] = pando_lock_new(c, PATH, &ignored);
 	struct pando_grant *all = parts[0] && parts[1] ? pando_all_new(parts, 2, options) : NULL;
 	for (size_t i = 0; all == NULL && i < 2; i++)
 		pando_grant_free(parts[i]);
@@ -98,7 +100,7 @@ static void create(struct contender *k)
 		   : k->kind == WRITER ? pando_write_lock_new(c, PATH, &options)
 		   : k->kind == SLOT   ? pando_slot_new(c, PATH, 0, &options)
 		   : k->kind == SET
-			   ? new_set(c, &options)
+			   ? new_set(c, &options, &k->part)
 			   : pando_semaphore_new(c, PATH, k->kind == SEMAPHORE ? 2 : 0, &options);
 	if (k->kazoo)
 		EXPECT(pando_grant_use_kazoo_names(k->grant) ==
@@ -310,8 +312,10 @@ static void do_write(struct contender *k)
 	admin_put("/value", "");
 	if (k->again)
 		admin_delete("/value");
-	EXPECT(RESULT_OF(fenced_set, k->grant, "/value", k->id, 1, 0) ==
-		(k->depth > 0 ? PANDO_OK : PANDO_NOT_HELD));
+	int64_t token = pando_grant_fence(k->kind == SET ? k->part : k->grant);
+	int result = k->again ? RESULT_OF(fenced_set_token, k->grant, token, "/value", k->id, 1, 0)
+			      : RESULT_OF(fenced_set, k->grant, "/value", k->id, 1, 0);
+	EXPECT(result == (k->depth > 0 ? PANDO_OK : PANDO_NOT_HELD));
 	EXPECT(admin_has("/value", k->id) == (k->depth > 0));
 	if (k->again && k->depth > 0)
 		EXPECT(strcmp(ADMIN_CALL(get_acl, "/value")->acl[1].id, acl[1].id) == 0);
@@ -337,10 +341,12 @@ static void check_holder(const struct contender *k, const pando_holder *listed)
 	EXPECT(listed->since == node->stat->ctime && listed->fence == node->stat->czxid);
 	EXPECT(k->kind == SET ||
 		(node->acl[1].perms == PANDO_READ && strcmp(node->acl[1].id, acl[1].id) == 0));
+	const char *universal = k->shared ? "__READ__" : "__WRIT__";
 	EXPECT(k->kind > WRITER ||
-		strstr(listed->node, infixes[k->shared ? READER : k->kind][k->kazoo]));
+		strstr(listed->node,
+			world.plain ? infixes[k->shared ? READER : k->kind][k->kazoo] : universal));
 	if (k->kind == SET)
-		EXPECT(pando_grant_fence(k->grant) == 0);
+		EXPECT(pando_grant_fence(k->grant) < 0);
 	else if (k->depth > 0)
 		EXPECT(pando_grant_fence(k->grant) == listed->fence &&
 			strcmp(pando_grant_node(k->grant), listed->node) == 0);
@@ -450,11 +456,13 @@ static void grants_wait_for_unknown_names(unsigned kind)
 	pando_grant_free(k.grant);
 }
 
+/* Every library waits for the names that pandod gives, so there only an unknown kind is a mix. */
 static void mixed_names_warn_once_for_each_ask(unsigned variant)
 {
 	static const char *const prefixes[] = { PATH "/x-lock-", PATH "/x__lock__", PATH "/n_" };
 	struct contender k = { .client = SUBJECT, .kazoo = variant / 3 };
-	const char *prefix = prefixes[variant % 3], *warning = variant % 3 == k.kazoo ? "" : "M";
+	const char *prefix = prefixes[variant % 3],
+		   *warning = (world.plain ? variant % 3 == k.kazoo : variant % 3 < 2) ? "" : "M";
 	create(&k);
 	EXPECT(pando_grant_on_mixed(k.grant, on_mixed, &k) == PANDO_OK);
 	const char *other = add_contender(prefix, PANDO_EPHEMERAL);

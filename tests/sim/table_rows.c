@@ -225,8 +225,8 @@ static int call_release(struct pando *c)
 
 static int call_fenced_set(struct pando *c)
 {
-	return pando_fenced_set_async(
-		table.object, PATH "/value", stage_text(), 3, table.timeout_ms, table_result, NULL);
+	return pando_fenced_set_token_async(table.object, pando_grant_fence(table.object),
+		PATH "/value", stage_text(), 3, table.timeout_ms, table_result, NULL);
 }
 
 static bool value_is_right(void) { return table.damaged || admin_has(PATH "/value", stage_text()); }

@@ -186,10 +186,11 @@ static void refused_candidate(unsigned drops)
 	admin_allow(PATH, PANDO_CREATE);
 	struct pando_grant *g = stand(events);
 	world_run(30000);
-	EXPECT(ADMIN_CALL(children, PATH, NULL)->names_count == 1);
+	/* pandod refuses a node that would inherit this ACL. */
+	EXPECT(ADMIN_CALL(children, PATH, NULL)->names_count == (size_t)world.plain);
 	admin_allow(PATH, PANDO_DELETE);
 	world_run(30000);
-	EXPECT(events[PANDO_GRANT_FAILED] == 1);
+	EXPECT(events[PANDO_GRANT_FAILED] == 2 - world.plain); /* once for each kind of refusal */
 	if (drops)
 		pando_grant_drop(g);
 	admin_allow(PATH, PANDO_ALL);
@@ -207,7 +208,8 @@ static void write_of_an_old_tenure(unsigned expires)
 		admin_expire(SUBJECT);
 	else
 		admin_delete(pando_grant_node(g));
-	EXPECT(pando_fenced_set_async(g, "/value", "x", 1, 0, keep_result, &result) == PANDO_OK);
+	EXPECT(pando_fenced_set_token_async(g, pando_grant_fence(g), "/value", "x", 1, 0,
+		       keep_result, &result) == PANDO_OK);
 	world_run(1000);
 	EXPECT(result == PANDO_NOT_HELD && pando_grant_held(g) && !admin_exists("/value"));
 	pando_grant_free(g);
