@@ -338,7 +338,7 @@ def revoking_other_clients(t, server):
                   leads.is_set if recipe == "kazoo" else lambda: holds.lines.count(paths[recipe]) == 2)
         alone = first_node(client, paths["latch"])
         for path in paths["latch"], alone:
-            expect(t, pando(server, "revoke", path), 1, "LeaderLatch", f"set {alone} __REVOKE__")
+            expect(t, pando(server, "revoke", path), 1, "LeaderLatch", "stop the leader's program")
         t.eq(client.must("exists", alone).version, 0, "a latch without a standby is not written")
         if not t.real:
             t.eq(server.api.get("/elections" + paths["latch"])["holders"][0]["irrevocable"], "latch", "nor by the page")
@@ -607,22 +607,27 @@ def foreign_contenders_over_http(t, server):
 def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
-    tests = [writer_waits_for_downgrade, downgrade_two_places_ahead, kazoo_names, warns_of_a_mix,
+    tests = [writer_waits_for_downgrade, downgrade_two_places_ahead, kazoo_names,
              kazoo_names_in_the_library, services_outlast_refusals, waits_for_foreign_contenders,
              a_lock_and_a_semaphore_take_turns, revoking_loses_no_id, kazoo_keeps_its_paths, refuses_kazoos_semaphore,
              locks_of_unknown_kinds]
+    # Names that not every library waits for are made only on ZooKeeper, and at feature version 10.
+    mixes = [warns_of_a_mix]
     if not runner.real:
-        tests += [downgrade_over_http, kazoo_names_over_http, foreign_contenders_over_http, all_views_agree]
+        tests += [downgrade_over_http, foreign_contenders_over_http, all_views_agree]
+        mixes += [kazoo_names_over_http]
     if jvm.missing("curator"):
         print("# not with Curator itself, which needs %s" % jvm.missing("curator"))
     else:
-        tests += [downgrade_by_curator, warns_of_curator, waits_for_zookeepers_own_recipes, revoking_other_clients,
+        tests += [downgrade_by_curator, waits_for_zookeepers_own_recipes, revoking_other_clients,
                   slots_beside_curator, a_latch_follows_an_http_leader]
+        mixes += [warns_of_curator]
     settings = {"znode.container.checkIntervalMs": 200, "maxSessionTimeout": 600000}
-    with (runner.server(settings | {"4lw.commands.whitelist": "*"}) if runner.real else
-          httpapi.serve(runner, settings | {"existsNeedsRead": "true"})) as server:
-        for test in tests:
-            runner.run(test.__name__.replace("_", " "), test, server)
+    for group, level in (tests, {}), (mixes, {"entryLevel": 10}):
+        with (runner.server(settings | {"4lw.commands.whitelist": "*"}) if runner.real else
+              httpapi.serve(runner, settings | level)) as server:
+            for test in group:
+                runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 
 
