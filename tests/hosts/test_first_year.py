@@ -33,6 +33,9 @@ for host in {' '.join(VOTERS)}; do
         sudo install -D -m 644 /dev/null /var/lib/pando/initialize &&
         sudo systemctl enable --now pandod'
 done"""
+RELEASED_SECURITY = """. prod/admin.env; umask 077
+for team in shop billing search mail; do [ -s $team.password ] || pando team add $team > $team.password; done
+pando access close"""
 
 
 def upgrading(t, s):
@@ -176,7 +179,7 @@ def main():
         with sudo_without_password(hosts):
             admin.must(RELEASED_SETUP, USER)
         in_sync(admin)
-        s.must(blocks("security", "Security")[0])
+        s.must(RELEASED_SECURITY)
         s.attach()
         t.run(f"upgrading, before {t.options.only or 'the rest'}", upgrading, s)
         s.go_through(restarting, the_first_day_again, changing_settings, monitoring, changing_members,
