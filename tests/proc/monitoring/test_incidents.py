@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Real faults after a healthy past: the shell names the member and the cause, and forgets them after the cure."""
 
+import itertools
 import json
 import os
 import pathlib
@@ -19,6 +20,7 @@ import datadir  # noqa: E402
 import disks  # noqa: E402
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
+import proxy  # noqa: E402
 import wires  # noqa: E402
 from command import TOOL, Tool, expect, pando  # noqa: E402
 from faulty_memory import flip  # noqa: E402
@@ -81,11 +83,26 @@ def plan_restart(t, e, target):
     return Tool(t, target).must("setup-plan", data=f"goal restart\n{facts}host h{target.number}\ntarget\n".encode())
 
 
+class Balancer(proxy.Proxy):
+    """Each connection goes to the next member."""
+
+    def __init__(self, e):
+        self.addresses = itertools.cycle([member.address for member in e])
+        super().__init__(None)
+
+    def _serve(self, client):
+        self.address = next(self.addresses)
+        super()._serve(client)
+
+
 def a_link_is_down(t, e, _):
     if ensemble.uncuttable:
         return t.skip(ensemble.uncuttable)
     leader = e.wait_whole()
     a, b = e.others(leader)
+    with Balancer(e) as balancer:
+        for _ in range(4):
+            expect(t, pando("-s", balancer.hosts, "status", "--strict"), 0)
     link = f"link between servers {a.number} and {b.number} is down"
     e.cut(a.number, b.number)
     await_finding(t, e, link)

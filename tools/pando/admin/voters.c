@@ -75,18 +75,24 @@ void voters_correct_roles(struct app *a, struct rt_slice members, struct rt_buf 
 
 enum { SERVER_IDS = 256 };
 
+static bool is_seen(const struct health *h, long id)
+{
+	for (int i = 0; i < h->n; i++)
+		if (h->servers[i].id == id)
+			return true;
+	return false;
+}
+
 static bool is_unseen(const struct health *h, long id)
 {
 	bool votes = false;
 	for (int i = 0; i < h->n; i++) {
 		char voters[VOTERS_BYTES] = "";
-		if (h->servers[i].id == id)
-			return false;
 		if (h->ensemble && i < h->mntr_n)
 			four_field(&h->mntr[i], "zk_pando_voters", voters, sizeof voters);
 		votes |= strlen(voters) > 1 && is_among(voters, id);
 	}
-	return votes;
+	return votes && !is_seen(h, id);
 }
 
 /* A line is HOST:PORTS...[;[ADDRESS:]PORT]. Without its own client port, a member probably has that of the others. */
@@ -112,28 +118,28 @@ static void put_client_address(const struct four *conf, long id, struct rt_buf *
 	}
 }
 
+/* Those that it has seen get their own addresses too, since a given one may be a load balancer's. */
 int voters_ask_all(struct app *a, struct health *ret)
 {
-	struct four *conf = NULL;
 	int count = 0, r = links_ask_settled(a, ret);
-	const char *given = a->servers;
-	size_t given_len = strcspn(given, "/");
+	bool has_unseen = false;
+	for (long id = 0; r == OK && health_status(ret) == OK && id < SERVER_IDS; id++)
+		has_unseen |= is_unseen(ret, id);
+	if (!has_unseen)
+		return r;
+	struct four *conf = NULL;
 	struct rt_buf all;
 	rt_buf_init(&all, SIZE_MAX);
-	rt_buf_put(&all, given, given_len);
-	for (long id = 0; r == OK && health_status(ret) == OK && id < SERVER_IDS; id++) {
-		if (!is_unseen(ret, id))
-			continue;
-		if (conf == NULL)
-			r = four_ask(a, "conf", ret->srvr, &conf, &count);
-		if (r == OK)
+	r = four_ask(a, "conf", ret->srvr, &conf, &count);
+	for (long id = 0; r == OK && id < SERVER_IDS; id++)
+		if (is_seen(ret, id) || is_unseen(ret, id))
 			put_client_address(conf, id, &all);
-	}
 	four_done(conf, count);
-	if (r == OK && all.len > given_len) {
+	if (r == OK && all.len > 0) {
+		const char *given = a->servers;
 		rt_buf_char(&all, '\0');
 		health_done(ret);
-		a->servers = (const char *)all.p;
+		a->servers = (const char *)all.p + 1; /* after the first comma */
 		r = links_ask_settled(a, ret);
 		a->servers = given;
 	}
