@@ -529,9 +529,9 @@ def released_and_back(t, k):
     """With entryLevel to this release and back, and then without it. Old and new commands share a lock."""
     def has(step, release, level):
         check_lock(step)
-        t.eq(k.must(f"{ADMIN} status").count(RELEASE), 3 * (release == RELEASE), "old members after " + step)
+        t.eq(k.must(f"{ADMIN.removesuffix('pando')}{members()} status").count(release), 3, "the members after " + step)
         for pod in k.pods().values():
-            k.eventually(f"curl -fs {pod['status']['podIP']}:8080/metrics | grep -x 'zk_pando_entry_level {level}'")
+            k.eventually(f"curl -fs {pod['status']['podIP']}:8080/metrics | grep -x 'pando_feature_version {level}'")
 
     version = re.search(r"^version: (.*)", (pages.ROOT / CHART / "Chart.yaml").read_text(), re.M)[1]
     newest = int(re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1])
@@ -543,7 +543,7 @@ def released_and_back(t, k):
         has("the upgrade", version, 10)
         k.step(applications, "change image.tag=" + RELEASE)
         has("going back", RELEASE, 10)
-        k.step(applications, f"change image.tag={version},settings.entryLevel=null")
+        k.step(applications, f"change image.tag={version},settings.entryLevel=")
         has("the upgrade without entryLevel", version, newest)
         k.must(login("tulip"))
         applications.hand_over()

@@ -59,7 +59,8 @@ ZOO_DATA_LOG_DIR: /data
 {{- range $key, $value := mergeOverwrite (include "pando.settings" . | fromYaml) .Values.settings }}
 {{- /* toJson, because large numbers would otherwise get an exponent. */}}
 {{- $text := ternary $value (toJson $value) (kindIs "string" $value) }}
-{{- if or $text (ne $key "backupDir") }}
+{{- /* With --reuse-values, Helm cannot remove a value, so an empty one stands for that. */}}
+{{- if or $text (not (has $key (list "backupDir" "entryLevel"))) }}
 PANDO_CFG_{{ $key | replace "IPs" "Ips" | replace "." "_" | snakecase | upper }}: {{ quote $text }}
 {{- end }}
 {{- end }}
