@@ -84,7 +84,7 @@ def restarting(t, s):
 
 def the_first_day_again(t, s):
     s.thrice(*blocks("deploying", "Three members with systemd"), "exists already")
-    s.thrice(blocks("security", "Security")[0] + "set +e\n" + blocks("security", "Kafka")[0], "closed")
+    s.thrice(blocks("security", "Security")[0] + "set +e\n" + blocks("security", "Kafka")[0], "CN=kafka")
     s.must("pando --cert kafka.pem --key kafka.pem create /kafka/brokers")
     t.eq([host.must("find /var/lib/pando -name initialize") for host in s.members], [""] * 3, "files that bootstrap")
 
