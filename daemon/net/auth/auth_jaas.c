@@ -272,9 +272,9 @@ int jaas_parse(char *text, size_t len, const char *file, const char *section, st
 	};
 	bool found = false;
 	*ret = (struct jaas){ 0 };
+	p.at += utf8_bom_len(text, len);
 	if (memchr(text, '\0', len) != NULL)
 		fail(&p, "the file contains a NUL byte; save it as UTF-8 text");
-	p.at += utf8_bom_len(text, len);
 	for (advance(&p); p.kind != TOKEN_END;) {
 		bool wanted = p.kind != TOKEN_SIGN && rt_slice_is(p.token, section);
 		if (wanted && found)
