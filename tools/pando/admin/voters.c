@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/text/host_port.h"
 #include "tools/pando/admin/links.h"
 
 enum { VOTERS_BYTES = 512 };
@@ -106,15 +107,19 @@ static void put_client_address(const struct four *conf, long id, struct rt_buf *
 	char line[700];
 	at += strlen(key);
 	(void)snprintf(line, sizeof line, "%.*s", (int)strcspn(at, "\n"), at);
-	const char *client = strchr(line, ';');
-	const char *port = client != NULL ? strrchr(client, ':') ?: client
-					  : strrchr(conf->server, ':');
-	if (client != NULL && port != client && strncmp(client, ";0.0.0.0:", 9) != 0 &&
-		client[1] != '[') {
-		rt_buf_fmt(out, ",%s", client + 1);
-	} else if (port != NULL) {
-		size_t host_len = *line == '[' ? strcspn(line, "]") + 1 : strcspn(line, ":");
-		rt_buf_fmt(out, ",%.*s:%s", (int)host_len, line, port + 1);
+	const char *own = strchr(line, ';');
+	struct host_port peer, client;
+	(void)host_port_split_first(rt_slice_str(line), &peer);
+	(void)host_port_split(rt_slice_str(own != NULL ? own + 1 : conf->server), &client);
+	if (own != NULL && client.port.p == NULL)
+		client = (struct host_port){ .port = client.host };
+	bool has_address = own != NULL && client.host.len > 0 && !client.has_brackets &&
+			   !rt_slice_is(client.host, "0.0.0.0");
+	rt_buf_char(out, ',');
+	host_put(out, has_address ? client.host : peer.host);
+	if (client.port.p != NULL) {
+		rt_buf_char(out, ':');
+		rt_buf_slice(out, client.port);
 	}
 }
 
