@@ -287,7 +287,7 @@ def changes_that_a_lost_host_has_missed(t, s):
     restore = RESTORE + f"--again --lost {s[3].host}"
     s.run("pando cert issue prod app; cp prod/app.crt old.crt; cp prod/app.key old.key")
     s.power_off(3)
-    expect(t, s.shell(restore), 0, "does not enforce roles")
+    t.ok("does not enforce roles" not in expect(t, s.shell(restore), 0), "a backup of a new ensemble is closed")
     t.ok(s.interrupted(restore, 10), "an interruption")
     t.ok("phase=stop" in s.run("cat prod/restore.progress"), "before any data have moved")
     expect(t, s.shell("pando cert revoke prod app; prod/install --restart"), 1, "Not finished")
