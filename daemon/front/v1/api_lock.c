@@ -87,6 +87,7 @@ static void take_own_names(struct lock_call *lock, struct rt_vec all, size_t ski
 	rt_buf_init(&names, SIZE_MAX);
 	for (int32_t i = 0; i < all.count; i++) {
 		struct rt_slice path = rt_get_slice(&reader);
+		ASSERT(path.p != NULL);
 		struct rt_slice name = rt_slice_of(path.p + skipped, path.len - skipped);
 		if (memchr(name.p, '/', name.len) != NULL ||
 			memmem(name.p, name.len, lock->uuid.p, lock->uuid.len) == NULL)
