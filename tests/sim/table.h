@@ -53,4 +53,14 @@ struct script {
 /* Each list ends with a script that has no name. */
 extern const struct script table_scripts[], table_grant_scripts[];
 
+/* The result of an asynchronous call, once all has settled. */
+#define RESULT_OF(call, ...)                                                                       \
+	({                                                                                         \
+		static int result_;                                                                \
+		result_ = PENDING;                                                                 \
+		int accepted_ = pando_##call##_async(__VA_ARGS__, keep_result, &result_);          \
+		world_settle();                                                                    \
+		accepted_ != PANDO_OK ? accepted_ : result_;                                       \
+	})
+
 #endif

@@ -12,16 +12,6 @@
 #define STEPS 50
 #define ONLOOKER (WORLD_CLIENTS - 1u)
 
-/* The result of an asynchronous call, once all has settled. */
-#define RESULT_OF(call, ...)                                                                       \
-	({                                                                                         \
-		static int result_;                                                                \
-		result_ = PENDING;                                                                 \
-		int accepted_ = pando_##call##_async(__VA_ARGS__, keep_result, &result_);          \
-		world_settle();                                                                    \
-		accepted_ != PANDO_OK ? accepted_ : result_;                                       \
-	})
-
 enum kind { LOCK, LEADER, READER, WRITER, SEMAPHORE, COUNTED_SEMAPHORE, SLOT, SET, KINDS };
 
 struct contender {
