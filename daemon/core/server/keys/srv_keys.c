@@ -45,10 +45,10 @@ static bool waits_for_barrier(const struct key_request *q)
 }
 
 /* The leader vouches for a lease's remaining time, as for a renewal. So only a refusal has to follow a barrier. */
-static bool defers_barrier(const struct srv *s, const struct key_request *q)
+static bool defers_barrier(const struct key_request *q)
 {
 	return q->header->op == WIRE_OP_PANDO_KEYS_LEASES && q->refusal == KEYS_STATUS_OK &&
-	       waits_for_barrier(q) && lease_read_is_of_time(s, q->body);
+	       waits_for_barrier(q) && lease_read_is_of_time(q->body);
 }
 
 static enum served serve_in_pass(struct key_pass *pass, const struct key_request *q)
@@ -63,7 +63,7 @@ static enum served serve_in_pass(struct key_pass *pass, const struct key_request
 		shard_keys_of(pass->s)->root_exists[closed] = true;
 	if (q->refusal != KEYS_STATUS_OK)
 		status = q->refusal;
-	if (defers_barrier(pass->s, q) && !lease_read_would_succeed(pass, q->body) &&
+	if (defers_barrier(q) && !lease_read_would_succeed(pass, q->body) &&
 		!barrier_has_passed(pass))
 		return WAIT_BARRIER;
 
@@ -118,7 +118,7 @@ static enum served serve_locally(struct srv *s, struct srv_conn *c, const struct
 		reply_error(s, c, h->xid, h->op, ZK_NOT_READ_ONLY);
 		return SERVED;
 	}
-	syncs = syncs && !defers_barrier(s, q);
+	syncs = syncs && !defers_barrier(q);
 	if (syncs && !sync_passed(s, c, frame_bytes))
 		return WAIT_BARRIER;
 	if (view != NULL && !has_memory(s, c, h->op))

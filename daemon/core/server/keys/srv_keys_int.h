@@ -221,7 +221,7 @@ void key_read_free(struct key_read *read);
 enum served lease_read_serve(
 	struct key_pass *pass, const struct wire_request_header *h, struct rt_slice body);
 /* Whether a KEYS_LEASES is for the remaining time of one of etcd's leases, without its keys. */
-bool lease_read_is_of_time(const struct srv *s, struct rt_slice body);
+bool lease_read_is_of_time(struct rt_slice body);
 /* Whether this member has that lease, and the caller may read it. */
 bool lease_read_would_succeed(struct key_pass *pass, struct rt_slice body);
 size_t lease_read_bytes(const struct lease_read *read); /* NULL is fine, in these two */

@@ -150,7 +150,7 @@ static enum served find_remaining(struct lease_read *read, struct key_pass *pass
 	return SERVED;
 }
 
-bool lease_read_is_of_time(const struct srv *s, struct rt_slice body)
+bool lease_read_is_of_time(struct rt_slice body)
 {
 	struct rt_reader r = rt_reader_of(body.p, body.len);
 	struct keys_leases_request q;
