@@ -71,10 +71,12 @@ static void update(struct state *s, uint32_t handle, const struct state_node *no
 	struct znode *n = tree_at(s, handle);
 	const struct base_stat *st = &node->stat;
 	struct written old = znode_written(n);
-	if (!rt_slice_eq(node->data, znode_data(n)) || st->mzxid != old.mzxid ||
+	/* A log can be replayed over a snapshot that is newer in part. */
+	int64_t mzxid = st->mzxid > n->czxid ? st->mzxid : n->czxid;
+	if (!rt_slice_eq(node->data, znode_data(n)) || mzxid != old.mzxid ||
 		st->mtime_ms != old.mtime_ms || st->version != old.version ||
 		st->aversion != old.aversion) {
-		struct written w = { st->mzxid, st->mtime_ms, st->version, st->aversion };
+		struct written w = { mzxid, st->mtime_ms, st->version, st->aversion };
 		rt_blob_unref(tree_write(s, handle, node->data, &w));
 	}
 	uint32_t old_acl = n->acl;
