@@ -1,5 +1,4 @@
-/* Barriers. The single one is a node that is there or not. The double one is a directory: members
- * stand in it, and the node `ready` says that all are there.
+/* A double barrier is a directory: members stand in it, and the node `ready` says that all are there.
  *
  * B1  `ready` has the names of its round, and lets through nobody else. Who comes too late waits until that
  *     round is over: it would be counted for the next one while it is still busy with this
@@ -19,7 +18,9 @@
  *     that version. Only a remover takes away a `ready` whose round has gone, and each raises the version first: so
  *     the multi fails rather than hit a successor, whichever client has created that
  * B8  `ready` is created only while its members are there. A delayed create would otherwise start a round with those
- *     who have been through another since */
+ *     who have been through another since
+ * B9  a persistent child is no member: it would let the others in early, and never leave. Members with the usual names
+ *     are not asked, so that they cost no request */
 #include "recipes/rc_int.h"
 
 #include <pando/barrier.h>
@@ -28,82 +29,6 @@
 #include <string.h>
 
 #include "recipes/barrier_tally.h"
-
-/* --- single ----------------------------------------------------------------------------------- */
-
-int pando_barrier_set_async(
-	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg)
-{
-	return rc_keep_async(c, path, timeout_ms, done, arg);
-}
-
-int pando_barrier_set(struct pando *c, const char *path, int timeout_ms)
-{
-	return rc_wait_path(c, pando_barrier_set_async, path, timeout_ms);
-}
-
-int pando_barrier_lift_async(
-	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg)
-{
-	return rc_delete_async(c, path, timeout_ms, done, arg);
-}
-
-int pando_barrier_lift(struct pando *c, const char *path, int timeout_ms)
-{
-	return rc_wait_path(c, pando_barrier_lift_async, path, timeout_ms);
-}
-
-struct lifting {
-	struct rc_op op;
-	char *path;
-	int64_t czxid; /* of the barrier that it waits at; 0 before */
-};
-
-static void lifting_seen(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	(void)c;
-	struct lifting *l = (struct lifting *)rc_op_answered(arg, reply);
-	if (l == NULL)
-		return;
-	if (reply->result != PANDO_OK)
-		rc_op_finish(&l->op, reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result);
-	else if (l->czxid != 0 && l->czxid != reply->stat->czxid)
-		rc_op_finish(&l->op, PANDO_OK); /* lifted and set again */
-	else
-		l->czxid = reply->stat->czxid;
-}
-
-static void lifting_look(struct rc_op *op)
-{
-	struct lifting *l = (struct lifting *)op;
-	rc_op_sent(op,
-		pando_get_async(op->client, l->path, op->watch, PANDO_FOREVER, lifting_seen, op));
-}
-
-static void lifting_clean(struct rc_op *op) { free(((struct lifting *)op)->path); }
-
-int pando_barrier_wait_async(
-	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg)
-{
-	if (!rc_path_ok(path))
-		return PANDO_INVALID;
-	struct lifting *l = calloc(1, sizeof *l);
-	if (l == NULL || (l->path = strdup(path)) == NULL) {
-		free(l);
-		return PANDO_NO_MEMORY;
-	}
-	l->op = (struct rc_op){
-		.client = c, .look = lifting_look, .clean = lifting_clean, .done = done, .arg = arg
-	};
-	return rc_op_start(&l->op, timeout_ms);
-}
-
-int pando_barrier_wait(struct pando *c, const char *path, int timeout_ms)
-{
-	return rc_wait_path(c, pando_barrier_wait_async, path, timeout_ms);
-}
-
-/* --- double ----------------------------------------------------------------------------------- */
 
 #define NAME_BEGINS                                                                                \
 	"stands-" /* B5: behind hexadecimal digits and, for kazoo's sake, behind `ready` */
@@ -154,6 +79,7 @@ struct step {
 	bool told_earlier; /* of a `ready`, than of our own write that created one */
 	bool with_others; /* the round that we last counted has members of other languages */
 	bool has_probed;
+	char *examined, *strangers; /* B9: lines as in a round, or NULL */
 	int dir_result; /* of the last attempt to create the barrier's node */
 };
 
@@ -173,6 +99,8 @@ static void step_clean(struct rc_op *op)
 {
 	struct step *s = (struct step *)op;
 	free(s->other_round);
+	free(s->examined);
+	free(s->strangers);
 	rc_unref(&s->barrier->refs);
 }
 
@@ -198,8 +126,22 @@ static const char *own_name(const struct pando_double_barrier *b)
 
 /* --- rounds ----------------------------------------------------------------------------------- */
 
+static bool round_has(const char *round, const char *name)
+{
+	size_t len = strlen(name);
+	for (const char *at = strchr(round, '\n'); at != NULL; at = strchr(at + 1, '\n'))
+		if (strncmp(at + 1, name, len) == 0 && (at[1 + len] == '\n' || at[1 + len] == 0))
+			return true;
+	return false;
+}
+
+static bool is_member(const struct step *s, const char *name)
+{
+	return strcmp(name, "ready") != 0 && (s->strangers == NULL || !round_has(s->strangers, name));
+}
+
 /* The names of all that are there, as `ready` has them; for free. NULL: no memory. */
-static char *round_write(const struct pando_reply *reply, size_t *ret_count)
+static char *round_write(const struct step *s, const struct pando_reply *reply, size_t *ret_count)
 {
 	char *text = NULL;
 	size_t len;
@@ -209,7 +151,7 @@ static char *round_write(const struct pando_reply *reply, size_t *ret_count)
 	*ret_count = 0;
 	fputs(ROUND_TEXT, out);
 	for (size_t i = 0; i < reply->names_count; i++) {
-		if (strcmp(reply->names[i], "ready") == 0)
+		if (!is_member(s, reply->names[i]))
 			continue;
 		fprintf(out, "%s\n", reply->names[i]);
 		++*ret_count;
@@ -218,15 +160,6 @@ static char *round_write(const struct pando_reply *reply, size_t *ret_count)
 		return text;
 	free(text);
 	return NULL;
-}
-
-static bool round_has(const char *round, const char *name)
-{
-	size_t len = strlen(name);
-	for (const char *at = strchr(round, '\n'); at != NULL; at = strchr(at + 1, '\n'))
-		if (strncmp(at + 1, name, len) == 0 && (at[1 + len] == '\n' || at[1 + len] == 0))
-			return true;
-	return false;
 }
 
 /* Those of a round that are still there, without ourselves: how many, and the first and the last by name. */
@@ -281,12 +214,11 @@ static void enter_told(struct rc_op *op, const struct pando_event *event)
 		op->look(op);
 }
 
-static bool has_other_languages(const struct pando_reply *listing)
+static bool has_other_languages(const struct step *s, const struct pando_reply *listing)
 {
 	for (size_t i = 0; i < listing->names_count; i++) {
 		const char *name = listing->names[i];
-		if (strcmp(name, "ready") != 0 &&
-			strncmp(name, NAME_BEGINS, strlen(NAME_BEGINS)) != 0)
+		if (is_member(s, name) && strncmp(name, NAME_BEGINS, strlen(NAME_BEGINS)) != 0)
 			return true;
 	}
 	return false;
@@ -300,7 +232,7 @@ static void missed_ready(struct pando *c, const struct pando_reply *reply, void 
 	if (s == NULL)
 		return;
 	s->told_zxid = 0;
-	if (has_other_languages(reply))
+	if (has_other_languages(s, reply))
 		rc_op_finish(&s->op, PANDO_OK);
 	else
 		s->op.look(&s->op);
@@ -347,6 +279,70 @@ static int create_ready(struct step *s, const struct pando_reply *listing, const
 	return rc;
 }
 
+/* Ours, or a UUID as Curator and kazoo write it. */
+static bool has_usual_name(const char *name)
+{
+	size_t len = strspn(name, "0123456789abcdef-");
+	return strncmp(name, NAME_BEGINS, strlen(NAME_BEGINS)) == 0 ||
+	       (name[len] == '\0' && (len == 32 || len == 36));
+}
+
+static bool add_line(char **lines, const char *name)
+{
+	char *longer;
+	if (asprintf(&longer, "%s\n%s", *lines != NULL ? *lines : "", name) < 0)
+		return false;
+	free(*lines);
+	*lines = longer;
+	return true;
+}
+
+struct examination {
+	struct step *step;
+	bool is_last;
+	char name[];
+};
+
+static void examined(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct examination *e = arg;
+	struct step *s = (struct step *)rc_op_answered(e->step, reply);
+	bool is_stranger = reply->result == PANDO_OK && reply->stat->ephemeral_owner == 0;
+	if (s != NULL && (!add_line(&s->examined, e->name) ||
+				 (is_stranger && !add_line(&s->strangers, e->name))))
+		rc_op_finish(&s->op, PANDO_NO_MEMORY);
+	else if (s != NULL && e->is_last)
+		s->op.look(&s->op);
+	free(e);
+}
+
+/* B9. False if there is nobody to ask about; otherwise the step looks again, or has ended. */
+static bool examine_names(struct step *s, const struct pando_reply *listing)
+{
+	struct examination *e = NULL;
+	for (size_t i = 0; i < listing->names_count; i++) {
+		const char *name = listing->names[i];
+		if (!is_member(s, name) || has_usual_name(name) ||
+			(s->examined != NULL && round_has(s->examined, name)))
+			continue;
+		char *path = rc_join(s->barrier->path, name);
+		int rc = PANDO_NO_MEMORY;
+		if (path != NULL && (e = calloc(1, sizeof *e + strlen(name) + 1)) != NULL) {
+			e->step = s;
+			memcpy(e->name, name, strlen(name));
+			rc = pando_exists_async(s->op.client, path, NULL, PANDO_FOREVER, examined, e);
+			if (rc != PANDO_OK)
+				free(e);
+		}
+		free(path);
+		if (!rc_op_sent(&s->op, rc))
+			return true;
+	}
+	if (e != NULL)
+		e->is_last = true;
+	return e != NULL;
+}
+
 static void counted(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct step *s = (struct step *)rc_op_answered(arg, reply);
@@ -356,9 +352,11 @@ static void counted(struct pando *c, const struct pando_reply *reply, void *arg)
 		rc_op_finish(&s->op, reply->result);
 		return;
 	}
-	s->with_others = has_other_languages(reply);
+	if (examine_names(s, reply))
+		return;
+	s->with_others = has_other_languages(s, reply);
 	size_t count;
-	char *round = round_write(reply, &count);
+	char *round = round_write(s, reply, &count);
 	if (round == NULL)
 		rc_op_finish(&s->op, PANDO_NO_MEMORY);
 	else if (count >= s->barrier->count)
@@ -737,7 +735,7 @@ static void leave_counted(struct pando *c, const struct pando_reply *reply, void
 	}
 	size_t count;
 	if (b->round == NULL) /* B4 */
-		b->round = round_write(reply, &count);
+		b->round = round_write(s, reply, &count);
 	if (b->round == NULL) {
 		rc_op_finish(&s->op, PANDO_NO_MEMORY);
 		return;

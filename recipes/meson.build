@@ -10,7 +10,7 @@ install_headers(recipes_headers_files, subdir: 'pando')
 recipes_map = files('libpando-recipes.map')
 # The simulator has its own rc_system.c.
 recipes_simulated_sources = files(
-  'barrier.c', 'barrier_tally.c', 'cache.c', 'cache_set.c', 'counter.c',
+  'barrier.c', 'barrier_single.c', 'barrier_tally.c', 'cache.c', 'cache_set.c', 'counter.c',
   'grant.c', 'grant_all.c', 'grant_callback.c',
   'grant_line.c', 'grant_look.c', 'grant_mixed.c', 'grant_release.c', 'grant_revoke.c',
   'grant_semaphore.c', 'grant_write.c', 'member.c', 'observer.c', 'queue.c', 'queue_scan.c',

@@ -393,7 +393,7 @@ SERVER_DEFECTS = [
      "t->scan.free[t->scan.free_count - ++t->free_at]"),
     ("recipes: a consumer sleeps through the creation of its queue", "recipes/queue.c",
      "	if (page->result != PANDO_NO_NODE)\n", "	if (true)\n"),
-    ("recipes: a barrier's waiter passes at any event", "recipes/barrier.c",
+    ("recipes: a barrier's waiter passes at any event", "recipes/barrier_single.c",
      "l->czxid != 0 && l->czxid != reply->stat->czxid", "true"),
     ("recipes: a double barrier opens for one member too few", "recipes/barrier.c",
      "count >= s->barrier->count", "count + 1 >= s->barrier->count"),
