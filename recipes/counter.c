@@ -12,8 +12,6 @@
 #include <string.h>
 
 #define TEXT_BYTES 24u
-#define PAUSE_FIRST_MS 10
-#define PAUSE_MAX_MS 50
 
 /* One change of a node's data. */
 struct update {
@@ -21,14 +19,12 @@ struct update {
 	char *path;
 	/* A ring of the client's updates of that path. The one whose turn it is stands in a tsearch(3) tree. */
 	struct update *before, *after; /* NULL until it has begun */
-	bool has_turn, has_paused;
+	bool has_turn;
 	bool creates; /* its latest write did */
 	/* What to write instead of old, which is NULL when there is no node; it has to stay valid until
 	 * it is sent. Else the result that the caller gets. */
 	int (*next)(struct update *u, const struct pando_reply *old, struct pando_node *ret);
 };
-
-static void update_read(struct pando *c, void *arg);
 
 static void update_written(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -39,14 +35,7 @@ static void update_written(struct pando *c, const struct pando_reply *reply, voi
 		rc_op_make_dir(&u->op, u->path, (size_t)(strrchr(u->path, '/') - u->path), true);
 	} else if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE ||
 		   reply->result == PANDO_NODE_EXISTS) {
-		rc_op_pause(&u->op);
-		/* A client that wakes up reads while a busy winner's next write is under way, and loses again. Only an
-		 * attempt right after a conflict starts level with the winner, so every second one does. */
-		u->has_paused = !u->has_paused;
-		if (u->has_paused)
-			rc_backoff_start(&u->op.retry, PAUSE_MAX_MS);
-		else
-			update_read(c, u);
+		rc_op_lose_race(&u->op);
 	} else {
 		rc_op_finish(&u->op, reply->result);
 	}
@@ -73,13 +62,6 @@ static void update_seen(struct pando *c, const struct pando_reply *reply, void *
 					   update_written, u));
 }
 
-static void update_read(struct pando *c, void *arg)
-{
-	struct update *u = arg;
-	rc_op_resume(&u->op);
-	rc_op_sent(&u->op, pando_get_async(c, u->path, NULL, rc_op_left(&u->op), update_seen, u));
-}
-
 static int by_path(const void *a, const void *b)
 {
 	return strcmp(((const struct update *)a)->path, ((const struct update *)b)->path);
@@ -89,9 +71,7 @@ static int by_path(const void *a, const void *b)
 static bool update_join(struct update *u)
 {
 	struct pando *c = u->op.client;
-	u->op.retry = (struct rc_backoff){ pando_timer_new(c, update_read, u), PAUSE_FIRST_MS / 2 };
-	struct update **first = u->op.retry.timer != NULL ? tsearch(u, pando_guard_slot(c), by_path)
-							  : NULL;
+	struct update **first = rc_op_enter_race(&u->op) ? tsearch(u, pando_guard_slot(c), by_path) : NULL;
 	if (first == NULL)
 		return false;
 	u->has_turn = *first == u;
@@ -107,7 +87,7 @@ static void update_look(struct rc_op *op)
 	if (u->after == NULL && !update_join(u))
 		rc_op_finish(op, PANDO_NO_MEMORY);
 	else if (u->has_turn)
-		update_read(op->client, u);
+		rc_op_sent(op, pando_get_async(op->client, u->path, NULL, rc_op_left(op), update_seen, u));
 	else
 		rc_op_pause(op);
 }

@@ -75,6 +75,7 @@ struct rc_op {
 	void (*clean)(struct rc_op *op);              /* frees the recipe's own; may be NULL */
 	bool of_session;  /* means nothing in another session: ends with PANDO_SESSION_EXPIRED */
 	bool pauses;      /* it writes, but at times has no request on its way */
+	bool has_paused;  /* after the last race that it lost */
 	bool internal;    /* done is the library's own: it runs under the guard, and perhaps within the start */
 	enum { RC_OP_RUNNING, RC_OP_STARTING, RC_OP_DECIDED } stage; /* L5 */
 	int64_t until_ms; /* of rc_op_start_writing; 0: there is no limit */
@@ -99,6 +100,10 @@ void rc_op_retry(struct rc_op *op);
 /* For rc_op_start_writing: between these two it has no write on its way, so it can end at its deadline. */
 void rc_op_pause(struct rc_op *op);
 void rc_op_resume(struct rc_op *op);
+/* For an op that pauses: makes retry.timer, which resumes it and calls look. False without memory. */
+bool rc_op_enter_race(struct rc_op *op);
+/* For such an op, when another client has written first: calls look, at once or after a backoff. */
+void rc_op_lose_race(struct rc_op *op);
 /* For rc_op_start_writing: creates the first `len` bytes of path as rc_make_dir does, and then calls look or ends with
  * the refusal. No bytes stand for a missing chroot. */
 void rc_op_make_dir(struct rc_op *op, const char *path, size_t len, bool stays);

@@ -339,13 +339,12 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 		return;
 	}
 	if (rc == PANDO_INVALID_ACL && !w->has_no_login) {
-		w->has_no_login = beaten = true;
-		rc = PANDO_OK;
-	} else if (beaten) {
-		rc = PANDO_OK;
+		w->has_no_login = true;
+		work_step(w, work_begin(w));
+		return;
 	}
-	if (beaten) {
-		work_step(w, rc == PANDO_OK ? work_begin(w) : rc);
+	if (beaten && (rc = work_begin(w)) == PANDO_OK) {
+		rc_op_lose_race(&w->op);
 		return;
 	}
 	if (rc == PANDO_OK)
@@ -476,7 +475,7 @@ static struct work *work_new(struct pando *c, const char *root)
 		free(w);
 		return NULL;
 	}
-	w->op = (struct rc_op){ .client = c, .look = work_look, .clean = work_clean };
+	w->op = (struct rc_op){ .client = c, .look = work_look, .clean = work_clean, .pauses = true };
 	return w;
 }
 
