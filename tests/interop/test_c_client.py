@@ -10,17 +10,10 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
+import bulk  # noqa: E402
 import pandotest  # noqa: E402
 
 PATIENCE = 240
-
-
-def fill(server):
-    with server.client() as client:
-        def is_full():
-            client.call("create", "/filler-", bytes(100000), flags=2)
-            return client.call("set", "/", b"").err != 0
-        pandotest.wait_until(is_full, "a full server", pause=0)
 
 
 def main():
@@ -35,7 +28,8 @@ def main():
             hosts = [server.hosts]
             if not server.real:
                 full = stack.enter_context(t.server({"memoryBudgetBytes": "64M"}))
-                fill(full)
+                with full.client() as client:
+                    bulk.exhaust(client)
                 hosts.append(full.hosts)
             done = subprocess.run([options.program, *hosts], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT,

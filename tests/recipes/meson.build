@@ -78,6 +78,12 @@ test('recipes-sessions', debian_python, args: recipes_sessions, env: recipes_too
   suite: ['fast', 'recipes'], timeout: 600)
 test('recipes-sessions-zookeeper', debian_python, args: recipes_sessions + '--zookeeper', env: recipes_tool_env,
   depends: pando_exe, suite: ['fast', 'recipes', 'interop'], timeout: 600)
+recipes_sizes = [files('test_matrix_size.py'), executable('recipes_participant', 'participant.c',
+  dependencies: [recipes_dep, threads_dep], include_directories: root_inc, build_by_default: false)]
+test('recipes-sizes', debian_python, args: recipes_sizes, env: recipes_tool_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'recipes', 'big'], timeout: 600)
+test('recipes-sizes-zookeeper', debian_python, args: recipes_sizes + '--zookeeper', env: recipes_tool_env,
+  depends: pando_exe, suite: ['fast', 'recipes', 'interop'], timeout: 600)
 test('recipes-daily', debian_python, args: [files('test_daily_use.py'), recipes_cycle_exe], env: recipes_tool_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'recipes'], timeout: 600)
 

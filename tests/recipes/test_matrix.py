@@ -2,7 +2,7 @@
 """test_matrix.py CYCLE: every recipe, in C and in the shell, against every misfortune of its path, access and space.
 
 A misfortune prepares a directory, and names the one result that all recipes must give in it. Where kazoo has the
-recipe, it is the control. test_matrix_sessions.py has the misfortunes of a session.
+recipe, it is the control. test_matrix_sessions.py has the misfortunes of a session, and test_matrix_size.py the sizes.
 """
 
 import itertools
@@ -14,26 +14,21 @@ import sys
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
+import bulk  # noqa: E402
 import disks  # noqa: E402
 import pandotest  # noqa: E402
 import roles  # noqa: E402
 from command import PATIENCE, expect, pando  # noqa: E402
-from cycles import IN_C, IN_THE_SHELL, REQUESTS_MAX  # noqa: E402
+from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below  # noqa: E402
 from jobs import until  # noqa: E402
 from kazoo import exceptions  # noqa: E402
-from kazoo.client import KazooClient  # noqa: E402
 from kazoo.security import make_digest_acl_credential  # noqa: E402
 from zkwire import ADMIN, ALL, CREATE, DELETE, NOAUTH, READ, WRITE, acl_world  # noqa: E402
 
 ANN, BOB = "ann:secret", "bob:secret"
 NUMBERS = itertools.count()
-STATUSES = {0: "OK", 3: "NO_NODE", 7: "NO_AUTH", 10: "QUOTA_EXCEEDED"}
-IN_KAZOO = {
-    "lock": lambda zk, path: zk.Lock(path).acquire(),
-    "barrier": lambda zk, path: (zk.Barrier(path).create(), zk.Barrier(path).remove()),
-    "queue": lambda zk, path: zk.LockingQueue(path).put(b"job"),
-    "counter": lambda zk, path: zk.Counter(path) + 1,
-}
+STATUSES = {0: "OK", 3: "NO_NODE", 4: "NODE_EXISTS", 6: "NOT_EMPTY", 7: "NO_AUTH", 10: "QUOTA_EXCEEDED"}
+MESSAGES = {"parent's ACL": "UNUSABLE_ACL", "bad arguments": "BAD_ARGUMENTS"}
 
 
 def only(*logins):
@@ -50,21 +45,18 @@ def in_the_shell(cell, recipe, path, login):
         words = [path if word == "%" else word for word in line.split()]
         status, text = pando("-s", cell.hosts, *(["--auth", "digest:" + login] if login else []), *words)
         if status != 0:
-            return "UNUSABLE_ACL" if "parent's ACL" in text else STATUSES.get(status, text)
+            return next((result for words, result in MESSAGES.items() if words in text), STATUSES.get(status, text))
     return "OK"
 
 
 def in_kazoo(cell, recipe, path, login):
-    zk = KazooClient(cell.hosts, auth_data=[("digest", login)] if login else None)
-    zk.start(PATIENCE)
     try:
-        IN_KAZOO[recipe](zk, path)
+        with kazoo_client(cell.hosts, login) as zk:
+            IN_KAZOO[recipe](zk, path)
         return "OK"
-    except exceptions.NoAuthError:
-        return "NO_AUTH"
-    finally:
-        zk.stop()
-        zk.close()
+    except exceptions.ZookeeperError as error:
+        return {exceptions.NoAuthError: "NO_AUTH", exceptions.NoNodeError: "NO_NODE",
+                exceptions.SystemZookeeperError: "SYSTEM_ERROR"}.get(type(error), repr(error))
 
 
 class Cell:
@@ -81,8 +73,7 @@ class Cell:
         self.t.ok(received(self.server) - before <= REQUESTS_MAX, "the requests of " + name)
 
     def below(self, path):
-        children = [path + "/" + name for name in self.admin.call("children", path).value or ()]
-        return children + [each for child in children for each in self.below(child)]
+        return nodes_below(self.admin, path)
 
 
 def received(server):
@@ -122,8 +113,7 @@ def a_closed_parent(cell):
     cell.admin.must("create", cell.top, acl=only(ANN, BOB))
     cell.gives("NO_AUTH")
     cell.gives("OK", ANN)
-    if cell.form is not in_kazoo:  # whose lock is still held
-        cell.gives("OK", BOB)
+    cell.gives("OK", BOB)
     if cell.form is not in_kazoo and not cell.t.real:
         with cell.server.client() as stranger:
             cell.t.eq([path for path in cell.below(cell.top) if stranger.err("get", path) != NOAUTH], [],
@@ -164,6 +154,18 @@ def unrelated_nodes_beside_it(cell):
     cell.t.eq(cell.admin.must("get", cell.top + "/notes")[0], b"text", "an unrelated node")
 
 
+def unrelated_nodes_in_it(cell):
+    for path in "", "/it", "/it/notes":
+        cell.admin.must("create", cell.top + path, b"text" if path == "/it/notes" else b"")
+    cell.gives("OK" if cell.recipe != "barrier" else "NODE_EXISTS" if cell.t.real else "NOT_EMPTY")
+    cell.t.eq(cell.admin.must("get", cell.top + "/it/notes")[0], b"text", "an unrelated node")
+
+
+def a_name_that_cannot_have_been_meant(cell):
+    for name in "//it", "/../it", "/a\x01b":
+        cell.gives("BAD_ARGUMENTS", path=cell.top + name)
+
+
 def each_permission_missing(cell):
     """What a recipe needs differs, but it either works or says so at once."""
     for missing in READ, WRITE, CREATE, DELETE, ADMIN:
@@ -190,29 +192,41 @@ def with_roles(t):
         column(t, server, confined_by_a_role)
 
 
-def on_a_full_disk(cell):
+def on_a_full_server(cell):
     """What adds only ephemeral nodes and containers may use the reserve."""
-    is_in_c = cell.form is in_c
-    is_light = cell.recipe in ("lock", "leader", "service") or cell.recipe == "semaphore" and not is_in_c  # no resize
-    cell.gives("OK" if is_light else "SYSTEM_ERROR" if is_in_c else STATUSES[10])
+    is_light = cell.recipe in ("lock", "leader", "service") or (cell.recipe, cell.form) == ("semaphore", in_the_shell)
+    if cell.form is in_kazoo and is_light:  # its directories are persistent
+        cell.top = "/made"
+    cell.gives("OK" if is_light else STATUSES[10] if cell.form is in_the_shell else "SYSTEM_ERROR")
 
 
 def with_a_full_disk(t):
     t.only_pandod("ZooKeeper stops")
     settings = {"diskReserveBytes": "64M", "logSegmentBytes": "8M"}
     with disks.small_disk(300) as folder, t.server(settings, folder=folder) as server:
+        expect(t, pando(server, "create", "-p", "/made/it"), 0)
         disks.take_room(folder, 32 << 20)
         until("the refusal", lambda: pando(server, "create", "-s", "/probe")[0] == 10)
-        column(t, server, on_a_full_disk)
+        column(t, server, on_a_full_server)
 
 
-CONTROLLED = missing_parents, a_chroot, a_path_made_by_hand, a_closed_parent, a_read_only_parent
-OTHERS = (a_missing_chroot, deleted_between_uses, unrelated_nodes_beside_it, a_parent_that_only_lets_one_create,
-          each_permission_missing, a_reached_quota, a_lowered_quota)
+def with_full_memory(t):
+    t.only_pandod("ZooKeeper stops")
+    with t.server({"memoryBudgetBytes": "64M"}) as server, server.client() as client:
+        expect(t, pando(server, "create", "-p", "/made/it"), 0)
+        bulk.exhaust(client)
+        column(t, server, on_a_full_server)
+
+
+CONTROLLED = (missing_parents, a_chroot, a_path_made_by_hand, deleted_between_uses, unrelated_nodes_beside_it,
+              a_closed_parent, a_read_only_parent)
+# kazoo makes its chroot, tidies up names, counts any child as a participant, and does not know the error of a quota.
+OTHERS = (a_missing_chroot, unrelated_nodes_in_it, a_name_that_cannot_have_been_meant,
+          a_parent_that_only_lets_one_create, each_permission_missing, a_reached_quota, a_lowered_quota)
 
 
 def column(t, server, misfortune):
-    forms = (in_c, IN_C), (in_the_shell, IN_THE_SHELL), (in_kazoo, IN_KAZOO if misfortune in CONTROLLED else ())
+    forms = (in_c, IN_C), (in_the_shell, IN_THE_SHELL), (in_kazoo, IN_KAZOO if misfortune not in OTHERS else ())
     with server.client() as admin:
         admin.must("auth", "digest", ANN.encode())
         for form, recipes in forms:
@@ -242,6 +256,7 @@ def main():
             runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
         runner.run("many adds", many_adds, server)
     runner.run("roles", with_roles)
+    runner.run("full memory", with_full_memory)
     runner.run("a full disk", with_a_full_disk)
     runner.finish()
 

@@ -20,34 +20,28 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 import pandotest  # noqa: E402
 import proxy  # noqa: E402
 import zkwire  # noqa: E402
-from command import PATIENCE, TOOL, environment  # noqa: E402
-from cycles import IN_C, IN_THE_SHELL, REQUESTS_MAX  # noqa: E402
+from command import PATIENCE, TOOL, environment, pando  # noqa: E402
+from cycles import IN_C, IN_KAZOO, IN_THE_SHELL, REQUESTS_MAX, kazoo_client, nodes_below  # noqa: E402
+from kazoo.exceptions import ConnectionLoss  # noqa: E402
 
-STATUSES = {0: "OK", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended", 128 + signal.SIGTERM: "ended",
-            -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
+STATUSES = {0: "OK", 3: "NO_NODE", 8: "SESSION_EXPIRED", 9: "UNKNOWN", -signal.SIGTERM: "ended",
+            128 + signal.SIGTERM: "ended", -signal.SIGKILL: "killed", 128 + signal.SIGKILL: "job stopped"}
 NUMBERS = itertools.count()
-UNCOUNTED = {zkwire.i32(zkwire.OPS[op]) for op in ("ping", "close")}
-
-
-def frames(sock):
-    with contextlib.suppress(OSError), sock.makefile("rb") as stream:
-        while len(head := stream.read(4)) == 4:
-            yield stream.read(int.from_bytes(head, "big"))
 
 
 class Run(proxy.Proxy):
     """One cycle through a relay, which calls the misfortune before it passes on the nth request."""
 
-    def __init__(self, server, lines, misfortune, nth):
+    def __init__(self, server, path, lines, misfortune, nth):
         super().__init__(server.address)
-        self.server, self.lines, self.misfortune, self.nth = server, lines, misfortune, nth
+        self.server, self.path, self.lines, self.misfortune, self.nth = server, path, lines, misfortune, nth
         self.requests, self.session, self.process, self.doomed_xid = 0, None, None, None
         self.starting = threading.Lock()
 
     def _to_server(self, client, server):
         with contextlib.suppress(OSError):
-            for number, frame in enumerate(frames(client)):
-                if number > 0 and frame[4:8] not in UNCOUNTED:
+            for number, frame in enumerate(proxy.frames(client)):
+                if number > 0 and frame[4:8] not in proxy.UNCOUNTED:
                     with self.starting:
                         self.requests += 1
                     if self.requests == self.nth:
@@ -58,7 +52,7 @@ class Run(proxy.Proxy):
     def _to_client(self, server, client):
         with contextlib.suppress(OSError):
             is_greeted = False
-            for frame in frames(server):
+            for frame in proxy.frames(server):
                 if not is_greeted and len(frame) > 8:  # a shorter frame is the receipt for the handshake
                     is_greeted, reader = True, zkwire.Reader(frame[8:])
                     self.session = {"session": reader.i64(), "password": reader.buf()}
@@ -74,7 +68,7 @@ class Run(proxy.Proxy):
                 thief.close_session()
 
     def result(self):
-        for line in self.lines(self.hosts):
+        for line in self.lines(self.hosts, self.path):
             with self.starting:
                 self.process = subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True,
                                                 stderr=subprocess.STDOUT, env=environment())
@@ -114,17 +108,24 @@ def a_restart_under_the_same_name(run, _):
     run.process.kill()
 
 
+def a_deletion_during_use(run, _):
+    """A queue gets its item again, or its consumer would wait for ever."""
+    with run.server.client() as vandal:
+        had_item = bool(vandal.call("children", run.path + "/entries").value)
+        for path in reversed([run.path, *nodes_below(vandal, run.path)]):
+            vandal.call("delete", path)
+    if had_item:
+        pando(run.server, "queue", "put", run.path, "again")
+
+
 def allowed(misfortune, is_zookeeper):
     if misfortune in (a_lost_reply, a_lost_request):
         return {"OK", "UNKNOWN"} if is_zookeeper else {"OK"}  # pandod tells what became of a write
     if misfortune in (an_expiry, an_expiry_while_stopped):
         return {"OK", "UNKNOWN", "SESSION_EXPIRED", "job stopped"}
+    if misfortune is a_deletion_during_use:
+        return {"OK", "NO_NODE", "SESSION_EXPIRED", "job stopped"}  # a command has status 8 for whatever it has lost
     return {"OK", "ended"} if misfortune is sigterm else {"OK", "killed"}
-
-
-def nodes_below(client, path):
-    children = [path + "/" + name for name in client.call("children", path).value or ()]
-    return children + [each for child in children for each in nodes_below(client, child)]
 
 
 def effects(client, recipe, path):
@@ -139,7 +140,7 @@ def cell(t, server, recipe, lines, misfortune, nth):
     """Whether the cycle had that many requests."""
     path = "/cell%d/it" % next(NUMBERS)
     name = f"{recipe}: {lines(server.hosts, path)[0][0].split('/')[-1]}, request {nth}"
-    with Run(server, lambda hosts: lines(hosts, path), misfortune, nth) as run, server.client() as judge:
+    with Run(server, path, lines, misfortune, nth) as run, server.client() as judge:
         result = run.result()
         t.ok(result in allowed(misfortune, t.real), f"{name}: {result}")
         t.ok(run.requests <= REQUESTS_MAX, f"{name}: {run.requests} requests")
@@ -148,13 +149,14 @@ def cell(t, server, recipe, lines, misfortune, nth):
         if misfortune is sigterm and is_command or result == "OK" and (is_command or recipe != "service"):
             stats = [judge.call("exists", node).value for node in nodes_below(judge, path)]
             t.eq([stat for stat in stats if stat and stat.owner > 0], [], name + ": the ephemeral nodes that stay")
-        wanted = {"OK": {1}, "SESSION_EXPIRED": {0}}.get(result, {0, 1})
+        is_vandalized = misfortune is a_deletion_during_use
+        wanted = {0, 1} if is_vandalized else {"OK": {1}, "SESSION_EXPIRED": {0}}.get(result, {0, 1})
         t.ok(effects(judge, recipe, path) in wanted | {None}, f"{name}: the effects of {result}")
         if recipe == "queue":
             items = len(judge.call("children", path + "/entries").value or ())
             t.ok(items <= (result != "OK"), f"{name}: {items} items after {result}")
         # The next cycle begins while the session of a killed one lasts, and ends that with its first request.
-        with Run(server, run.lines, lambda again, _: again.end_session(run.session), 1) as again:
+        with Run(server, path, lines, lambda again, _: again.end_session(run.session), 1) as again:
             t.eq(again.result(), "OK", name + ": the next cycle")
         return run.requests >= nth
 
@@ -177,13 +179,31 @@ def column(t, server, misfortune):
     t.eq([str(error) for error in errors if error is not None], [], "the rows that failed")
 
 
+def control(t, server, misfortune):
+    """kazoo gets through the same relay, or says that it cannot know. Its counter can add twice."""
+    def is_struck(recipe, nth):
+        with Run(server, "/cell%d/it" % next(NUMBERS), None, misfortune, nth) as run:
+            with kazoo_client(run.hosts) as zk, contextlib.suppress(ConnectionLoss):
+                IN_KAZOO[recipe](zk, run.path)
+            t.ok(run.requests <= REQUESTS_MAX, f"{recipe}, request {nth}: {run.requests} requests")
+            return run.requests >= nth
+
+    def row(recipe):
+        return len(list(itertools.takewhile(lambda nth: is_struck(recipe, nth), itertools.count(1))))
+
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        t.ok(all(pool.map(row, IN_KAZOO)), "each recipe was struck")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
     runner = pandotest.Runner(options, server_class)
     with runner.server({"maxClientCnxns": 0}) as server:
         for misfortune in (a_lost_reply, a_lost_request, an_expiry, an_expiry_while_stopped, sigterm,
-                           a_restart_under_the_same_name):
+                           a_restart_under_the_same_name, a_deletion_during_use):
             runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
+        for misfortune in a_lost_reply, a_lost_request:
+            runner.run(misfortune.__name__.replace("_", " ") + " of kazoo's", control, server, misfortune)
     runner.finish()
 
 

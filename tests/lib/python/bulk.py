@@ -4,6 +4,7 @@ import itertools
 import struct
 from collections.abc import Iterable, Iterator
 
+import pandotest
 import zkwire
 
 SYSTEMERROR = -1
@@ -43,6 +44,14 @@ def fill(client: zkwire.Client, value: bytes, first: int = 0, name_bytes: int = 
         if not write(client, "create", (path_of(n, name_bytes) for n in batch), value):
             return
         yield batch.stop
+
+
+def exhaust(client: zkwire.Client) -> None:
+    """Creates nodes until the server's memory is full for every write."""
+    def is_full() -> bool:
+        client.call("create", "/filler-", bytes(100000), flags=zkwire.SEQUENTIAL)
+        return bool(client.call("set", "/", b"").err != 0)
+    pandotest.wait_until(is_full, "a full server", pause=0)
 
 
 def clickhouse_paths() -> Iterator[str]:

@@ -14,13 +14,12 @@ class Interloper(proxy.Proxy):
         super().__init__(server.address)
 
     def _to_server(self, client, server):
-        with contextlib.suppress(OSError), client.makefile("rb") as stream:
-            while head := stream.read(4):
-                frame = stream.read(int.from_bytes(head, "big"))
+        with contextlib.suppress(OSError):
+            for frame in proxy.frames(client):
                 self.left -= frame[4:8] == zkwire.i32(zkwire.OPS[self.op])
                 if self.left == 0:
                     self.left = -1
                     self.act()
-                server.sendall(head + frame)
+                server.sendall(zkwire.frame(frame))
         with contextlib.suppress(OSError):
             server.shutdown(2)

@@ -1,7 +1,19 @@
 """A TCP proxy between clients and a server, whose connections a test can cut."""
 
+import contextlib
 import socket
 import threading
+
+import zkwire
+
+UNCOUNTED = {zkwire.i32(zkwire.OPS[op]) for op in ("ping", "close")}
+
+
+def frames(sock):
+    """The frames of ZooKeeper's protocol that arrive, without their lengths."""
+    with contextlib.suppress(OSError), sock.makefile("rb") as stream:
+        while len(head := stream.read(4)) == 4:
+            yield stream.read(int.from_bytes(head, "big"))
 
 
 class Proxy:
@@ -100,3 +112,28 @@ class Proxy:
                         end.shutdown(socket.SHUT_RDWR)
                     except OSError:
                         pass
+
+
+class Counter(Proxy):
+    """Counts connections, requests other than those that keep or close a session, and notifications."""
+
+    connections = requests = notifications = 0
+
+    def _relay(self, source, to, count):
+        with contextlib.suppress(OSError):
+            for number, frame in enumerate(frames(source)):
+                with self.lock:
+                    count(number, frame)
+                to.sendall(zkwire.frame(frame))
+            to.shutdown(socket.SHUT_RDWR)
+
+    def _to_server(self, client, server):
+        def count(number, frame):
+            self.connections += number == 0
+            self.requests += number > 0 and frame[4:8] not in UNCOUNTED
+        self._relay(client, server, count)
+
+    def _to_client(self, server, client):
+        def count(number, frame):
+            self.notifications += number > 0 and frame[:4] == zkwire.i32(-1)
+        self._relay(server, client, count)
