@@ -14,7 +14,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 
-enum { ENTRY_OVERHEAD = 100 };
+enum { ENTRY_OVERHEAD = 100, USUAL_ACL_BYTES = 5 * (ENTRY_OVERHEAD + 32) };
 
 /* A copy of a node, followed by its data. */
 struct version {
@@ -61,6 +61,11 @@ static const struct pando_past_node *restorable(const struct version *v)
 }
 
 /* ---- Taking changes ---- */
+
+size_t past_undo_deletion_bytes(size_t path_len, size_t data_len)
+{
+	return ENTRY_OVERHEAD + path_len + sizeof(struct version) + data_len + USUAL_ACL_BYTES;
+}
 
 static struct version *version_new(
 	struct past_undo *undo, const char *path, const struct pando_past_node *node)

@@ -84,6 +84,9 @@ void past_undo_done(struct past_undo *undo);
  * change may be the author's, but is redacted: there can then be no plan. */
 bool past_undo_add(struct past_undo *undo, const struct pando_change *change);
 
+/* At least what `bytes` grows by for a deleted node whose ACL is of a usual size. */
+size_t past_undo_deletion_bytes(size_t path_len, size_t data_len);
+
 /* Whether the author's last mv at this path has brought back the node as it was before the author's changes. */
 bool past_undo_is_moved_back(struct past_undo *undo, const char *path);
 

@@ -4,6 +4,14 @@
 
 #include "common/history/past.h"
 #include "common/locks/rc_places.h"
+#include "common/text/path.h"
+
+bool node_is_ensembles_own(struct rt_slice path)
+{
+	return rt_slice_is(path, "/zookeeper/config") || rt_slice_is(path, "/zookeeper/access") ||
+	       rt_slice_is(path, "/zookeeper/purges") || rt_slice_is(path, "/zookeeper/accounts") ||
+	       path_is_within(path, rt_slice_str(KEYSPACES_PATH));
+}
 
 enum node_class live_node_class(const struct live_node *node)
 {

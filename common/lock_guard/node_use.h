@@ -13,6 +13,9 @@ struct live_node {
 	bool is_root_hidden;  /* the caller may not read the list of keyspaces */
 };
 
+/* Whether the servers keep this node for themselves, so that no copy includes it. */
+bool node_is_ensembles_own(struct rt_slice path);
+
 /* Classifies the node without reading others, which is enough to tell whether it is durable. */
 enum node_class live_node_class(const struct live_node *node);
 

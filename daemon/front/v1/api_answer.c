@@ -2,6 +2,7 @@
 #include "daemon/front/v1/api_int.h"
 
 #include "common/history/past.h"
+#include "common/lock_guard/node_use.h"
 #include "common/text/base64.h"
 
 static const struct {
@@ -193,6 +194,14 @@ json_t *api_json_identity(struct rt_slice scheme, struct rt_slice id)
 	json_t *object = json_object();
 	os_json_set(object, "scheme", os_json_text(scheme));
 	os_json_set(object, "id", os_json_text(id));
+	return object;
+}
+
+json_t *api_json_node_at(struct rt_slice path)
+{
+	json_t *object = api_json_at(path);
+	if (node_is_ensembles_own(path))
+		os_json_set(object, "own", json_true());
 	return object;
 }
 

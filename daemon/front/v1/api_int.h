@@ -263,6 +263,8 @@ void call_set_etag(struct call *call, int64_t tag);
 void call_set_acl_etag(struct call *call, const struct wire_stat *stat);
 /* {"path": path} */
 json_t *api_json_at(struct rt_slice path);
+/* The same for a node that is read, with "own": true for one of the ensemble's own. */
+json_t *api_json_node_at(struct rt_slice path);
 /* A Stat; its owner may also say that the node is a container or has a TTL. */
 json_t *api_json_stat(struct rt_slice path, const struct wire_stat *stat);
 /* Adds "leased": true if the node's owner stands for the lease of a key, and not for a session. */
@@ -321,6 +323,10 @@ struct walk_options {
 /* Visits call.path and what is below it: parents first, siblings in byte order. Each node is read
  * on its own. Fails the call if the root cannot be read. */
 void call_walk(struct call *call, const struct walk_options *options);
+/* The same for only these subtrees below call.path, none of which is within another. It reorders `tops`, and does not
+ * keep them. Each counts as one level below call.path. */
+void call_walk_parts(
+	struct call *call, const struct walk_options *options, char **tops, size_t count);
 /* NULL is fine. */
 void walk_free(struct walk *walk);
 

@@ -203,7 +203,7 @@ static void list_node(
 	struct read_call *read, struct rt_slice path, const struct wire_get_data_response *node)
 {
 	if (node == NULL) {
-		json_t *object = api_json_at(path);
+		json_t *object = api_json_node_at(path);
 		os_json_set(object, "error", json_string("forbidden"));
 		call_list_add(&read->call, object);
 		return;

@@ -128,7 +128,7 @@ static void put_unclosed(struct call *call, json_t *value, const char *brackets)
 static void put_node(struct call *call, struct rt_slice path, const struct rt_slice *data,
 	const struct wire_stat *stat)
 {
-	json_t *object = api_json_at(path);
+	json_t *object = api_json_node_at(path);
 	bool has_loan = data != NULL && is_lent(call, *data);
 	if (data != NULL && !has_loan)
 		api_json_set_data(object, *data);

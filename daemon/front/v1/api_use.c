@@ -1,6 +1,6 @@
 #include "daemon/front/v1/api_use.h"
 
-#include "common/history/past.h"
+#include "common/history/past_undo.h"
 #include "schema/runtime/rt_array.h"
 
 static struct live_node live_node_of(const struct call *call, const struct owned_node *node)
@@ -80,18 +80,26 @@ static void on_lease(struct call *call, struct reply *reply)
 	classify(call);
 }
 
+static char *text_of(struct rt_slice path)
+{
+	ASSERT(path.p != NULL);
+	return memcpy(rt_calloc(path.len + 1, 1), path.p, path.len);
+}
+
 static bool visit(
 	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
 {
 	struct api_use *use = call->use;
 	use->visited++;
+	use->undo_bytes += past_undo_deletion_bytes(
+		path.len, node != NULL ? (size_t)node->stat.data_length : 0);
 	if (path_is_within(path, rt_slice_str("/zookeeper")))
 		return true;
 	/* Above its own subtrees, a role sees Stats of zeros. */
 	use->has_hidden |= node == NULL || (node->stat.czxid == 0 && node->stat.num_children == 0);
 	if (node != NULL && api_owner_of(&node->stat) == 0)
 		return true;
-	struct owned_node owned = { .path = memcpy(rt_calloc(path.len + 1, 1), path.p, path.len),
+	struct owned_node owned = { .path = text_of(path),
 		.owner = node != NULL ? node->stat.ephemeral_owner : -1,
 		.czxid = node != NULL ? node->stat.czxid : 0 };
 	/* A contender that the caller may not read is still known by its name. */
@@ -113,14 +121,74 @@ static void on_walked(struct call *call, int64_t zxid, struct rt_slice last)
 	classify(call);
 }
 
+static struct walk_options options_of(const struct api_use *use)
+{
+	return (struct walk_options){ .depth = use->depth,
+		.limit = use->visited < API_PAGE_MAX ? API_PAGE_MAX - use->visited : 1,
+		.may_miss = true,
+		.visit = visit,
+		.done = on_walked };
+}
+
 static void walk(struct call *call)
 {
-	size_t visited = call->use->visited;
-	call_walk(call, &(struct walk_options){ .depth = call->use->depth,
-				.limit = visited < API_PAGE_MAX ? API_PAGE_MAX - visited : 1,
-				.may_miss = true,
-				.visit = visit,
-				.done = on_walked });
+	struct walk_options options = options_of(call->use);
+	call_walk(call, &options);
+}
+
+/* A refusal is no failure: the whole walk meets it again, or does without. */
+static void on_ephemerals(struct call *call, struct reply *reply)
+{
+	if (reply->err != ZK_OK) {
+		walk(call);
+		return;
+	}
+	struct wire_get_ephemerals_response all;
+	API_DECODE(reply, get_ephemerals_response, &all);
+	struct rt_reader paths = rt_reader_of(all.ephemerals.p, all.ephemerals.bytes);
+	char **tops = rt_calloc((size_t)all.ephemerals.count + KEYS_SPACES, sizeof *tops);
+	size_t count = 0;
+	for (int32_t i = 0; i < all.ephemerals.count; i++)
+		tops[count++] = text_of(rt_get_slice(&paths));
+	for (size_t i = 0; i < call->keyspaces->count; i++)
+		if (path_is_within(call->keyspaces->all[i].root.path, rt_slice_str(call->path)))
+			tops[count++] = text_of(call->keyspaces->all[i].root.path);
+	call->use->skips_durable = true;
+	struct walk_options options = options_of(call->use);
+	call_walk_parts(call, &options, tops, count);
+	for (size_t i = 0; i < count; i++)
+		rt_free(tops[i]);
+	rt_free(tops);
+}
+
+/* A smaller subtree costs the server less to walk than a look at all sessions may. */
+static void on_counted(struct call *call, struct reply *reply)
+{
+	struct wire_get_all_children_number_response all = { 0 };
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, get_all_children_number_response, &all);
+	if (all.total_number < API_PAGE_MAX) {
+		walk(call);
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, get_ephemerals_request, rt_slice_str(call->path));
+	API_PUT(body, ephemerals_scope, .of_all_sessions = true);
+	call_read(call, WIRE_OP_GET_EPHEMERALS, 0, on_ephemerals);
+}
+
+/* Sessions know their nodes, but only a walk finds the keys of leases. */
+static void search(struct call *call)
+{
+	if (call->use->depth < INT32_MAX || call->use->refuses_locks ||
+		call->keyspaces->is_hidden ||
+		call_keyspace_of(call, call->path)->root.path.len > 0) {
+		walk(call);
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, get_all_children_number_request, rt_slice_str(call->path));
+	call_read(call, WIRE_OP_GET_ALL_CHILDREN_NUMBER, 0, on_counted);
 }
 
 static void read_use(struct call *call, struct api_use use)
@@ -129,7 +197,7 @@ static void read_use(struct call *call, struct api_use use)
 	api_use_free(call->use);
 	call->use = rt_alloc(sizeof *call->use);
 	*call->use = use;
-	call_load_keyspaces(call, walk);
+	call_load_keyspaces(call, search);
 }
 
 void call_read_use(struct call *call, int64_t depth, call_step_fn *then)
@@ -194,6 +262,8 @@ void call_answer_use(struct call *call)
 	os_json_set(tail, "keyspacesHidden", json_boolean(call->keyspaces->is_hidden));
 	os_json_set(tail, "more", json_boolean(use->is_cut));
 	os_json_set(tail, "hidden", json_boolean(use->has_hidden));
+	if (!use->is_cut && !use->skips_durable)
+		os_json_set(tail, "undoBytes", json_integer((json_int_t)use->undo_bytes));
 	call_list_answer(call, tail);
 }
 

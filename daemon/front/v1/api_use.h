@@ -15,8 +15,10 @@ struct owned_node {
 struct api_use {
 	struct owned_node *nodes; /* in the order of a walk */
 	size_t count;
-	bool is_cut;     /* the subtree has more than a page of nodes */
-	bool has_hidden; /* or some that the caller may not read */
+	bool is_cut;        /* the subtree has more than a page of nodes */
+	bool has_hidden;    /* or some that the caller may not read */
+	bool skips_durable; /* the walk visits only ephemeral nodes and keyspaces */
+	size_t undo_bytes;  /* for the deletion of those that it has visited */
 	int64_t depth;
 	size_t visited; /* also for the call's earlier paths */
 	size_t classified;

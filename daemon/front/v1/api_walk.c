@@ -1,4 +1,7 @@
 /* A walk over a subtree that can stop anywhere and go on in another request. */
+#include <stdlib.h>
+
+#include "common/text/path.h"
 #include "daemon/front/v1/api_int.h"
 
 #define LEVEL_BYTES 256 /* of a struct level, with its last name */
@@ -178,7 +181,7 @@ static void on_root(struct call *call, struct reply *reply)
 	step(call);
 }
 
-void call_walk(struct call *call, const struct walk_options *options)
+static struct walk *walk_begin(struct call *call, const struct walk_options *options)
 {
 	ASSERT(options->limit > 0);
 	walk_free(call->walk);
@@ -187,5 +190,32 @@ void call_walk(struct call *call, const struct walk_options *options)
 	*walk = (struct walk){ .options = *options, .left = options->limit };
 	rt_buf_init(&walk->path, SIZE_MAX);
 	rt_buf_init(&walk->visited, SIZE_MAX);
+	return walk;
+}
+
+void call_walk(struct call *call, const struct walk_options *options)
+{
+	walk_begin(call, options);
 	read_node(call, rt_slice_str(call->path), on_root);
+}
+
+static int by_path(const void *a, const void *b)
+{
+	return path_order(*(char *const *)a, *(char *const *)b);
+}
+
+void call_walk_parts(
+	struct call *call, const struct walk_options *options, char **tops, size_t count)
+{
+	struct walk *walk = walk_begin(call, options);
+	rt_buf_str(&walk->path, call->path);
+	push_level(walk, walk->path.len);
+	walk->level->more = false;
+	qsort(tops, count, sizeof *tops, by_path);
+	/* One name beyond the limit shows that the walk is incomplete. */
+	for (size_t i = 0; i < count && i <= options->limit; i++)
+		api_put_slice(&walk->level->names,
+			rt_slice_str(tops[i] + walk->path.len + (walk->path.len > 1)));
+	call->collected += walk->level->names.len;
+	step(call);
 }

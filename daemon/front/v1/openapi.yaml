@@ -1037,6 +1037,7 @@ components:
         data: {$ref: "#/components/schemas/Data"}
         data64: {$ref: "#/components/schemas/Data64"}
         stat: {$ref: "#/components/schemas/Stat"}
+        own: {type: boolean, description: "The servers keep the node for themselves, so leave it out of a copy."}
     Entry:
       type: object
       description: A node among several.
@@ -1046,6 +1047,7 @@ components:
         data: {$ref: "#/components/schemas/Data"}
         data64: {$ref: "#/components/schemas/Data64"}
         stat: {$ref: "#/components/schemas/Stat"}
+        own: {type: boolean, description: As for a Node.}
         error: {enum: [forbidden, no_node], description: Why it could not be read.}
     NodeAcl:
       type: object
@@ -1077,7 +1079,16 @@ components:
               lock: {type: string, description: The path of the lock that the node is part of.}
         keyspaces: {type: array, items: {type: string}, description: The roots of all keyspaces.}
         keyspacesHidden: {type: boolean, description: "The caller may not read their list, so it is empty."}
-        more: {type: boolean, description: "The search ended early, after 10,000 nodes at most."}
+        more:
+          type: boolean
+          description: >
+            The search ended early, after 10,000 nodes at most. In a larger subtree it looks only at ephemeral nodes and
+            keyspaces, if the caller may read the way to each.
+        undoBytes:
+          type: integer
+          description: >
+            If every node was looked at: about what an undo of their deletion needs. Compare it with the history's
+            maxUndoBytes.
         hidden: {type: boolean, description: The caller may not read some nodes.}
     Children:
       type: object

@@ -120,7 +120,12 @@ def locks_are_found_without_a_walk(t):
                      "/pool/locks/b-lock-"):
             client.must("create", path, b"me", zkwire.OPEN_ACL, zkwire.EPHEMERAL | zkwire.SEQUENTIAL)
         walked = {name: cost_and_output(name)[1] for name in ("locks", "ephemerals")}
+        use = server.api.get("/nodes/?use").json
         plant(client)
+        before = pandotest.metric(server, "zk_packets_received")
+        t.eq(server.api.get("/nodes/?use").json | {"undoBytes": use["undoBytes"]}, use, "over HTTP")
+        t.ok(pandotest.metric(server, "zk_packets_received") - before < 200, "its requests")
+        t.eq(server.api.get("/nodes/large?use")["owned"], [], "none in the subtree, over HTTP")
         for name, wanted in walked.items():
             requests, output = cost_and_output(name)
             t.eq((output, requests < 200, b"/consul/leader=" in output[1]), (wanted, True, True), name)
@@ -130,6 +135,7 @@ def locks_are_found_without_a_walk(t):
         client.must("create", "/large/closed/open")
         client.must("create", "/large/closed/open/secret", b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)
         t.eq(cost_and_output("ephemerals", "/large")[1], (NOT_ALLOWED, b""), "below a closed directory")
+        t.eq(server.api.get("/nodes/large?use")["owned"], [], "the same over HTTP")
 
 
 def main():

@@ -8,13 +8,6 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 
-bool tree_is_own(const char *path)
-{
-	return strcmp(path, "/zookeeper/config") == 0 || strcmp(path, TREE_ROLES) == 0 ||
-	       strcmp(path, "/zookeeper/purges") == 0 || strcmp(path, "/zookeeper/accounts") == 0 ||
-	       path_is_within(rt_slice_str(path), rt_slice_str(KEYSPACES_PATH));
-}
-
 struct live_node tree_live_node(const struct link *l, const char *path, const struct pando_stat *stat)
 {
 	return (struct live_node){ path, stat->ephemeral_owner, keyspace_root_of(l, path),

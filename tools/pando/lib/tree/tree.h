@@ -5,9 +5,8 @@
 #include "common/lock_guard/node_use.h"
 #include "tools/pando/lib/tree/walk.h"
 
-/* The servers' own: not copied. */
-bool tree_is_own(const char *path);
-#define TREE_ROLES "/zookeeper/access" /* one of them */
+static inline bool tree_is_own(const char *path) { return node_is_ensembles_own(rt_slice_str(path)); }
+#define TREE_ROLES "/zookeeper/access" /* one of those */
 /* There in every tree, and not to be created. */
 bool tree_is_there(const char *path);
 /* What a quota counts; it is copied as TREE_NO_STATS, and the server counts anew. */
