@@ -3,6 +3,7 @@
 replies, and whether rows, marks and refusals are true."""
 
 import base64
+import contextlib
 import json
 import os
 import shutil
@@ -248,8 +249,9 @@ def searches_follow_the_address(t, page, server):
     page.find(".results", "1 match under /s2")
     page.run("history.back()")
     page.selected("/s1")
-    t.ok(page.run("return document.querySelector('.results').hidden"), "no results of another node")
+    page.find(".results", "1 match under /s1")
     page.run("history.forward()")
+    page.find(".results", "1 match under /s2")
     page.click(".results button", "Search from /")
     page.run("document.querySelector('[type=search]').focus()")
     page.press("d")
@@ -325,6 +327,42 @@ def refusals_are_true(t, page, server):
     close_dialog(page)
 
 
+class Meddler(Proxy):
+    """Calls `act` before it passes on the first request that contains `victim`."""
+
+    def __init__(self, port, victim, act):
+        super().__init__(("127.0.0.1", port))
+        self.port, self.victim, self.acts = self.listener.getsockname()[1], victim, [act]
+
+    def _to_server(self, client, server):
+        with contextlib.suppress(OSError):
+            while data := client.recv(65536):
+                with self.lock:
+                    if self.victim in data and self.acts:
+                        self.acts.pop()()
+                server.sendall(data)
+            server.shutdown(socket.SHUT_RDWR)
+
+
+def export(page, path):
+    page.node(path)
+    page.click(".heading button", "Export")
+    page.click("dialog button", "Export")
+
+
+def an_export_beside_a_writer(t, page, server):
+    """An item moves from where the export has yet to look to where it has looked."""
+    put(server, "/work/done", "/work/new/item")
+    server.api.txn(*[{"op": "create", "path": "/work/done/%d" % i} for i in range(500)])
+    move = {"op": "delete", "path": "/work/new/item"}, {"op": "create", "path": "/work/done/00"}
+    with Meddler(server.api.port, b"limit=500&after=", lambda: server.api.txn(*move)) as relay:
+        page.load(relay.port)
+        export(page, "/work")
+        page.find("dialog .problem", "somebody has meanwhile written")
+        t.eq(children(server, "/work/new"), [], "it has moved")
+        page.open("about:blank")
+
+
 def secrets_stay_encrypted(t, page, server):
     keys = {"prod": bytes(range(32))}
     value = cipher.encrypt(keys, "prod", b"hunter2", "/vault/db")
@@ -352,6 +390,13 @@ def keys_of_etcd_and_consul(t, page):
         page.relocate("Copy", "/etcd/app", "/plain")
         t.eq(page.text("dialog code"), "pando cp -r --split /etcd/app /plain", "keys are left to the command")
         close_dialog(page)
+        export(page, "/consul/app")
+        page.find("dialog .problem", "keys in /consul/app")
+        close_dialog(page)
+        nodes = server.api.get("/nodes/zookeeper?tree")["nodes"]
+        t.eq([node["path"] for node in nodes if not node.get("own")],
+             [json.loads(line)["path"] for line in Tool(t, server).must("dump", "/zookeeper").splitlines()],
+             "the server tells the page which nodes a dump leaves out")
 
         consul.put("held", b"", acquire=consul.session())
         t.eq([server.api.get("/nodes/consul/" + name)["stat"].get("leased") for name in ("held=", "app/leader=")],
@@ -438,7 +483,7 @@ def main():
                 checked(t, case, page, server)
             for case in (log_out_leaves_nothing, delete_covers_what_it_showed, lost_replies, rows_act_on_what_they_say,
                          searches_follow_the_address, forms_keep_their_input, a_silent_server_is_not_live,
-                         refusals_are_true, secrets_stay_encrypted):
+                         refusals_are_true, an_export_beside_a_writer, secrets_stay_encrypted):
                 t.run(case.__name__, lambda _, case=case: afresh(case))
         for case in keys_of_etcd_and_consul, a_wrong_password, roles_of_a_password:
             t.run(case.__name__, checked, case, page)

@@ -6,9 +6,7 @@ import { commandLine, plural, unmasked } from './format.js';
 import { isWithin, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-const NODE_BYTES = 1024; // what an undo needs for a node besides its path and data, with room for its ACL
-
-/** {lock, warning, isClear}. It is clear if all nodes were checked, and none is part of a lock. */
+/** {lock, warning, isClear, undoBytes}. It is clear if all nodes were checked, and none is part of a lock. */
 async function useOf(path) {
   const { value: use } = await attempt(getNode(path, { use: true }));
   const lock = use?.owned.find(each => each.lock), live = use?.owned.find(each => each.owner === 'session');
@@ -16,7 +14,7 @@ async function useOf(path) {
   const warning = lock ? `${unmasked(lock.path)} is part of a lock in use. Deleting it can give the lock two holders.`
     : live ? `Live sessions own nodes here, such as ${unmasked(live.path)}. No undo takes back how they react.`
       : !isWhole && 'Not all nodes here were checked for locks and live sessions.';
-  return { lock, warning, isClear: isWhole && !lock };
+  return { lock, warning, isClear: isWhole && !lock, undoBytes: use?.undoBytes };
 }
 
 /** The nodes of a subtree, parents first. Each takes a condition, and the top two, which limits their number. */
@@ -32,9 +30,6 @@ async function list(path) {
   return nodes;
 }
 
-const undoBytes = nodes =>
-  nodes.reduce((sum, { path, stat }) => sum + NODE_BYTES + 2 * path.length + (stat?.dataLength ?? 0), 0);
-
 // A pzxid moves when a child comes or goes. A node that cannot be read cannot be compared, so it goes only as a leaf.
 function removeSubtree({ path, stat: { mzxid } }, nodes, options) {
   const { seen = [], hidden = [] } = Object.groupBy(nodes, node => node.stat ? 'seen' : 'hidden');
@@ -45,12 +40,12 @@ function removeSubtree({ path, stat: { mzxid } }, nodes, options) {
 }
 
 // The history's index and write-ahead log take up to a quarter of its bound.
-function whyFinal(path, nodes, history) {
+function whyFinal(path, nodes, undoBytes, history) {
   if (!history) return 'this member’s history is not available';
   const excludes = gap => gap.reason === 'excluded' && gap.lastZxid === undefined && gap.path
     && (isWithin(path, gap.path) || isWithin(gap.path, path));
   if (history.subtreeGaps.some(excludes)) return 'history.exclude covers nodes here';
-  if (undoBytes(nodes) > history.maxBytes * 3 / 4) return 'the history may be too small for it';
+  if (undoBytes > history.maxBytes * 3 / 4) return 'the history may be too small for it';
   return nodes.some(node => !node.stat) && 'you may not read all of its nodes';
 }
 
@@ -84,12 +79,11 @@ export async function askToDelete(node, { hasChanged } = {}) {
   const { path } = node, title = `Delete ${unmasked(path)}?`;
   const [{ value: nodes, failure }, { value: history }] =
     await Promise.all([attempt(list(path)), attempt(get('v1/history'))]);
-  if (failure || undoBytes(nodes) > history?.maxUndoBytes) {
-    return dialog(title, problem(failure ?? tooLarge(path)));
-  }
+  if (failure) return dialog(title, problem(failure));
   // After the list, so that a lock is either found here or fails a condition.
-  const { lock, warning, isClear } = await useOf(path);
-  const recursive = nodes.length > 1, reason = whyFinal(path, nodes, history);
+  const { lock, warning, isClear, undoBytes } = await useOf(path);
+  if (undoBytes > history?.maxUndoBytes) return dialog(title, problem(tooLarge(path)));
+  const recursive = nodes.length > 1, reason = whyFinal(path, nodes, undoBytes, history);
   if (recursive && lock) return dialog(title, problem(inUse(lock)));
   const submit = async () => {
     const options = { verb: 'delete', query: { protect: isClear } }; // a key can become a lock without a new node

@@ -9,7 +9,6 @@ const NODES_MAX = 100000; // each takes a request for its ACL
 const BYTES_MAX = 256 << 20;
 const PAGE_NODES = 500;
 export const OPEN_ACL = 'world:anyone:cdrwa';
-const ENSEMBLES_OWN = new Set(['/zookeeper/config', '/zookeeper/access', '/zookeeper/accounts']);
 const QUOTA_USAGE = /^\/zookeeper\/quota\/.*\/zookeeper_stats$/s; // the server that loads it counts anew
 
 const incomplete = (path, reason, remedy) => new Failure({ message: `nothing was saved: ${reason} ${path}`, remedy });
@@ -52,13 +51,14 @@ function checkUnchanged(nodes, zxid) {
 async function readLines(root, signal, onProgress) {
   const lines = [], saved = new Set(), seen = [];
   const { zxid } = await request(urlOf('nodes', root), { query: { tree: true, limit: 1 }, signal });
-  const mayHaveKeys = await touchesKeyspace(root, signal) ?? true;
+  const hasKeys = await touchesKeyspace(root, signal);
+  const keys = () => incomplete(unmasked(root), 'there are etcd or Consul keys in', 'use pando dump');
+  if (hasKeys) throw keys();
   let after, bytes = 0;
   do {
     const page = await getNode(root, { tree: true, limit: PAGE_NODES, after }, signal);
-    const nodes = page.nodes.filter(({ path, stat }) => !ENSEMBLES_OWN.has(path) && !(stat && isEphemeral(stat)));
-    const leases = mayHaveKeys && nodes.find(({ path }) => path !== root && nameOf(path) === '%leases');
-    if (leases) throw incomplete(unmasked(parentOf(leases.path)), 'there is a keyspace at', 'use pando dump');
+    const nodes = page.nodes.filter(({ own, stat }) => !own && !(stat && isEphemeral(stat)));
+    if (hasKeys === undefined && page.nodes.some(({ stat }) => stat?.leased)) throw keys();
     const acls = await aclsOf(nodes, signal);
     seen.push(...page.nodes.filter(({ stat }) => stat).map(({ path, stat }) => ({ path, stat })));
     if (acls.includes(undefined)) throw incomplete(unmasked(root), 'somebody has meanwhile written', 'use pando dump');
@@ -92,6 +92,6 @@ export function askToExport(path) {
   };
   dialog(`Export ${unmasked(path)}`, [
     h('p', 'Saves this node and all below it, with data and ACLs, as a file for ', h('span.mono', 'pando load'), '.'),
-    note('Ephemeral nodes are left out. A node that is written meanwhile may have its old or its new data.'), progress],
+    note('Ephemeral nodes are left out. If somebody writes here meanwhile, nothing is saved.'), progress],
   { action: 'Export', submit });
 }

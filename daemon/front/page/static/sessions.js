@@ -41,7 +41,7 @@ function lister(signal) {
 
 const scopeNote = ({ refusal, partial }) => refusal && note(
   'You see only the sessions that own nodes which you may read',
-  partial && ', among the first 10,000 of each subtree', `. The full list was refused: ${refusal.message}`);
+  partial && ', among the first 10,000 that were looked at', `. The full list was refused: ${refusal.message}`);
 
 const unknown = () => h('span.dim', { title: 'Not in this member’s history, or not for your login to see' }, '–');
 

@@ -50,9 +50,9 @@ class Outline {
     return this.#entries.get(path);
   }
 
-  /** The selected node if it is known to have children; otherwise its parent. */
-  get directory() {
-    return this.#entry(this.#selected).stat?.numChildren > 0 ? this.#selected : parentOf(this.#selected);
+  /** The node if it is known to have children; otherwise its parent. */
+  directoryOf(path = this.#selected) {
+    return this.#entry(path).stat?.numChildren > 0 ? path : parentOf(path);
   }
 
   select(path) {
@@ -242,14 +242,14 @@ class Outline {
 
 /**
  * {element, show}: the search box and its results, which take the outline's place while there is text in it. The search
- * is part of the address, and show(search) takes it from there.
+ * is part of the address, and show(path, search) takes it from there. It moves along to any node but its own results.
  */
 function searchBox(outline, signal) {
   let shown, searching;
   const results = h('div.results', { hidden: true });
   const oninput = () => {
     const text = input.value;
-    change(text === '' || text[0] === '/' ? undefined : { text, scope: shown?.scope ?? outline.directory });
+    change(text === '' || text[0] === '/' ? undefined : { text, scope: shown?.scope ?? outline.directoryOf() });
   };
   const input = h('input', {
     type: 'search', 'aria-label': 'Search', 'data-key': '/', placeholder: 'Search names and values, or go to /path',
@@ -271,8 +271,12 @@ function searchBox(outline, signal) {
     begin(wanted);
   }
 
-  function show(wanted) {
+  function show(path, wanted) {
     if (!wanted && !shown) return;
+    if (!wanted && !results.querySelector(`[href="${CSS.escape(treeHref(path))}"]`)) {
+      change({ ...shown, scope: outline.directoryOf(path) });
+      return;
+    }
     input.value = wanted?.text ?? '';
     begin(wanted);
     (wanted ? input : outline.element).focus();
@@ -321,7 +325,7 @@ export function treeView(root, signal) {
   outline.element.focus();
   showSubtrees(outline, signal);
   return (path, wanted) => {
-    box.show(wanted);
+    box.show(path, wanted);
     showing?.abort();
     showing = new AbortController();
     outline.select(path);
