@@ -5,6 +5,7 @@ import contextlib
 import json
 import pathlib
 import re
+import subprocess
 import sys
 
 sys.dont_write_bytecode = True
@@ -15,7 +16,8 @@ import image  # noqa: E402
 import kube  # noqa: E402
 import pandotest  # noqa: E402
 import releases  # noqa: E402
-from command import expect  # noqa: E402
+import roles  # noqa: E402
+from command import TOOL, expect  # noqa: E402
 
 CHART = "tools/deploy/container/chart"
 MANAGE = "tools/deploy/container/manage"
@@ -182,6 +184,29 @@ def bootstrap_permit(t, k):
          "an install for an import withdraws one that was left behind")
 
 
+def closing(t, k):
+    """The script of the accounts' pod, up to its first pause."""
+    text = k.must(f"""helm template pando {CHART} -s templates/accounts.yaml \\
+        --set tls.secret=x,accounts.required=true,accounts.superUser=x,accounts.superUserSecret=x |
+        kubectl create --dry-run=client -o json -f -""")
+    script = json.loads(text)["spec"]["template"]["spec"]["containers"][0]["args"][-1]
+
+    def mode_afterwards(server):
+        k.must(f"PATH={pathlib.Path(TOOL).parent}:$PATH; export PANDO_SERVERS={server.hosts} PANDO_AUTH={roles.ROOT}\n"
+               "sleep() { exit; }\n" + script)
+        return roles.run_as(t, server.hosts, "access mode").strip()
+
+    settings = roles.SETTINGS | {"maxSessionTimeout": 10000}  # which a restored tree waits for
+    with t.server(settings) as new, t.server(settings, start=False) as restored:
+        roles.run_as(t, new.hosts, "create /early")
+        roles.run_as(t, new.hosts, f"backup {k.folder}/backup")
+        t.eq(mode_afterwards(new), "enforce", "a new tree whose first client was quicker")
+        subprocess.run([restored.path, "--data", restored.data, "--set", "maxSessionTimeout=10000", "--restore",
+                        k.folder / "backup"], check=True)
+        restored.start()
+        t.eq(mode_afterwards(restored), "off", "a tree with data from elsewhere")
+
+
 def manage_in_a_pod(t, k):
     """Its service account has the parts of the role `edit`, and the release has another version of the chart."""
     k.must(f"""helm package {CHART} --version 0.7.0; helm install inside pando-0.7.0.tgz --set {IDLE}
@@ -221,7 +246,7 @@ def main():
     kube.isolate()
     with contextlib.ExitStack() as stack:
         cluster = Cluster(t, stack)
-        for test in (refusals, plain_manifests, values, platforms, previous_chart, bootstrap_permit,
+        for test in (refusals, plain_manifests, values, platforms, previous_chart, bootstrap_permit, closing,
                      manage_in_a_pod, manage_after_kubectl, manage_after_argo):
             t.run(test.__name__.replace("_", " "), test, cluster)
     t.finish()

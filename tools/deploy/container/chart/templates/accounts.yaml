@@ -29,8 +29,9 @@ spec:
               declare -A applied
               pando() { command pando --linearizable --timeout 1h "$@"; }
               {{- if $closes }}
-              # A tree with data or accounts may have clients that roles would shut out.
-              contents=$(pando ls / && pando user list)
+              # A tree with data or accounts may have clients that roles would shut out. A new tree's first clients can be
+              # here before this pod, so look back. An imported tree has no such history.
+              contents=$({ pando ls --at 10m / 2>/dev/null || pando ls /; } && pando user list)
               [ "$contents" != zookeeper ] || pando access close --force
               {{- end }}
               # Status 4: it exists. Status 2: the name is not one for a role.
