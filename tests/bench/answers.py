@@ -2,8 +2,8 @@
 """What commands, HTTP routes and the page's views cost on large trees, when their answer is the same and small.
 
 The tree is /big, with a few nodes of interest in /big/app, and the rest wide (in one directory) or deep (ten children
-to a node). A row whose figures grow with the tree does needless work, unless its answer depends on every node. Needs
-GNU time; the views need Chromium.
+to a node). A row whose figures grow with the tree does needless work, unless its answer depends on every node. Round
+trips are counted in a second pass, through relays that delay the replies. Needs GNU time; the views need Chromium.
 """
 
 import argparse
@@ -14,6 +14,7 @@ import itertools
 import json
 import pathlib
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -30,6 +31,7 @@ import bulk  # noqa: E402
 import command  # noqa: E402
 import figures  # noqa: E402
 import pandotest  # noqa: E402
+import proxy  # noqa: E402
 import roles  # noqa: E402
 import web  # noqa: E402
 import zkwire  # noqa: E402
@@ -82,7 +84,34 @@ DELETE /v1/session; DELETE /v1/sessions/$SESSION; GET /metrics; GET /commands/se
 # An address, and what shows that its view is complete.
 VIEWS = {"tree/big": ".children td", "locks": ".page .card, .page .note", "sessions": "tbody tr", "members": "tbody tr",
          "metrics": ".tile", "history/big": ".commands"}
-HEAD = ["Status", "Time", "Requests", "Client's CPU", "Client's peak", "Server's CPU", "Server's peak rise"]
+HEAD = ["Status", "Time", "Requests", "Client's CPU", "Client's peak", "Server's CPU", "Server's peak rise",
+        "Round trips"]
+DELAY_S = 0.01
+
+
+class Distance(proxy.Proxy):
+    """Finds the longest chain of requests that were each sent after the reply to the one before, on any connection."""
+
+    def __init__(self, address: tuple[str, int]) -> None:
+        self.asked = self.answered = 0
+        super().__init__(address)
+
+    def _to_server(self, client: socket.socket, server: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            while data := client.recv(1 << 20):
+                self.asked = self.answered + 1
+                server.sendall(data)
+            server.shutdown(socket.SHUT_WR)
+
+    def _to_client(self, server: socket.socket, client: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            while server.recv(1, socket.MSG_PEEK):
+                asked = self.asked
+                time.sleep(DELAY_S)
+                data = server.recv(16 << 20)
+                self.answered = max(self.answered, asked)
+                client.sendall(data)
+            client.shutdown(socket.SHUT_RDWR)
 
 
 def lines_of(text: str) -> list[str]:
@@ -128,8 +157,8 @@ def cpu_ms(server: pandotest.Server) -> float:
     return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e6
 
 
-def run_command(tool: str, server: pandotest.Server, folder: str, line: str) -> list[str]:
-    env = command.environment(server, PANDO_AUTH=roles.ROOT, VISUAL="sed -i s/x/z/")
+def run_command(tool: str, hosts: str, folder: str, line: str) -> list[str]:
+    env = command.environment(PANDO_SERVERS=hosts, PANDO_AUTH=roles.ROOT, VISUAL="sed -i s/x/z/")
     limit = "timeout 0.5" if line.startswith("config watch") else ""  # it never ends by itself
     said = subprocess.run(["sh", "-c", f'exec time -f "%U %S %M" {limit} "$0" {line}', tool], env=env, cwd=folder,
                           check=False,
@@ -152,11 +181,26 @@ def run_route(port: web.Port, headers: dict[str, str], line: str) -> list[str]:
     return [str(response.status), "", ""]
 
 
+def renderers(page: Page) -> Iterator[pathlib.Path]:
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if re.search(f"--type=renderer.*{re.escape(page.folder)}", (process / "cmdline").read_text()):
+                yield process
+
+
 def run_view(page: Page, port: web.Port, view: str) -> list[str]:
+    """The client is the browser's process for the page."""
+    for process in renderers(page):
+        (process / "clear_refs").write_text("5")
+    page.devtools("Performance.enable", timeDomain="threadTicks")
     page.load(port.number, view)
     page.find(VIEWS[view])
+    metrics = {each["name"]: each["value"] for each in page.devtools("Performance.getMetrics")["metrics"]}
+    peak_kb = max(int(re.findall(r"VmHWM:\s*(\d+)", (process / "status").read_text())[0])
+                  for process in renderers(page))
+    page.devtools("Performance.disable")
     page.open("about:blank")
-    return ["", "", ""]
+    return ["", f"{1000 * metrics['TaskDuration']:,.0f} ms", f"{peak_kb / 1000:,.0f} MB"]
 
 
 def measure(server: pandotest.Server, work: Callable[[], list[str]]) -> list[str]:
@@ -169,25 +213,42 @@ def measure(server: pandotest.Server, work: Callable[[], list[str]]) -> list[str
             f"{cpu:,.0f} ms", f"{max(figures.resident_mb(server, 'VmHWM') - resident, 0):,.0f} MB"]
 
 
-def table(run: figures.Run, options: argparse.Namespace, page: Page | None, shape: str, nodes: int) -> list[str]:
+def round_trips(relays: list[Distance], work: Callable[[], list[str]]) -> list[str]:
+    before = sum(relay.answered for relay in relays)
+    work()
+    return [f"{sum(relay.answered for relay in relays) - before:,}"]
+
+
+def columns(tool: str, only: str, page: Page | None, tree: tuple[str, int], is_far: bool) -> dict[str, list[str]]:
+    """The rows change the tree, so each pass has its own. From afar it gives the round trips, and else the rest."""
     port = web.Port(patience=600)
     settings = {**roles.SETTINGS, "httpAddress": port.address, "maxSessionTimeout": 3600000}
     with (pandotest.Pandod(settings) as server, server.client(timeout=3600000) as client,
-          server.client(timeout=3600000) as doomed, tempfile.TemporaryDirectory() as folder):
-        points = plant(client, shape, nodes) | {"$SESSION": hex(doomed.session.id)}
+          server.client(timeout=3600000) as doomed, tempfile.TemporaryDirectory() as folder,
+          Distance(server.address) as far, Distance(("127.0.0.1", port.number)) as far_http):
+        points = plant(client, *tree) | {"$SESSION": hex(doomed.session.id)}
         headers = {"Authorization": "Basic " + base64.b64encode(roles.ROOT.split(":", 1)[1].encode()).decode()}
         for name, text in FILES.items():
             pathlib.Path(folder, name).write_text(text)
         figures.settle([server], patience_s=60)
+        hosts = far.hosts if is_far else server.hosts
+        port = web.Port(far_http.listener.getsockname()[1], patience=600) if is_far else port
 
         def filled(line: str) -> str:
             return re.sub(r"\$\w+", lambda name: points.get(name[0], name[0]), line)
         rows = {f"#/{view}": functools.partial(run_view, page, port, view) for view in VIEWS if page}
         rows |= {line: functools.partial(run_route, port, headers, filled(line)) for line in lines_of(ROUTES)}
-        rows |= {"pando " + line: functools.partial(run_command, run.built("tools/pando"), server, folder, filled(line))
+        rows |= {"pando " + line: functools.partial(run_command, tool, hosts, folder, filled(line))
                  for line in lines_of(COMMANDS)}
-        body = [[f"`{name}`", *measure(server, work)] for name, work in rows.items() if re.search(options.only, name)]
-    return figures.markdown([f"{nodes:,} nodes, {shape}", *HEAD], body)
+        return {name: round_trips([far, far_http], work) if is_far else measure(server, work)
+                for name, work in rows.items() if re.search(only, name)}
+
+
+def table(run: figures.Run, options: argparse.Namespace, page: Page | None, shape: str, nodes: int) -> list[str]:
+    near, far = (columns(run.built("tools/pando"), options.only, page, (shape, nodes), is_far)
+                 for is_far in (False, True))
+    return figures.markdown([f"{nodes:,} nodes, {shape}", *HEAD],
+                            [[f"`{name}`", *near[name], *far[name]] for name in near])
 
 
 def main() -> None:
