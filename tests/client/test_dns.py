@@ -20,6 +20,16 @@ from command import expect, pando  # noqa: E402
 
 A, AAAA = 1, 28
 queries = []
+# Runs a program that may open no netlink socket, as RestrictAddressFamilies in pandod's unit has it.
+WITHOUT_NETLINK = [sys.executable, "-c", """
+import ctypes, errno, os, socket, struct, sys
+ALLOW, FAIL, EQUAL = 0x7fff0000, 0x50000, 4
+lib = ctypes.CDLL("libseccomp.so.2")
+lib.seccomp_init.restype = ctypes.c_void_p
+rules = ctypes.c_void_p(lib.seccomp_init(ALLOW))
+assert lib.seccomp_rule_add_array(rules, FAIL | errno.EAFNOSUPPORT, lib.seccomp_syscall_resolve_name(b"socket"), 1,
+                                  struct.pack("IIQQ", 0, EQUAL, socket.AF_NETLINK, 0)) == 0 == lib.seccomp_load(rules)
+os.execv(sys.argv[1], sys.argv[1:])"""]
 
 
 def serve_names(sock):
@@ -63,6 +73,17 @@ def link_local(t):
                 expect(t, pando("-s", "n1.test:2181", *command), 0)
                 t.eq(set(queries), kinds, "the queries of %s, beside %s" % (command[0], address))
 
+        for member in members:
+            member.kill9()
+            subprocess.run([*members.prefix(member.number), "sh", "-c",
+                            "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"], check=True)
+        members.before = WITHOUT_NETLINK
+        queries.clear()
+        for member in members:
+            member.start()
+        members.wait_whole()
+        t.eq(set(queries), {A}, "the members' queries, with IPv6 disabled")
+
 
 def hosts_file(t):
     if not os.path.exists("/proc/net/if_inet6"):
@@ -82,7 +103,7 @@ def main():
     ensemble.enter()
     if ensemble.uncuttable:
         pandotest.lacks_privilege(ensemble.uncuttable)
-    runner.run("a link-local address causes no AAAA query", link_local)
+    runner.run("a host without IPv6 sends no AAAA query", link_local)
     runner.run("a name for ::1 in /etc/hosts keeps that address", hosts_file)
     runner.finish()
 

@@ -331,6 +331,15 @@ def a_delete_beyond_the_queue(t):
         t.ok(status == 0 and all(client.must("get", path)[0] == value for path, value in values.items()), said[-500:])
 
 
+def the_end_of_a_long_line(t, tool, client):
+    before = '{"name": "%s", "last": "old"}' % ("\u00e9" * 300)
+    client.must("create", "/long-line", before.encode())
+    zxid = client.call("set", "/long-line", before.replace("old", "new").encode()).zxid
+    for words in ("log", "-v", "--from", hex(zxid - 1), "/long-line"), ("undo", "-n", hex(zxid)):
+        shown = tool.answering("n", *words)[1]  # fails if a character is cut in two
+        t.ok('"old"' in shown and '"new"' in shown, shown)
+
+
 def main():
     def more(parser):
         parser.add_argument("--writes", type=int, default=5000, help="after the mistake")
@@ -346,7 +355,7 @@ def main():
                      a_number_that_is_older_than_all_matches,
                      a_configuration, quotas_and_grants_of_a_path, a_line_says_what_its_id_means, the_undo_of_a_restore,
                      a_large_undo_checks_first, a_large_undo_is_killed, a_number_that_was_meant_as_seconds,
-                     my_last_command, among_busy_applications):
+                     my_last_command, among_busy_applications, the_end_of_a_long_line):
             t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
         t.run("a leased key that was set again", a_leased_key_that_was_set_again, Tool(t, server), gateway)
     t.run("a delete beyond the queue", a_delete_beyond_the_queue)

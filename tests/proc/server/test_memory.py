@@ -223,6 +223,15 @@ def too_large_for_budget(t):
         t.eq(client.err("create", "/smaller", bytes(4 << 20)), OK, "a smaller write")
 
 
+def budget_stands_for_a_container(t):
+    """An eighth of such a container holds the full receive buffers of about 150 sockets."""
+    with t.server({"memoryBudgetBytes": "256m", "maxClientCnxns": 0}) as server, contextlib.ExitStack() as stack:
+        for _ in range(300):
+            stack.enter_context(server.client(timeout=SESSION_MS))
+        sockets = subprocess.check_output(["ss", "-tmH", "sport", f":{server.port}"], text=True)
+        t.ok(f"rb{2 * 65 << 10}," in sockets, "the later sockets have smaller buffers")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__, disks.add_option)
     runner = pandotest.Runner(options, server_class)
@@ -235,6 +244,7 @@ def main():
     runner.run("children that fill the tree exceed the clients' share", full_of_children)
     runner.run("ACLs count", acls_count)
     runner.run("a write whose copies exceed the budget is refused", too_large_for_budget)
+    runner.run("a budget is guarded like a container", budget_stands_for_a_container)
     runner.finish()
 
 

@@ -25,7 +25,7 @@ static void steps_json(struct out *o, const struct past_plan *plan)
 	js_close(o, ']');
 }
 
-/* Prints what the step changes, or of what it would have changed. */
+/* Prints what the step changes, or what it would have changed. */
 static void show_values(struct out *o, const struct past_step *step)
 {
 	const struct pando_past_node *from = step->action != PAST_CREATE ? step->now : NULL;
