@@ -197,9 +197,14 @@ static void walk_path(struct walk *w, int32_t op, struct rt_slice path)
 static void walk_range(
 	struct walk *w, struct state_children *children, uint32_t flags, uint32_t limit)
 {
+	/* Only a contender watches what it searches for: its own node, which a write in flight is about to put first. To
+	 * price that search as one in vain would cost each of them a scan of the line. */
+	bool finds_at_once = w->batch == NULL && (flags & WIRE_PAGE_FLAG_WATCH_FIRST) &&
+			     children->range->contains.len > 0;
+	uint32_t scanned_max = finds_at_once ? limit : LIMIT_PAGE_SCAN_CHILDREN;
 	const struct znode *child;
 	for (uint32_t scanned = 0, selected = 0;
-		scanned <= LIMIT_PAGE_SCAN_CHILDREN && selected <= limit &&
+		scanned <= scanned_max && selected <= limit &&
 		(child = state_children_next(children)) != NULL && add_name(w, child);
 		scanned++) {
 		if (rt_name_is_selected(children->range, znode_name(child)) && selected++ < limit &&

@@ -238,6 +238,30 @@ TEST(test_a_page_of_a_large_directory_holds_up_no_write)
 	finish();
 }
 
+/* Its node does not exist yet, and a search of the whole line would be too costly to capture. */
+TEST(test_a_contenders_search_for_its_node_is_priced_as_short)
+{
+	begin_with_node();
+	grow(LIMIT_SLICE_CHILDREN + 1, 600);
+	inproc_settle(p);
+	struct rt_buf body = { .max = SIZE_MAX };
+	MAKE(&body, wire_children_page_request,
+		{ .path = rt_slice_str("/n"),
+			.flags = WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE |
+				 WIRE_PAGE_FLAG_WATCH_FIRST,
+			.limit = 1,
+			.contains = rt_slice_str("own") });
+	zk_send(a, WIRE_OP_PANDO_CHILDREN_PAGE, make_slice(&body)); /* builds the index */
+	inproc_settle(p);
+	zk_create(a, "/n/own", "", 2);
+	zk_send(a, WIRE_OP_PANDO_CHILDREN_PAGE, make_slice(&body));
+	zk_set(a, "/n", "1");
+	ck_assert_uint_eq(writes_in_flight(), 2);
+	rt_buf_done(&body);
+	inproc_settle(p);
+	finish();
+}
+
 TEST(test_a_capture_answers_a_listing_that_is_half_done)
 {
 	begin_with_node();
