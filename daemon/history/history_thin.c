@@ -24,12 +24,23 @@ static bool is_busy(const struct thinning *t, const struct fold_slot *slot)
 	return slot != NULL && slot->dropped_bytes >= t->busy_bytes;
 }
 
-static uint64_t saved_bytes(const struct thinning *t)
+/* Sets the highest power of two as the threshold at which the remaining folds still save nearly all that can be saved.
+ * Returns what they save. */
+static uint64_t choose_threshold(struct thinning *t)
 {
-	uint64_t bytes = 0;
-	for (size_t i = 0; i < t->folds.cap; i++)
-		bytes += is_busy(t, &t->folds.slots[i]) ? t->folds.slots[i].dropped_bytes : 0;
-	return bytes;
+	uint64_t by_power[64] = { 0 }, most = 0;
+	for (size_t i = 0; i < t->folds.cap; i++) {
+		uint64_t bytes = t->folds.slots[i].dropped_bytes;
+		if (bytes > 0)
+			by_power[63 - __builtin_clzll(bytes)] += bytes;
+		most += bytes;
+	}
+	uint64_t saved = most;
+	unsigned power = 0;
+	while (most > 0 && saved - by_power[power] >= most - most / 16)
+		saved -= by_power[power++];
+	t->busy_bytes = UINT64_C(1) << power;
+	return saved;
 }
 
 /* Whether thinning saves half of the segment's records. */
@@ -54,13 +65,7 @@ static bool plan(struct thinning *t)
 					left - rt_left(&r) + record_value_bytes(&record);
 		}
 	}
-	/* Find the highest threshold at which the remaining folds still save nearly all that can be saved. */
-	t->busy_bytes = 1;
-	uint64_t most = saved_bytes(t);
-	while (most > 0 && saved_bytes(t) >= most - most / 16)
-		t->busy_bytes *= 2;
-	t->busy_bytes /= most > 0 ? 2 : 1;
-	return history_is_usable(h) && saved_bytes(t) > bytes / 2;
+	return history_is_usable(h) && choose_threshold(t) > bytes / 2;
 }
 
 static void keep(struct thinning *t, struct record *record, int64_t *inout_fold_zxid)
