@@ -1,12 +1,8 @@
-/* Counting and swapping: read, and write what comes of it if nobody else has written meanwhile.
- *
- * A client's updates of one path take turns, or each would undo the reads of all the others. One that is beaten by
- * another client pauses. */
+/* Counting and swapping: read, and write what comes of it if nobody else has written meanwhile. */
 #include "recipes/rc_int.h"
 
 #include <errno.h>
 #include <pando/counter.h>
-#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,9 +13,6 @@
 struct update {
 	struct rc_op op;
 	char *path;
-	/* A ring of the client's updates of that path. The one whose turn it is stands in a tsearch(3) tree. */
-	struct update *before, *after; /* NULL until it has begun */
-	bool has_turn;
 	bool creates; /* its latest write did */
 	/* What to write instead of old, which is NULL when there is no node; it has to stay valid until
 	 * it is sent. Else the result that the caller gets. */
@@ -62,51 +55,12 @@ static void update_seen(struct pando *c, const struct pando_reply *reply, void *
 					   update_written, u));
 }
 
-static int by_path(const void *a, const void *b)
-{
-	return strcmp(((const struct update *)a)->path, ((const struct update *)b)->path);
-}
-
-/* False without memory. */
-static bool update_join(struct update *u)
-{
-	struct pando *c = u->op.client;
-	struct update **first = rc_op_enter_race(&u->op) ? tsearch(u, pando_guard_slot(c), by_path) : NULL;
-	if (first == NULL)
-		return false;
-	u->has_turn = *first == u;
-	u->after = *first;
-	u->before = u->has_turn ? u : u->after->before;
-	u->before->after = u->after->before = u;
-	return true;
-}
-
 static void update_look(struct rc_op *op)
 {
 	struct update *u = (struct update *)op;
-	if (u->after == NULL && !update_join(u))
-		rc_op_finish(op, PANDO_NO_MEMORY);
-	else if (u->has_turn)
-		rc_op_sent(op, pando_get_async(op->client, u->path, NULL, rc_op_left(op), update_seen, u));
-	else
-		rc_op_pause(op);
-}
-
-/* A timer starts the next one, since a long row of immediate failures would overflow the stack. */
-static void update_ending(struct rc_op *op, int result)
-{
-	struct update *u = (struct update *)op, *next = u->after;
-	if (next == NULL)
-		return;
-	u->before->after = next;
-	next->before = u->before;
-	if (next == u) {
-		tdelete(u, pando_guard_slot(op->client), by_path);
-	} else if (u->has_turn) {
-		*(struct update **)tfind(u, pando_guard_slot(op->client), by_path) = next;
-		next->has_turn = true;
-		pando_timer_start(next->op.retry.timer, 0);
-	}
+	if (rc_op_take_turn(op, u->path))
+		rc_op_sent(op,
+			pando_get_async(op->client, u->path, NULL, rc_op_left(op), update_seen, u));
 }
 
 static void update_clean(struct rc_op *op) { free(((struct update *)op)->path); }
@@ -121,7 +75,6 @@ static int update_start(struct pando *c, struct update *u, const char *path, int
 	}
 	u->op = (struct rc_op){ .client = c,
 		.look = update_look,
-		.ending = update_ending,
 		.clean = update_clean,
 		.pauses = true,
 		.done = done,

@@ -75,12 +75,18 @@ struct rc_op {
 	void (*clean)(struct rc_op *op);              /* frees the recipe's own; may be NULL */
 	bool of_session;  /* means nothing in another session: ends with PANDO_SESSION_EXPIRED */
 	bool pauses;      /* it writes, but at times has no request on its way */
-	bool has_paused;  /* after the last race that it lost */
 	bool internal;    /* done is the library's own: it runs under the guard, and perhaps within the start */
 	enum { RC_OP_RUNNING, RC_OP_STARTING, RC_OP_DECIDED } stage; /* L5 */
 	int64_t until_ms; /* of rc_op_start_writing; 0: there is no limit */
 	pando_result_fn *done;
 	void *arg;
+	struct rc_turn {
+		const char *path;
+		/* A ring of the client's ops on that path. The one whose turn it is stands in a tsearch(3) tree. */
+		struct rc_op *before, *after; /* NULL until it has begun */
+		bool has_come;
+		bool has_paused; /* after the last race that it lost */
+	} turn;
 	int result; /* that the timer ends it with */
 	bool over;
 };
@@ -100,10 +106,14 @@ void rc_op_retry(struct rc_op *op);
 /* For rc_op_start_writing: between these two it has no write on its way, so it can end at its deadline. */
 void rc_op_pause(struct rc_op *op);
 void rc_op_resume(struct rc_op *op);
-/* For an op that pauses: makes retry.timer, which resumes it and calls look. False without memory. */
-bool rc_op_enter_race(struct rc_op *op);
+/* For an op that pauses, and writes only if nobody else has. Its look calls this first, and goes on if it returns true.
+ * Otherwise look is called when the client's earlier ops on that path have ended, or the op has ended for lack of
+ * memory. The path must last as long as the op. */
+bool rc_op_take_turn(struct rc_op *op, const char *path);
 /* For such an op, when another client has written first: calls look, at once or after a backoff. */
 void rc_op_lose_race(struct rc_op *op);
+/* For the end of any op. */
+void rc_op_end_turn(struct rc_op *op);
 /* For rc_op_start_writing: creates the first `len` bytes of path as rc_make_dir does, and then calls look or ends with
  * the refusal. No bytes stand for a missing chroot. */
 void rc_op_make_dir(struct rc_op *op, const char *path, size_t len, bool stays);

@@ -6,9 +6,6 @@
 #include <string.h>
 #include <time.h>
 
-#define RACE_PAUSE_FIRST_MS 10
-#define RACE_PAUSE_MAX_MS 50
-
 static void op_destroy(struct rc_refs *refs)
 {
 	struct rc_op *op = (struct rc_op *)refs;
@@ -26,6 +23,7 @@ static void op_end(struct rc_op *op, int result)
 	pando_listener_free(op->listener);
 	rc_forget(&op->calls);
 	rc_withdraw(&op->calls, op->client, op, false);
+	rc_op_end_turn(op);
 	if (op->ending != NULL)
 		op->ending(op, result);
 }
@@ -106,34 +104,6 @@ void rc_op_resume(struct rc_op *op)
 {
 	if (!op->over && op->stage != RC_OP_DECIDED)
 		pando_timer_stop(op->timer);
-}
-
-static void op_race_again(struct pando *c, void *arg)
-{
-	struct rc_op *op = arg;
-	rc_op_resume(op);
-	op->look(op);
-}
-
-bool rc_op_enter_race(struct rc_op *op)
-{
-	if (op->retry.timer == NULL)
-		op->retry = (struct rc_backoff){ pando_timer_new(op->client, op_race_again, op),
-			RACE_PAUSE_FIRST_MS / 2 };
-	return op->retry.timer != NULL;
-}
-
-/* A client that wakes up reads while a busy winner's next write is under way, and loses again. Only an attempt right
- * after a conflict starts level with the winner, so every second one does. */
-void rc_op_lose_race(struct rc_op *op)
-{
-	op->has_paused = !op->has_paused;
-	if (op->has_paused && rc_op_enter_race(op)) {
-		rc_op_pause(op);
-		rc_backoff_start(&op->retry, RACE_PAUSE_MAX_MS);
-	} else {
-		op->look(op);
-	}
 }
 
 static void op_dir_made(struct pando *c, const struct pando_reply *reply, void *arg)

@@ -441,8 +441,10 @@ static void work_ask(struct work *w)
 /* At the start, and again after the connection broke. */
 static void work_look(struct rc_op *op)
 {
+	struct work *w = (struct work *)op;
 	rc_forget(&op->calls);
-	work_ask((struct work *)op);
+	if (!w->writes || rc_op_take_turn(op, w->root))
+		work_ask(w);
 }
 
 /* The next request, or the end. */
@@ -475,7 +477,7 @@ static struct work *work_new(struct pando *c, const char *root)
 		free(w);
 		return NULL;
 	}
-	w->op = (struct rc_op){ .client = c, .look = work_look, .clean = work_clean, .pauses = true };
+	w->op = (struct rc_op){ .client = c, .look = work_look, .clean = work_clean };
 	return w;
 }
 
@@ -562,7 +564,7 @@ static int apply_edits(struct work *w)
 /* What writes says who and why; either may be NULL. False: no memory. */
 static bool set_notes(struct work *w, const char *who, const char *why)
 {
-	w->writes = true;
+	w->writes = w->op.pauses = true;
 	w->who = strdup(who == NULL ? "" : who);
 	w->why = strdup(why == NULL ? "" : why);
 	return w->who != NULL && w->why != NULL;

@@ -94,6 +94,23 @@ static int settings(struct pando *c, const char *path)
 	return pando_settings_change(c, path, &edit, 1, NULL, NULL, PATIENCE, NULL);
 }
 
+/* The last value is 299. */
+static int many_changes(struct pando *c, const char *path)
+{
+	static struct count done = COUNT_INIT;
+	int rc = PANDO_OK;
+	for (int i = 0; rc == PANDO_OK && i < ADDS; i++) {
+		char value[12];
+		snprintf(value, sizeof value, "%d", i);
+		rc = pando_settings_change_async(c, path,
+			&(struct pando_settings_edit){ "application", "a", value }, 1, NULL, NULL,
+			PATIENCE, on_added, &done);
+	}
+	if (rc == PANDO_OK)
+		count_wait_kind(&done, 2, ADDS);
+	return rc ?: done.kinds[0] == ADDS ? PANDO_OK : PANDO_UNKNOWN;
+}
+
 /* Prints the keys a, b and so on, each as a number, a real and a truth value. */
 static int values(struct pando *c, const char *path)
 {
@@ -113,7 +130,7 @@ static const struct {
 } recipes[] = { { "lock", lock }, { "leader", leader }, { "semaphore", semaphore },
 	{ "barrier", barrier }, { "double-barrier", double_barrier }, { "queue", queue },
 	{ "counter", counter }, { "many-adds", many_adds }, { "service", service },
-	{ "settings", settings }, { "values", values } };
+	{ "settings", settings }, { "many-changes", many_changes }, { "values", values } };
 
 int main(int argc, char **argv)
 {

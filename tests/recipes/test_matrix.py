@@ -248,6 +248,13 @@ def many_adds(t, server):
     t.ok(run(10) < 8, "ten clients take few more")
 
 
+def many_changes(t, server):
+    before = received(server)
+    t.eq(subprocess.check_output([t.options.cycle, server.hosts, "many-changes", "/changes"]), b"OK\n", "their results")
+    t.ok(received(server) - before < 300 * 6, "a change takes a few requests")
+    t.eq(pando(server, "config", "get", "--root", "/changes", "a"), (0, "299\n"), "the last one prevails")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("cycle"))
     runner = pandotest.Runner(options, server_class)
@@ -255,6 +262,7 @@ def main():
         for misfortune in CONTROLLED + OTHERS:
             runner.run(misfortune.__name__.replace("_", " "), column, server, misfortune)
         runner.run("many adds", many_adds, server)
+        runner.run("many changes", many_changes, server)
     runner.run("roles", with_roles)
     runner.run("full memory", with_full_memory)
     runner.run("a full disk", with_a_full_disk)

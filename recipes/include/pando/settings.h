@@ -87,7 +87,8 @@ struct pando_settings_edit {
 };
 
 /* Applies any number of edits atomically, and records who made them, when and why. Concurrent edits by others are kept.
- * ret_number gets the change's number in the history; it, `who` and `why` may be NULL. It can fail with:
+ * One client's changes of a root take effect in order. ret_number gets the change's number in the history; it, `who`
+ * and `why` may be NULL. It can fail with:
  *   PANDO_INVALID: A layer name or key is invalid.
  *   PANDO_TOO_LARGE: A layer would exceed the maximum size of a node. */
 int pando_settings_change(struct pando *c, const char *root,
