@@ -24,6 +24,7 @@
 #include "recipes/rc_int.h"
 
 #include <pando/barrier.h>
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -79,7 +80,7 @@ struct step {
 	bool told_earlier; /* of a `ready`, than of our own write that created one */
 	bool with_others; /* the round that we last counted has members of other languages */
 	bool has_probed;
-	char *examined, *strangers; /* B9: lines as in a round, or NULL */
+	void *examined, *strangers; /* B9: tsearch(3) trees of names; the first owns them */
 	int dir_result; /* of the last attempt to create the barrier's node */
 };
 
@@ -95,12 +96,14 @@ static void barrier_destroy(struct rc_refs *refs)
 	free(b);
 }
 
+static void keep(void *name) {}
+
 static void step_clean(struct rc_op *op)
 {
 	struct step *s = (struct step *)op;
 	free(s->other_round);
-	free(s->examined);
-	free(s->strangers);
+	tdestroy(s->strangers, keep);
+	tdestroy(s->examined, free);
 	rc_unref(&s->barrier->refs);
 }
 
@@ -135,9 +138,11 @@ static bool round_has(const char *round, const char *name)
 	return false;
 }
 
+static int by_name(const void *a, const void *b) { return strcmp(a, b); }
+
 static bool is_member(const struct step *s, const char *name)
 {
-	return strcmp(name, "ready") != 0 && (s->strangers == NULL || !round_has(s->strangers, name));
+	return strcmp(name, "ready") != 0 && tfind(name, &s->strangers, by_name) == NULL;
 }
 
 /* The names of all that are there, as `ready` has them; for free. NULL: no memory. */
@@ -263,6 +268,8 @@ static int create_ready(struct step *s, const struct pando_reply *listing, const
 	int rc = m != NULL ? PANDO_OK : PANDO_NO_MEMORY;
 	size_t checks = s->with_others ? 0 : listing->names_count; /* B8; B6 for others */
 	for (size_t i = 0; rc == PANDO_OK && i < checks && i < CHECKED_MEMBERS_MAX; i++) {
+		if (tfind(listing->names[i], &s->strangers, by_name) != NULL)
+			continue;
 		char *path = rc_join(b->path, listing->names[i]);
 		rc = path != NULL ? pando_multi_check(m, path, PANDO_ANY_VERSION) : PANDO_NO_MEMORY;
 		free(path);
@@ -287,14 +294,13 @@ static bool has_usual_name(const char *name)
 	       (name[len] == '\0' && (len == 32 || len == 36));
 }
 
-static bool add_line(char **lines, const char *name)
+/* False without memory. */
+static bool remember(struct step *s, const char *name, bool is_stranger)
 {
-	char *longer;
-	if (asprintf(&longer, "%s\n%s", *lines != NULL ? *lines : "", name) < 0)
-		return false;
-	free(*lines);
-	*lines = longer;
-	return true;
+	char *copy = strdup(name), **kept = copy != NULL ? tsearch(copy, &s->examined, by_name) : NULL;
+	if (kept == NULL || *kept != copy)
+		free(copy);
+	return kept != NULL && (!is_stranger || tsearch(*kept, &s->strangers, by_name) != NULL);
 }
 
 struct examination {
@@ -307,9 +313,10 @@ static void examined(struct pando *c, const struct pando_reply *reply, void *arg
 {
 	struct examination *e = arg;
 	struct step *s = (struct step *)rc_op_answered(e->step, reply);
-	bool is_stranger = reply->result == PANDO_OK && reply->stat->ephemeral_owner == 0;
-	if (s != NULL && (!add_line(&s->examined, e->name) ||
-				 (is_stranger && !add_line(&s->strangers, e->name))))
+	/* Nobody could wait for a member that it may not read. */
+	bool is_stranger = reply->result == PANDO_NO_AUTH ||
+			   (reply->result == PANDO_OK && reply->stat->ephemeral_owner == 0);
+	if (s != NULL && !remember(s, e->name, is_stranger))
 		rc_op_finish(&s->op, PANDO_NO_MEMORY);
 	else if (s != NULL && e->is_last)
 		s->op.look(&s->op);
@@ -323,7 +330,7 @@ static bool examine_names(struct step *s, const struct pando_reply *listing)
 	for (size_t i = 0; i < listing->names_count; i++) {
 		const char *name = listing->names[i];
 		if (!is_member(s, name) || has_usual_name(name) ||
-			(s->examined != NULL && round_has(s->examined, name)))
+			tfind(name, &s->examined, by_name) != NULL)
 			continue;
 		char *path = rc_join(s->barrier->path, name);
 		int rc = PANDO_NO_MEMORY;

@@ -167,6 +167,13 @@ def a_slow_peer_at_a_barrier(t, server):
         t.eq(slow.wait(PATIENCE), 0, "the slow one")
 
 
+def other_nodes_at_a_barrier(t, server):
+    for line in "create -p /mixed/notes", "create /mixed/closed x ip:192.0.2.1:cdrwa":
+        does(t, server, line)
+    t.ok("ran" not in does(t, server, "barrier join -w 1s /mixed 2 -- echo ran", 10), "they are no participants")
+    does(t, server, "barrier join /mixed 1")
+
+
 def counters_as_people_write_them(t, server):
     with server.client() as c:
         for i, data in enumerate((b"5\n", b" 5\r\n", b"five", b"5 6")):
@@ -242,7 +249,7 @@ def main():
                      undo_names_the_heirs, a_record_respects_a_new_layers_acl, a_hard_quota, a_job_that_always_fails,
                      a_worker_loses_its_item, a_slow_peer_at_a_barrier, counters_as_people_write_them, registrations,
                      records_of_other_libraries, one_reload_for_a_transaction, a_list_comes_from_one_layer,
-                     values_as_people_type_them, a_full_server):
+                     values_as_people_type_them, other_nodes_at_a_barrier, a_full_server):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

@@ -124,7 +124,8 @@ def allowed(misfortune, is_zookeeper):
     if misfortune in (an_expiry, an_expiry_while_stopped):
         return {"OK", "UNKNOWN", "SESSION_EXPIRED", "job stopped"}
     if misfortune is a_deletion_during_use:
-        return {"OK", "NO_NODE", "SESSION_EXPIRED", "job stopped"}  # a command has status 8 for whatever it has lost
+        # A command that loses its grant has status 8, or that of the job which it stops.
+        return {"OK", "NO_NODE", "SESSION_EXPIRED", "ended", "job stopped"}
     return {"OK", "ended"} if misfortune is sigterm else {"OK", "killed"}
 
 
