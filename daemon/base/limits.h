@@ -121,6 +121,7 @@
 /* A page of children: how many it has, how many are examined for it, and the bytes of its names and details. */
 #define LIMIT_PAGE_CHILDREN 2048u
 #define LIMIT_PAGE_SCAN_CHILDREN 4096u
+#define LIMIT_PAGE_PEEK_CHILDREN 64u
 #define LIMIT_PAGE_BYTES (1u << 20)
 #define LIMIT_INTERNAL_PAGE_CHILDREN 10000u /* for the HTTP API */
 /* Children that are added to a new index under one hold of the tree's lock. */

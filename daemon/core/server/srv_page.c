@@ -158,8 +158,9 @@ static bool add_child(struct page *p, struct rt_slice name)
 static void collect(struct page *p)
 {
 	struct rt_slice name;
-	uint32_t scan_limit = p->limit > LIMIT_PAGE_SCAN_CHILDREN ? p->limit
-								  : LIMIT_PAGE_SCAN_CHILDREN;
+	uint32_t scan_limit = p->limit > LIMIT_PAGE_SCAN_CHILDREN
+				      ? p->limit
+				      : page_scan_limit(p->request.flags, &p->range);
 	for (uint32_t scanned = 0; next_child(p, &name); scanned++) {
 		if (scanned == scan_limit || p->work_bytes > LIMIT_PAGE_BYTES ||
 			(p->range.contains.len > 0 && (uint32_t)p->count == p->limit))

@@ -197,11 +197,7 @@ static void walk_path(struct walk *w, int32_t op, struct rt_slice path)
 static void walk_range(
 	struct walk *w, struct state_children *children, uint32_t flags, uint32_t limit)
 {
-	/* Only a contender watches what it searches for: its own node, which a write in flight is about to put first. To
-	 * price that search as one in vain would cost each of them a scan of the line. */
-	bool finds_at_once = w->batch == NULL && (flags & WIRE_PAGE_FLAG_WATCH_FIRST) &&
-			     children->range->contains.len > 0;
-	uint32_t scanned_max = finds_at_once ? limit : LIMIT_PAGE_SCAN_CHILDREN;
+	uint32_t scanned_max = page_scan_limit(flags, children->range);
 	const struct znode *child;
 	for (uint32_t scanned = 0, selected = 0;
 		scanned <= scanned_max && selected <= limit &&

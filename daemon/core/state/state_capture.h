@@ -66,6 +66,14 @@ bool multi_read_next(struct rt_reader *r, int32_t *ret_op, struct rt_slice *ret_
 /* Decodes and checks the request for a page. Codes zk. */
 int32_t page_decode(struct rt_reader *r, struct wire_children_page_request *ret,
 	struct rt_name_range *ret_range);
+/* How many children a page examines at most. A lock's contender watches what it searches for: its own node, which is
+ * among the newest, but does not exist yet when the capture is priced, nor ever if it is refused. */
+static inline uint32_t page_scan_limit(uint32_t flags, const struct rt_name_range *range)
+{
+	return (flags & WIRE_PAGE_FLAG_WATCH_FIRST) && range->contains.len > 0
+		       ? LIMIT_PAGE_PEEK_CHILDREN
+		       : LIMIT_PAGE_SCAN_CHILDREN;
+}
 /* What the client asks for within the server's bound; 0 asks for the bound. */
 static inline uint32_t page_bounded(int32_t asked, uint32_t bound)
 {

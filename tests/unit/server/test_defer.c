@@ -239,7 +239,7 @@ TEST(test_a_page_of_a_large_directory_holds_up_no_write)
 }
 
 /* Its node does not exist yet, and a search of the whole line would be too costly to capture. */
-TEST(test_a_contenders_search_for_its_node_is_priced_as_short)
+TEST(test_a_contenders_search_for_its_node_is_short)
 {
 	begin_with_node();
 	grow(LIMIT_SLICE_CHILDREN + 1, 600);
