@@ -14,7 +14,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 
-enum { ENTRY_OVERHEAD = 100, USUAL_ACL_BYTES = 5 * (ENTRY_OVERHEAD + 32) };
+enum { ENTRY_OVERHEAD = 100, USUAL_ACL_BYTES = 8 * (ENTRY_OVERHEAD + 32) };
 
 /* A copy of a node, followed by its data. */
 struct version {

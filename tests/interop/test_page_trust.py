@@ -136,6 +136,14 @@ def delete_covers_what_it_showed(t, page, server):
     t.eq(page.texts("dialog button"), ["Close"], "a lock in the subtree is refused before the confirmation")
     close_dialog(page)
 
+    with server.client() as client:
+        client.must("create", "/private")
+        client.must("create", "/private/lock-", b"", [(31, "ip", "192.0.2.1")], flags=3)
+        page.node("/private")
+        page.click("button", "Delete")
+        page.find("dialog .problem", "part of a lock in use")
+        close_dialog(page)
+
     put(server, "/busy/a", "/busy/b")
     page.node("/busy")
     page.click("button", "Delete")

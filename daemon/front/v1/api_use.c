@@ -3,6 +3,8 @@
 #include "common/history/past_undo.h"
 #include "schema/runtime/rt_array.h"
 
+enum { OWNER_UNREADABLE = -1 };
+
 static struct live_node live_node_of(const struct call *call, const struct owned_node *node)
 {
 	return (struct live_node){ node->path, node->owner,
@@ -100,12 +102,12 @@ static bool visit(
 	if (node != NULL && api_owner_of(&node->stat) == 0)
 		return true;
 	struct owned_node owned = { .path = text_of(path),
-		.owner = node != NULL ? node->stat.ephemeral_owner : -1,
+		.owner = node != NULL ? node->stat.ephemeral_owner : OWNER_UNREADABLE,
 		.czxid = node != NULL ? node->stat.czxid : 0 };
 	/* A contender that the caller may not read is still known by its name. */
-	if (use->by_default ? !live_node_guards_subtree(owned.path, call->path) ||
-				      (node == NULL && names_a_key(owned.path))
-			    : node == NULL) {
+	bool is_guarded = live_node_guards_subtree(owned.path, call->path) &&
+			  (node != NULL || !names_a_key(owned.path));
+	if (!is_guarded && (use->by_default || node == NULL)) {
 		rt_free(owned.path);
 		return true;
 	}
@@ -238,7 +240,8 @@ static json_t *owned_json(struct call *call, size_t index)
 	json_t *object = api_json_at(path);
 	os_json_set(object, "owner",
 		json_string(past_looks_leased(node->path, node->owner) ? "lease" : "session"));
-	os_json_set(object, "ephemeralOwner", api_json_session(node->owner));
+	if (node->owner != OWNER_UNREADABLE)
+		os_json_set(object, "ephemeralOwner", api_json_session(node->owner));
 	if (node->objection != NULL)
 		os_json_set(object, "lock",
 			os_json_text(node->class == NODE_CONTENDER ? path_parent(path) : path));

@@ -216,6 +216,6 @@ void call_walk_parts(
 	for (size_t i = 0; i < count && i <= options->limit; i++)
 		api_put_slice(&walk->level->names,
 			rt_slice_str(tops[i] + walk->path.len + (walk->path.len > 1)));
-	call->collected += walk->level->names.len;
+	call->held += walk->level->names.len;
 	step(call);
 }

@@ -1075,7 +1075,9 @@ components:
             properties:
               path: {type: string}
               owner: {enum: [session, lease]}
-              ephemeralOwner: {$ref: "#/components/schemas/SessionId"}
+              ephemeralOwner:
+                $ref: "#/components/schemas/SessionId"
+                description: Absent for a lock's contender that the caller may not read.
               lock: {type: string, description: The path of the lock that the node is part of.}
         keyspaces: {type: array, items: {type: string}, description: The roots of all keyspaces.}
         keyspacesHidden: {type: boolean, description: "The caller may not read their list, so it is empty."}

@@ -8,13 +8,13 @@ import { offerUndo } from './undo.js';
 
 /** {lock, warning, isClear, undoBytes}. It is clear if all nodes were checked, and none is part of a lock. */
 async function useOf(path) {
-  const { value: use } = await attempt(getNode(path, { use: true }));
-  const lock = use?.owned.find(each => each.lock), live = use?.owned.find(each => each.owner === 'session');
-  const isWhole = Boolean(use) && !use.more && !use.hidden;
+  const use = await getNode(path, { use: true });
+  const lock = use.owned.find(each => each.lock), live = use.owned.find(each => each.owner === 'session');
+  const isWhole = !use.more && !use.hidden;
   const warning = lock ? `${unmasked(lock.path)} is part of a lock in use. Deleting it can give the lock two holders.`
     : live ? `Live sessions own nodes here, such as ${unmasked(live.path)}. No undo takes back how they react.`
       : !isWhole && 'Not all nodes here were checked for locks and live sessions.';
-  return { lock, warning, isClear: isWhole && !lock, undoBytes: use?.undoBytes };
+  return { lock, warning, isClear: isWhole && !lock, undoBytes: use.undoBytes ?? Infinity };
 }
 
 /** The nodes of a subtree, parents first. Each takes a condition, and the top two, which limits their number. */
@@ -81,7 +81,9 @@ export async function askToDelete(node, { hasChanged } = {}) {
     await Promise.all([attempt(list(path)), attempt(get('v1/history'))]);
   if (failure) return dialog(title, problem(failure));
   // After the list, so that a lock is either found here or fails a condition.
-  const { lock, warning, isClear, undoBytes } = await useOf(path);
+  const { value: use, failure: unknown } = await attempt(useOf(path));
+  if (unknown) return dialog(title, problem(unknown));
+  const { lock, warning, isClear, undoBytes } = use;
   if (undoBytes > history?.maxUndoBytes) return dialog(title, problem(tooLarge(path)));
   const recursive = nodes.length > 1, reason = whyFinal(path, nodes, undoBytes, history);
   if (recursive && lock) return dialog(title, problem(inUse(lock)));

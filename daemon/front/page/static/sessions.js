@@ -31,7 +31,8 @@ function lister(signal) {
     if (failure && failure.code !== 'not_monitor') throw failure;
     refusal ??= failure;
     const { owned, partial } = await scan('/');
-    const owners = Map.groupBy(owned.filter(node => node.owner === 'session'), node => node.ephemeralOwner);
+    const known = owned.filter(node => node.owner === 'session' && node.ephemeralOwner);
+    const owners = Map.groupBy(known, node => node.ephemeralOwner);
     const ids = [...owners.keys()].filter(id => id >= (from ?? '')).sort();
     const sessions = ids.slice(0, limit)
       .map(id => ({ id, ephemerals: owners.get(id).map(node => node.path), ephemeral_count: owners.get(id).length }));

@@ -10,7 +10,7 @@ import { count, unmasked } from './format.js';
 import { repeat } from './live.js';
 import { login } from './login.js';
 import { NodePane } from './node.js';
-import { childOf, lineage, nameOf, parentOf, splitSearch, treeHref, withSearch } from './paths.js';
+import { childOf, isWithin, lineage, nameOf, parentOf, splitSearch, treeHref, withSearch } from './paths.js';
 import { search } from './search.js';
 
 const PAGE_NAMES = 200;
@@ -242,7 +242,7 @@ class Outline {
 
 /**
  * {element, show}: the search box and its results, which take the outline's place while there is text in it. The search
- * is part of the address, and show(path, search) takes it from there. It moves along to any node but its own results.
+ * is part of the address, and show(path, search) takes it from there. It moves along to a node outside its scope.
  */
 function searchBox(outline, signal) {
   let shown, searching;
@@ -273,7 +273,7 @@ function searchBox(outline, signal) {
 
   function show(path, wanted) {
     if (!wanted && !shown) return;
-    if (!wanted && !results.querySelector(`[href="${CSS.escape(treeHref(path))}"]`)) {
+    if (!wanted && !isWithin(path, shown.scope)) {
       change({ ...shown, scope: outline.directoryOf(path) });
       return;
     }
