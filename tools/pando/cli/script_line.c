@@ -33,18 +33,19 @@ static size_t value_offset(const char *word, size_t len)
 }
 
 /* What is doubtful in a word as it was typed, or NULL. No shell needs an escape before a letter, and whoever escapes a
- * word for a shell escapes its ^ and $ too: ^\(a\)$ is a pattern. */
+ * word for a shell escapes its anchors, * and brackets too: ^\(a\)$ and .*\[a\] are patterns. */
 static const char *doubt_of(const char *word, size_t len)
 {
 	size_t value = value_offset(word, len);
 	bool is_bracketed = value < len && is_among(word[value], "{["), escapes_special = false,
-	     is_anchored = false;
+	     is_pattern = false;
 	char quote = 0;
 	for (size_t at = 0; at < len; at++) {
 		char c = word[at], next = word[at + 1 < len ? at + 1 : at];
 		if (quote == 0) {
 			escapes_special |= c == '\\' && is_among(next, SPECIAL);
-			is_anchored |= (c == '^' && at == value) || (c == '$' && at + 1 == len);
+			is_pattern |= (at >= value && is_among(c, "*[(")) ||
+				      (c == '^' && at == value) || (c == '$' && at + 1 == len);
 			is_bracketed |= is_among(c, "{[") && is_among(next, "'\"");
 		}
 		if (quote == 0 && c == '\\' &&
@@ -58,7 +59,7 @@ static const char *doubt_of(const char *word, size_t len)
 		else if (quote != 0 ? c == quote : is_among(c, "'\""))
 			quote = (char)(quote != 0 ? 0 : c);
 	}
-	return escapes_special && is_anchored ? LOST_BACKSLASH : NULL;
+	return escapes_special && is_pattern ? LOST_BACKSLASH : NULL;
 }
 
 void script_split(struct words *ret, const char *line, size_t len)
