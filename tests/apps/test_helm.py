@@ -197,9 +197,11 @@ def closing(t, k):
         return roles.run_as(t, server.hosts, "access mode").strip()
 
     settings = roles.SETTINGS | {"maxSessionTimeout": 10000}  # which a restored tree waits for
-    with t.server(settings) as new, t.server(settings, start=False) as restored:
+    with t.server(settings) as new, t.server(settings, start=False) as restored, t.server(settings) as imported:
         roles.run_as(t, new.hosts, "create /early")
         roles.run_as(t, new.hosts, f"backup {k.folder}/backup")
+        roles.run_as(t, imported.hosts, "import " + new.hosts)
+        t.eq(mode_afterwards(imported), "off", "a tree that has just been imported")
         t.eq(mode_afterwards(new), "enforce", "a new tree whose first client was quicker")
         subprocess.run([restored.path, "--data", restored.data, "--set", "maxSessionTimeout=10000", "--restore",
                         k.folder / "backup"], check=True)

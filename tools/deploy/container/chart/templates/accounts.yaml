@@ -29,10 +29,16 @@ spec:
               declare -A applied
               pando() { command pando --linearizable --timeout 1h "$@"; }
               {{- if $closes }}
-              # A tree with data or accounts may have clients that roles would shut out. A new tree's first clients can be
-              # here before this pod, so look back. An imported tree has no such history.
-              contents=$({ pando ls --at 10m / 2>/dev/null || pando ls /; } && pando user list)
-              [ "$contents" != zookeeper ] || pando access close --force
+              # A tree with data or accounts may have clients that roles would shut out. But a new tree's first clients
+              # can be quicker than this pod. Its whole history is then recent, and has no import.
+              is_new() {
+                [ "$(pando ls --at 10m / 2>/dev/null)" = zookeeper ] &&
+                  older=$(pando log -r -n 1 --to 10m / 2>/dev/null) && [ -z "$older" ] &&
+                  ! pando -o json log -r --from 0 / | grep -qE '"verb":"(import|load)"'
+              }
+              accounts=$(pando user list)
+              contents=$(pando ls /)
+              if [ -z "$accounts" ] && { [ "$contents" = zookeeper ] || is_new; }; then pando access close --force; fi
               {{- end }}
               # Status 4: it exists. Status 2: the name is not one for a role.
               add() {
