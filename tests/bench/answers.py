@@ -73,9 +73,9 @@ POST /v1/session {}; GET /v1/session; PUT /v1/session; GET /v1/whoami; GET /v1/l
 GET /v1/nodes/big; GET /v1/nodes/big?children; GET /v1/nodes/big?tree&limit=10; GET /v1/nodes/big?use
 GET /v1/history; GET /v1/history/changes/big?scope=tree&from=$AT; GET /v1/history/nodes/big?at=$AT
 GET /v1/history/diff/big?from=$AT; GET /v1/history/commands/big; GET /v1/history/locks/big/app/lock
-GET /v1/history/sessions/$SESSION; GET /v1/history/events/big?scope=tree&from=$AT; GET /v1/events/big?recursive
+GET /v1/history/sessions/$SESSION; GET /v1/history/events/big?recursive&index=$AT; GET /v1/events/big?recursive
 POST /v1/history/restore/big?at=$AT&dry-run; POST /v1/history/undo/big?id=$ID&dry-run
-PUT /v1/nodes/big/app/h x; DELETE /v1/nodes/big/app/h?recursive; POST /v1/txn {"then":[{"op":"get","path":"/big"}]}
+PUT /v1/nodes/big/app/h x; DELETE /v1/nodes/big/app/h?recursive; POST /v1/txn {"ops":[{"op":"get","path":"/big"}]}
 PUT /v1/locks/big/app/k; GET /v1/locks/big/app/k; DELETE /v1/locks/big/app/k
 PUT /v1/elections/big/app/k; GET /v1/elections/big/app/k; DELETE /v1/elections/big/app/k
 GET /v1/config/application/default; GET /v1/config/application/default/main
