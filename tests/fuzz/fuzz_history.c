@@ -31,10 +31,12 @@ static void use_nodes(const struct pando_history *h)
 	past_sort(&then);
 	past_sort(&now);
 	past_plan_init(&plan, &then, &now, PAST_HAS_SYSTEM_NODES | PAST_CAN_AMEND);
-	/* An ephemeral node that still exists gets its old ACL back, and nothing else. */
-	for (const struct past_step *s = plan.steps; plan.write_count-- > 0; s++)
-		ASSERT(s->action == PAST_SET_ACL ||
-			(s->action == PAST_CREATE ? s->then : s->now)->stat->ephemeral_owner == 0);
+	/* An ephemeral node that still exists gets its old ACL back, and nothing else. A key's owner is its lease. */
+	for (const struct past_step *s = plan.steps; plan.write_count-- > 0; s++) {
+		const struct pando_past_node *node = s->action == PAST_CREATE ? s->then : s->now;
+		ASSERT(s->action == PAST_SET_ACL || node->key_role == PANDO_ROLE_KEY ||
+			node->stat->ephemeral_owner == 0);
+	}
 	past_plan_done(&plan);
 	struct past_undo undo;
 	past_undo_init(&undo, (struct past_who){ .text = "ip:127.0.0.1" },
