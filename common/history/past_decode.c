@@ -126,13 +126,20 @@ static bool is_consistent(const struct wire_history_change *w)
 	       after == (w->kind != WIRE_HISTORY_KIND_DELETED);
 }
 
+/* No clock shows more, and callers subtract these times. */
+static int64_t bounded_time(int64_t ms)
+{
+	const int64_t most = INT64_MAX / 4;
+	return ms < -most ? -most : ms > most ? most : ms;
+}
+
 static const struct pando_change *put_change(
 	struct block *b, const struct wire_history_change *w, const struct wire_history_fold *f)
 {
 	struct pando_change c = {
 		.zxid = w->zxid,
 		.index = w->index,
-		.time_ms = w->time_ms,
+		.time_ms = bounded_time(w->time_ms),
 		.kind = (enum pando_change_kind)w->kind,
 		.cause = (enum pando_cause)w->cause,
 		.session_id = w->session_id,
@@ -156,8 +163,8 @@ static const struct pando_change *put_change(
 		c.command = put(b, &command, sizeof command);
 	}
 	c.identities = put_acl(b, identities, true);
-	const struct pando_fold fold = { f->count, f->last_zxid, f->last_time_ms, f->of_siblings,
-		f->has_other_authors };
+	const struct pando_fold fold = { f->count, f->last_zxid, bounded_time(f->last_time_ms),
+		f->of_siblings, f->has_other_authors };
 	c.fold = fold.count > 0 ? put(b, &fold, sizeof fold) : NULL;
 	return put(b, &c, sizeof c);
 }
