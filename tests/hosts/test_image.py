@@ -173,7 +173,8 @@ def follow_the_entry_points_advice(t):
     once = secure(3, mounted + " --rm")
     for mistake, advice, remedy in ADVICE:
         expect(t, run(f"{variables(3).replace(';2181', '')}{mistake}\n{once}"), 1, advice)
-        expect(t, run(f"{remedy}\n{once} --check"), 0)
+        expect(t, run(f"{remedy}\n{once} --check"), 0,
+               "ZOO_SERVERS has no effect" if "zoo.cfg" in remedy else "is good")
     expect(t, run(once + " zkServer.sh status"), 2, "give no command to serve, or use pando")
     expect(t, run(secure(3, mounted + " -d")), 0)
     wait_for_all(*ADMIN)
