@@ -44,4 +44,10 @@ static inline int path_order(const char *a, const char *b)
 	return x - y;
 }
 
+/* The same for qsort(3) and bsearch(3), over pointers to paths. */
+static inline int path_order_of_pointers(const void *a, const void *b)
+{
+	return path_order(*(char *const *)a, *(char *const *)b);
+}
+
 #endif

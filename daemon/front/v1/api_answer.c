@@ -209,8 +209,7 @@ void api_json_mark_leased(json_t *object, struct rt_slice path, int64_t owner)
 {
 	if (owner == 0)
 		return;
-	char *text = rt_calloc(1, path.len + 1);
-	memcpy(text, path.p, path.len);
+	char *text = api_text_of(path);
 	if (past_looks_leased(text, owner))
 		os_json_set(object, "leased", json_true());
 	rt_free(text);

@@ -17,11 +17,6 @@ static void add_subtree(struct extent_call *s, const void *path, size_t len)
 	s->subtrees[s->subtree_count++] = memcpy(rt_calloc(1, len + 1), path, len);
 }
 
-static int by_path(const void *a, const void *b)
-{
-	return path_order(*(char *const *)a, *(char *const *)b);
-}
-
 static void on_own_subtrees(struct call *call, struct reply *reply)
 {
 	struct extent_call *s = extent_of(call);
@@ -36,7 +31,7 @@ static void on_own_subtrees(struct call *call, struct reply *reply)
 		if (rt_slice_is(one.auth_scheme, POLICY_SUBTREE) ||
 			rt_slice_is(one.auth_scheme, POLICY_MISSING_SUBTREE))
 			add_subtree(s, one.user.p, one.user.len);
-	qsort(s->subtrees, s->subtree_count, sizeof *s->subtrees, by_path);
+	qsort(s->subtrees, s->subtree_count, sizeof *s->subtrees, path_order_of_pointers);
 	history_resolve(call, s->prepared);
 }
 

@@ -283,6 +283,13 @@ static inline int64_t api_owner_of(const struct wire_stat *stat)
 	return owner == WIRE_OWNER_CONTAINER || owner > WIRE_OWNER_TTL ? 0 : stat->ephemeral_owner;
 }
 
+/* A copy of bytes that are not null, with a NUL behind them; for rt_free. */
+static inline char *api_text_of(struct rt_slice bytes)
+{
+	ASSERT(bytes.p != NULL);
+	return memcpy(rt_calloc(bytes.len + 1, 1), bytes.p, bytes.len);
+}
+
 /* Decodes the body of a reply with ZK_OK, which this same program has encoded. */
 #define API_DECODE(reply, record, ret) PORT_DECODE(&(reply)->body, wire_##record, ret)
 

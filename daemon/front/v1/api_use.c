@@ -82,12 +82,6 @@ static void on_lease(struct call *call, struct reply *reply)
 	classify(call);
 }
 
-static char *text_of(struct rt_slice path)
-{
-	ASSERT(path.p != NULL);
-	return memcpy(rt_calloc(path.len + 1, 1), path.p, path.len);
-}
-
 static bool visit(
 	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
 {
@@ -101,7 +95,7 @@ static bool visit(
 	use->has_hidden |= node == NULL || (node->stat.czxid == 0 && node->stat.num_children == 0);
 	if (node != NULL && api_owner_of(&node->stat) == 0)
 		return true;
-	struct owned_node owned = { .path = text_of(path),
+	struct owned_node owned = { .path = api_text_of(path),
 		.owner = node != NULL ? node->stat.ephemeral_owner : OWNER_UNREADABLE,
 		.czxid = node != NULL ? node->stat.czxid : 0 };
 	/* A contender that the caller may not read is still known by its name. */
@@ -151,10 +145,10 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 	char **tops = rt_calloc((size_t)all.ephemerals.count + KEYS_SPACES, sizeof *tops);
 	size_t count = 0;
 	for (int32_t i = 0; i < all.ephemerals.count; i++)
-		tops[count++] = text_of(rt_get_slice(&paths));
+		tops[count++] = api_text_of(rt_get_slice(&paths));
 	for (size_t i = 0; i < call->keyspaces->count; i++)
 		if (path_is_within(call->keyspaces->all[i].root.path, rt_slice_str(call->path)))
-			tops[count++] = text_of(call->keyspaces->all[i].root.path);
+			tops[count++] = api_text_of(call->keyspaces->all[i].root.path);
 	call->use->skips_durable = true;
 	struct walk_options options = options_of(call->use);
 	call_walk_parts(call, &options, tops, count);

@@ -199,11 +199,6 @@ void call_walk(struct call *call, const struct walk_options *options)
 	read_node(call, rt_slice_str(call->path), on_root);
 }
 
-static int by_path(const void *a, const void *b)
-{
-	return path_order(*(char *const *)a, *(char *const *)b);
-}
-
 void call_walk_parts(
 	struct call *call, const struct walk_options *options, char **tops, size_t count)
 {
@@ -211,7 +206,7 @@ void call_walk_parts(
 	rt_buf_str(&walk->path, call->path);
 	push_level(walk, walk->path.len);
 	walk->level->more = false;
-	qsort(tops, count, sizeof *tops, by_path);
+	qsort(tops, count, sizeof *tops, path_order_of_pointers);
 	/* One name beyond the limit shows that the walk is incomplete. */
 	for (size_t i = 0; i < count && i <= options->limit; i++)
 		api_put_slice(&walk->level->names,

@@ -73,7 +73,7 @@ def at_the_prompt(t, server):
     check_stored(t, server, "/prompt")
 
 
-PATTERNS = r"^\(a\)\*$", r"\\server\share", r"is=a\?$", r".*\[a\].*", r"\$[0-9]+",  'a:{"b":"c"}'
+PATTERNS = r"^\(a\)\*$", r"\\server\share", r"is=a\?$", r".*\[a\].*", r"\$[0-9]+", 'a:{"b":"c"}'
 
 
 def other_scripts_keep_their_values(t, server):

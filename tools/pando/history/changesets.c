@@ -63,11 +63,6 @@ static int add_patterns(struct app *a, struct area *area, const char *path, bool
 	return r;
 }
 
-static int by_path(const void *a, const void *b)
-{
-	return path_order(*(char *const *)a, *(char *const *)b);
-}
-
 int area_add(struct app *a, struct area *area, char *const *paths, int count)
 {
 	int r = keyspaces_load(a, &a->main);
@@ -273,7 +268,7 @@ static int answer_query(struct app *a, struct past_extent *e)
 static int resolve_in(struct app *a, const struct patterns *subtrees, struct past_extent *e)
 {
 	int r = OK;
-	qsort(subtrees->all, subtrees->count, sizeof *subtrees->all, by_path);
+	qsort(subtrees->all, subtrees->count, sizeof *subtrees->all, path_order_of_pointers);
 	e->subtrees = subtrees->all;
 	e->subtree_count = subtrees->count;
 	while (r == OK && past_extent_next(e))
@@ -297,7 +292,7 @@ void changesets_add_roots(struct app *a, struct patterns *roots)
 	patterns_add(roots, "/", 1);
 	for (size_t i = 0; i < own.count; i++)
 		patterns_add(roots, own.paths[i], strlen(own.paths[i]));
-	qsort(roots->all, roots->count, sizeof *roots->all, by_path);
+	qsort(roots->all, roots->count, sizeof *roots->all, path_order_of_pointers);
 	path_list_done(&own);
 }
 

@@ -25,18 +25,13 @@ void path_set_add(struct path_set *s, const char *path)
 		rt_set_add(&s->set, hash_of(path), rt_strdup(path));
 }
 
-static int in_walk_order(const void *a, const void *b)
-{
-	return path_order(*(char *const *)a, *(char *const *)b);
-}
-
 struct path_list path_set_take(struct path_set *s)
 {
 	struct path_list l = { .paths = rt_calloc((size_t)s->set.count + 1, sizeof(char *)) };
 	uint32_t at = 0;
 	for (char *path = rt_set_each(&s->set, &at); path != NULL; path = rt_set_each(&s->set, &at))
 		l.paths[l.count++] = path;
-	qsort(l.paths, l.count, sizeof(char *), in_walk_order);
+	qsort(l.paths, l.count, sizeof(char *), path_order_of_pointers);
 	rt_set_done(&s->set);
 	rt_set_init(&s->set);
 	return l;
