@@ -83,6 +83,7 @@ unit_tests = {
   'server/test_key_serving': [[node_dep, server_dep]],
   'server/test_key_watches': [[node_dep, server_dep]],
   'server/test_keys_served_random': [[node_dep, server_dep]],
+    'server/test_ended_acls': [[node_dep, server_dep], 'quick'],
   'server/test_listing': [[node_dep, server_dep]],
   'server/test_once': [[node_dep, server_dep]],
   'server/test_pages': [[node_dep, server_dep, client_core_dep]],

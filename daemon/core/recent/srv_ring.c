@@ -15,11 +15,11 @@
  *     for the descendants of the first INDEXED_LEVELS ancestors */
 #include "daemon/core/recent/srv_ring.h"
 
+#include "daemon/core/recent/ended_acls.h"
 #include "daemon/core/state/view.h"
 #include "schema/runtime/rt_mem.h"
 
-#define ACL_SLOTS 4096u
-#define LAST_ACL_BYTES 1024u /* a longer one is not kept */
+#define ENDED_ACLS_SHARE 4u /* they take at most this fraction of max_bytes */
 #define CHUNK_BYTES (8u << 10)
 #define COUNTED_BYTES 40u /* besides its path: see srv_ring_new */
 #define INDEXED_LEVELS 12u
@@ -74,13 +74,6 @@ struct record {
 	struct rt_slice rest;
 };
 
-/* What has become of the ACLs of the paths with one hash. */
-struct acl_slot {
-	int64_t unknown_zxid; /* one that is not kept has ended here */
-	int64_t deleted_zxid; /* since then, the nodes that were deleted up to here had last_acl */
-	struct rt_blob *last_acl; /* a reference, or NULL */
-};
-
 struct srv_ring {
 	uint64_t max_bytes;
 	uint64_t hash_seed;
@@ -95,7 +88,7 @@ struct srv_ring {
 	uint64_t *buckets;     /* the address of each chain's newest entry */
 	uint32_t bucket_count; /* a power of two */
 	int64_t roles_zxid;
-	struct acl_slot *acls; /* ACL_SLOTS of them; NULL until an ACL has ended */
+	struct ended_acls ended;
 };
 
 static struct chunk **slot(const struct srv_ring *r, uint64_t number)
@@ -108,6 +101,7 @@ struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zx
 	struct srv_ring *r = rt_alloc(sizeof *r);
 	*r = (struct srv_ring){ .max_bytes = max_bytes, .hash_seed = hash_seed, .floor = zxid };
 	r->replays = max_bytes > 0;
+	ended_acls_init(&r->ended);
 	r->bucket_count = 64;
 	while (r->bucket_count < BUCKETS_MAX && r->bucket_count < max_bytes / BYTES_PER_BUCKET)
 		r->bucket_count *= 2;
@@ -121,9 +115,7 @@ void srv_ring_free(struct srv_ring *r)
 		return;
 	for (uint64_t i = 0; i < r->count; i++)
 		rt_free(*slot(r, r->first + i));
-	for (size_t i = 0; r->acls != NULL && i < ACL_SLOTS; i++)
-		rt_blob_unref(r->acls[i].last_acl);
-	rt_free(r->acls);
+	ended_acls_done(&r->ended);
 	rt_free(r->buckets);
 	rt_free(r->chunks);
 	rt_free(r);
@@ -134,7 +126,7 @@ void srv_ring_resize(struct srv_ring *r, uint64_t max_bytes) { r->max_bytes = ma
 int64_t srv_ring_floor(const struct srv_ring *r) { return r->floor; }
 bool srv_ring_replays(const struct srv_ring *r) { return r->replays; }
 uint64_t srv_ring_hash_seed(const struct srv_ring *r) { return r->hash_seed; }
-uint64_t srv_ring_bytes(const struct srv_ring *r) { return r->bytes; }
+uint64_t srv_ring_bytes(const struct srv_ring *r) { return r->bytes + r->ended.bytes; }
 
 /* What it has taken of max_bytes: all of its memory, and more when that is well used. */
 static size_t chunk_counts(const struct chunk *c)
@@ -142,11 +134,17 @@ static size_t chunk_counts(const struct chunk *c)
 	return c->counted > c->cap ? c->counted : c->cap;
 }
 
+static void trim_ended_acls(struct srv_ring *r)
+{
+	ended_acls_trim(&r->ended, r->floor, r->max_bytes / ENDED_ACLS_SHARE);
+}
+
 /* Takes the oldest chunk away; its memory, or NULL when it is none for everyday use. */
 static struct chunk *drop_first(struct srv_ring *r)
 {
 	struct chunk *c = *slot(r, r->first);
 	r->floor = c->last_zxid; /* R2 */
+	trim_ended_acls(r);
 	r->bytes -= c->cap;
 	r->counted -= chunk_counts(c);
 	r->first++;
@@ -172,7 +170,7 @@ static struct chunk *chunk_new(struct srv_ring *r, size_t need)
 {
 	size_t cap = need > CHUNK_BYTES ? need : CHUNK_BYTES;
 	struct chunk *c = NULL;
-	while (r->count > 0 && r->counted + cap > r->max_bytes) {
+	while (r->count > 0 && r->counted + r->ended.bytes + cap > r->max_bytes) {
 		rt_free(c);
 		c = drop_first(r);
 	}
@@ -475,29 +473,14 @@ static void note_access(struct srv_ring *r, const struct change *ch)
 			(st->aversion != 0 || st->pzxid != st->czxid || st->cversion != 0);
 	if (ch->kind != CHANGE_ACL && !protects)
 		return;
-	if (r->acls == NULL)
-		r->acls = rt_calloc(ACL_SLOTS, sizeof *r->acls);
-	struct acl_slot *s = &r->acls[srv_path_hash(ch->node.path, r->hash_seed) % ACL_SLOTS];
-	struct rt_slice last = rt_blob_slice(ch->node.readers);
-	if (!protects || last.len > LAST_ACL_BYTES) {
-		s->unknown_zxid = ch->zxid;
-		return;
-	}
-	if (!rt_slice_eq(last, rt_blob_slice(s->last_acl))) {
-		if (s->deleted_zxid > s->unknown_zxid)
-			s->unknown_zxid = s->deleted_zxid;
-		rt_blob_unref(s->last_acl);
-		s->last_acl = rt_blob_ref(ch->node.readers);
-	}
-	s->deleted_zxid = ch->zxid;
+	ended_acls_add(&r->ended, srv_path_hash_64(ch->node.path, r->hash_seed), ch->zxid,
+		protects ? ch->node.readers : NULL);
+	trim_ended_acls(r);
 }
 
-struct rt_slice srv_ring_ended_acl(const struct srv_ring *r, uint32_t path_hash, int64_t zxid)
+struct rt_slice srv_ring_ended_acl(const struct srv_ring *r, uint64_t path_hash, int64_t zxid)
 {
-	const struct acl_slot *s = r->acls != NULL ? &r->acls[path_hash % ACL_SLOTS] : NULL;
-	if (s != NULL && s->unknown_zxid >= zxid)
-		return rt_slice_str("");
-	return rt_blob_slice(s != NULL && s->deleted_zxid >= zxid ? s->last_acl : NULL);
+	return ended_acls_since(&r->ended, path_hash, zxid);
 }
 
 int64_t srv_ring_roles_zxid(const struct srv_ring *r) { return r->roles_zxid; }

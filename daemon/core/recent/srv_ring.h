@@ -14,7 +14,7 @@ struct srv_ring;
 
 /* Knows nothing of what happened up to zxid. hash_seed is that of the shards, which find paths by the same hashes.
  * A change counts as 40 bytes and its path: so max_bytes says how far back the ring reaches, whatever the paths have in
- * common. Its memory is less than that, mostly by far. */
+ * common. Its memory is less than that, mostly by far. ACLs that have ended take up to a quarter of max_bytes. */
 struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zxid);
 void srv_ring_free(struct srv_ring *r); /* NULL is fine */
 /* Changes max_bytes. The ring shrinks as further changes are added. */
@@ -30,8 +30,8 @@ bool srv_ring_replays(const struct srv_ring *r);
 uint64_t srv_ring_hash_seed(const struct srv_ring *r);
 uint64_t srv_ring_bytes(const struct srv_ring *r); /* of memory */
 /* The entries of an ACL that a reader of the path's past must pass, for those that have ended there from the zxid on.
- * Null if none has. Only deleted nodes' last ACLs are kept, and paths share slots, so it can be empty or another's. */
-struct rt_slice srv_ring_ended_acl(const struct srv_ring *r, uint32_t path_hash, int64_t zxid);
+ * Null if none has. Only deleted nodes' last ACLs are kept, so it can be empty: see ended_acls.h. */
+struct rt_slice srv_ring_ended_acl(const struct srv_ring *r, uint64_t path_hash, int64_t zxid);
 /* When roles were last replaced or deleted. */
 int64_t srv_ring_roles_zxid(const struct srv_ring *r);
 
@@ -39,7 +39,7 @@ int64_t srv_ring_roles_zxid(const struct srv_ring *r);
  * it. That is made of the one before, so that all of them take one look at the path, however deep it is. */
 struct srv_way {
 	uint32_t len;
-	uint64_t hash; /* its lower half is what counts; before the first step the seed */
+	uint64_t hash; /* watches use its lower half; before the first step the seed */
 };
 
 /* To the next path; false behind the last, which is the whole. */
@@ -58,12 +58,17 @@ static inline bool srv_way_down(struct rt_slice path, struct srv_way *w)
 	return true;
 }
 
-static inline uint32_t srv_path_hash(struct rt_slice path, uint64_t seed)
+static inline uint64_t srv_path_hash_64(struct rt_slice path, uint64_t seed)
 {
 	struct srv_way w = { 0, seed };
 	while (srv_way_down(path, &w))
 		continue;
-	return (uint32_t)w.hash;
+	return w.hash;
+}
+
+static inline uint32_t srv_path_hash(struct rt_slice path, uint64_t seed)
+{
+	return (uint32_t)srv_path_hash_64(path, seed);
 }
 
 /* A change as watches see it. Slices live as long as the lock is held, or the batch that it is made of. */

@@ -169,7 +169,7 @@ static void see_ended_acl(void *arg, struct visibility *k, struct srv_way level,
 {
 	const struct event *e = arg;
 	bool is_known = live->czxid <= e->zxid && (live->aversion == 0 || level.len == e->path.len);
-	struct rt_slice ended = srv_ring_ended_acl(k->s->config.ring, (uint32_t)level.hash, e->zxid);
+	struct rt_slice ended = srv_ring_ended_acl(k->s->config.ring, level.hash, e->zxid);
 	if (!is_known && ended.p != NULL)
 		visibility_add_acl(k, level.len, ended);
 }

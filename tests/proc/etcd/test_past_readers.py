@@ -98,6 +98,32 @@ def stories(t):
             server.start()
 
 
+def replay_beside_other_acls(t):
+    """Another application's ACLs hide nothing. If they are too many to keep, a closed node's names stay hidden."""
+    closed, reset = ["/app/closed", "/app/closed/name"], ("reset", "/app")
+    batches = [["/other%d-%d" % (batch, n) for n in range(500)] for batch in range(40)]
+    for history_bytes, are_kept in ("32M", True), ("256K", False):
+        with httpapi.serve(t, {"watchHistoryBytes": history_bytes}) as server:
+            client = server.client()
+            client.must("auth", "digest", ANN.encode())
+            for batch in batches:
+                client.must("multi", [("create", path) for path in batch])
+            zxid = client.call("create", "/app").zxid
+            paths = ["/app/%d" % n for n in range(10)]
+            client.must("multi", [("create", path) for path in paths + closed])
+            client.must("set_acl", closed[0], CLOSED)
+            client.must("multi", [("delete", path) for path in paths + closed[::-1]])
+            for batch in batches:
+                for path in batch:
+                    client.send("set_acl", path, CLOSED)
+                client.must("sync", "/")
+            with server.api.events("/app?recursive&index=%d" % zxid) as stream:
+                told = list(iter(stream.next, ("ready", "/app")))
+            changes = [(kind, path) for kind in ("created", "deleted") for path in paths if are_kept]
+            t.eq([event for event in told if event != reset], changes, f"the replay with {history_bytes}")
+            t.ok(reset in told, "the gap is reported")
+
+
 def start():
     return etcd_cluster.pandod({"DigestAuthenticationProvider.superDigest": digest_id(SUPER)})
 
@@ -143,7 +169,7 @@ def more_last_acls_than_are_kept(t):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in stories, roles_of_that_time, more_last_acls_than_are_kept:
+    for test in stories, replay_beside_other_acls, roles_of_that_time, more_last_acls_than_are_kept:
         t.run(test.__name__.replace("_", " "), test)
     t.finish()
 
