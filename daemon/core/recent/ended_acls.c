@@ -5,6 +5,14 @@
 
 #define LAST_ACL_BYTES 1024u /* a longer one is not kept */
 #define PATH_BYTES 112u      /* an ended_path with malloc's header and its share of the set */
+#define SLOTS 4096u
+
+/* Any number of ACLs that have ended. */
+struct ended_summary {
+	int64_t unknown_zxid;     /* one that is not kept has ended here */
+	int64_t last_zxid;        /* those that ended since then, up to here, were all last_acl */
+	struct rt_blob *last_acl; /* a reference, or NULL */
+};
 
 struct ended_path {
 	uint64_t hash;
@@ -27,6 +35,8 @@ static void merge(struct ended_summary *into, const struct ended_summary *more)
 
 static struct rt_slice acl_since(const struct ended_summary *ended, int64_t zxid)
 {
+	if (ended == NULL)
+		return (struct rt_slice){ 0 };
 	if (ended->unknown_zxid >= zxid)
 		return rt_slice_str("");
 	return rt_blob_slice(ended->last_zxid >= zxid ? ended->last_acl : NULL);
@@ -56,7 +66,9 @@ void ended_acls_init(struct ended_acls *table)
 void ended_acls_done(struct ended_acls *table)
 {
 	ended_acls_trim(table, INT64_MAX, 0);
-	rt_blob_unref(table->dropped.last_acl);
+	for (size_t i = 0; table->slots != NULL && i < SLOTS; i++)
+		rt_blob_unref(table->slots[i].last_acl);
+	rt_free(table->slots);
 }
 
 void ended_acls_add(struct ended_acls *table, uint64_t path_hash, int64_t zxid, struct rt_blob *acl)
@@ -85,7 +97,9 @@ void ended_acls_trim(struct ended_acls *table, int64_t zxid, uint64_t max_bytes)
 		if (table->bytes <= max_bytes &&
 			max_i64(path->ended.unknown_zxid, path->ended.last_zxid) > zxid)
 			return;
-		merge(&table->dropped, &path->ended);
+		if (table->slots == NULL)
+			table->slots = rt_calloc(SLOTS, sizeof *table->slots);
+		merge(&table->slots[path->hash % SLOTS], &path->ended);
 		table->bytes -= path_bytes(path);
 		rt_set_remove(&table->by_path, (uint32_t)path->hash, path);
 		rt_list_remove(link);
@@ -98,9 +112,10 @@ void ended_acls_trim(struct ended_acls *table, int64_t zxid, uint64_t max_bytes)
 struct rt_slice ended_acls_since(const struct ended_acls *table, uint64_t path_hash, int64_t zxid)
 {
 	const struct ended_path *path = find(table, path_hash);
-	struct rt_slice anywhere = acl_since(&table->dropped, zxid);
-	struct rt_slice here = path != NULL ? acl_since(&path->ended, zxid) : anywhere;
-	if (here.p == NULL)
-		return anywhere;
-	return anywhere.p == NULL || rt_slice_eq(here, anywhere) ? here : rt_slice_str("");
+	struct rt_slice own = acl_since(path != NULL ? &path->ended : NULL, zxid);
+	struct rt_slice shared =
+		acl_since(table->slots != NULL ? &table->slots[path_hash % SLOTS] : NULL, zxid);
+	if (own.p == NULL)
+		return shared;
+	return shared.p == NULL || rt_slice_eq(own, shared) ? own : rt_slice_str("");
 }

@@ -2,7 +2,8 @@
  * watch event. Pure.
  *
  * Paths are told apart by 64 keyed bits, so what ends at one hides nothing at another. What is dropped to save memory
- * counts for every path instead, so that no reader passes because something was forgotten. */
+ * is merged into one of 4,096 slots, and counts for all paths of that slot: no reader passes because something was
+ * forgotten, and few are stopped by it. */
 #ifndef PANDO_ENDED_ACLS_H
 #define PANDO_ENDED_ACLS_H
 
@@ -10,18 +11,11 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_set.h"
 
-/* Any number of ACLs that have ended. */
-struct ended_summary {
-	int64_t unknown_zxid;     /* one that is not kept has ended here */
-	int64_t last_zxid;        /* those that ended since then, up to here, were all last_acl */
-	struct rt_blob *last_acl; /* a reference, or NULL */
-};
-
 struct ended_acls {
 	struct rt_set by_path;
 	struct rt_list oldest_first;
-	uint64_t bytes; /* of memory */
-	struct ended_summary dropped;
+	uint64_t bytes;              /* of memory, without the slots */
+	struct ended_summary *slots; /* NULL until a path is dropped */
 };
 
 void ended_acls_init(struct ended_acls *table);

@@ -119,9 +119,10 @@ def replay_beside_other_acls(t):
                 client.must("sync", "/")
             with server.api.events("/app?recursive&index=%d" % zxid) as stream:
                 told = list(iter(stream.next, ("ready", "/app")))
-            changes = [(kind, path) for kind in ("created", "deleted") for path in paths if are_kept]
-            t.eq([event for event in told if event != reset], changes, f"the replay with {history_bytes}")
-            t.ok(reset in told, "the gap is reported")
+            t.eq([event for event in told if event[1] not in paths], [reset], f"the gap with {history_bytes}")
+            if are_kept:
+                changes = [(kind, path) for kind in ("created", "deleted") for path in paths]
+                t.eq([event for event in told if event != reset], changes, "the open nodes")
 
 
 def start():

@@ -6,6 +6,7 @@
 
 #define ENDINGS 600
 #define PATHS 150u
+#define USED_SLOTS 7u
 #define AMPLE_BYTES (1u << 20)
 
 /* By zxid. */
@@ -14,8 +15,8 @@ static struct {
 	struct rt_blob *acl;
 } endings[ENDINGS + 1];
 
-/* Many of them have the same lower half, and so the same place in the set. */
-static uint64_t hash_of(uint64_t path) { return path << 32 | path % 7; }
+/* Many of them have the same lower half, and so the same slot and the same place in the set. */
+static uint64_t hash_of(uint64_t path) { return path << 32 | path % USED_SLOTS; }
 
 /* What ended_acls_since promises while nothing is dropped. */
 static struct rt_slice exactly(uint64_t path_hash, int64_t from, int64_t to)
@@ -56,6 +57,8 @@ static struct outcome run(uint64_t kinds, int64_t reach, uint64_t max_bytes)
 		ck_assert_uint_le(table.by_path.count, (uint64_t)reach);
 		int64_t from =
 			now - (int64_t)rt_rand_below(&draw, (uint64_t)(now < reach ? now : reach));
+		ck_assert_msg(ended_acls_since(&table, USED_SLOTS, from).p == NULL,
+			"another slot is affected");
 		for (uint64_t path = 0; path < PATHS; path++) {
 			struct rt_slice got = ended_acls_since(&table, hash_of(path), from);
 			struct rt_slice exact = exactly(hash_of(path), from, now);
