@@ -203,11 +203,11 @@ static void walk_range(
 		scanned <= scanned_max && selected <= limit &&
 		(child = state_children_next(children)) != NULL && add_name(w, child);
 		scanned++) {
+		if (selected == limit && children->range->contains.len > 0)
+			break;
 		if (rt_name_is_selected(children->range, znode_name(child)) && selected++ < limit &&
 			(flags & PAGE_DETAIL_FLAGS))
 			(void)add_node(w, child, flags & WIRE_PAGE_FLAG_DATA);
-		else if (selected == limit && children->range->contains.len > 0)
-			break;
 	}
 }
 

@@ -262,6 +262,54 @@ TEST(test_a_contenders_search_for_its_node_is_short)
 	finish();
 }
 
+/* Appends the body of the reply with that xid. */
+static void take_reply(int32_t xid, struct rt_buf *out)
+{
+	inproc_settle(p);
+	for (struct zk_reply reply; zk_next(a, &reply);)
+		if (reply.xid == xid)
+			rt_buf_slice(out, reply.body);
+	ck_assert_uint_gt(out->len, 0);
+}
+
+static void expect_the_same_page_between_writes(struct wire_children_page_request request)
+{
+	struct rt_buf body = { .max = SIZE_MAX }, alone = { .max = SIZE_MAX },
+		      between = { .max = SIZE_MAX };
+	MAKE(&body, wire_children_page_request, request);
+	take_reply(zk_send(a, WIRE_OP_PANDO_CHILDREN_PAGE, make_slice(&body)), &alone);
+	zk_set(a, "/", "");
+	int32_t xid = zk_send(a, WIRE_OP_PANDO_CHILDREN_PAGE, make_slice(&body));
+	zk_set(a, "/", "");
+	ck_assert_uint_eq(writes_in_flight(), 2);
+	take_reply(xid, &between);
+	ck_assert_msg(rt_slice_eq(make_slice(&alone), make_slice(&between)),
+		"flags %u, limit %d, contains %.*s", request.flags, request.limit,
+		(int)request.contains.len, (const char *)request.contains.p);
+	rt_buf_done(&body);
+	rt_buf_done(&alone);
+	rt_buf_done(&between);
+}
+
+/* A capture that ends a name too soon would make a page look like the last. Without an index, and with one. */
+TEST(test_a_captured_page_is_the_same_as_any_other, .to = 2)
+{
+	static const char *const parts[] = { "", "1", "02", "0000000005", "none" };
+	begin_with_node();
+	grow(_i == 0 ? STATE_SCAN_CHILDREN : STATE_SORT_CHILDREN + 1, 1);
+	inproc_settle(p);
+	for (uint32_t flags = 0; flags < 2 * WIRE_PAGE_FLAG_WATCH_FIRST; flags++)
+		for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+			for (int32_t limit = 1; limit <= 3; limit++)
+				expect_the_same_page_between_writes(
+					(struct wire_children_page_request){
+						.path = rt_slice_str("/n"),
+						.flags = flags,
+						.limit = limit,
+						.contains = rt_slice_str(parts[i]) });
+	finish();
+}
+
 TEST(test_a_capture_answers_a_listing_that_is_half_done)
 {
 	begin_with_node();
