@@ -112,3 +112,36 @@ TEST(test_the_first_write_does_not_endanger_a_checkpoint, .to = 3)
 	db_model_done(&model);
 	sim_disk_done(&before);
 }
+
+/* A file without tables is made again, which commits to its WAL. The rollback of a write that does not fit has to
+ * leave that commit, and the WAL's header with it. */
+TEST(test_a_file_that_is_made_again_keeps_its_wal)
+{
+	struct sim_disk disk;
+	struct sim_vfs vfs;
+	struct store_db_meta meta;
+	struct db_model model;
+	sim_disk_init(&disk);
+	sim_vfs_init(&vfs, &disk);
+	db_model_init(&model, 1, DATA);
+	struct store_cut *cut = db_model_step(&model, 30);
+	struct store_db_options options = options_of(vfs.name);
+	struct store_fs fs = sim_disk_fs(&disk);
+	fs.ops->close(fs.ctx, fs.ops->create(fs.ctx, SIM_FILES_MAX, "state.db"));
+	sql_on(vfs.name, "PRAGMA auto_vacuum = FULL; PRAGMA journal_mode = WAL");
+
+	struct store_db *db = must_open(PATH, &options, &meta);
+	ck_assert(!meta.found);
+	OK(store_db_write_within(db, cut, 0, &err));
+	ck_assert(store_db_is_staged(db));
+	store_db_close(db);
+	sim_disk_crash(&disk, &(struct sim_crash){ .keep = SIM_KEEP_NONE });
+	uint64_t index = 0;
+	OK(read_back(PATH, &options, &index));
+	ck_assert_uint_eq(index, (uint64_t)store_cut_mark(cut)->zxid);
+
+	store_cut_free(cut);
+	db_model_done(&model);
+	sim_vfs_done(&vfs);
+	sim_disk_done(&disk);
+}

@@ -269,6 +269,13 @@ static int make_file(struct store_db *db, struct rt_err *ret_err)
 	return rc == 0 ? drop_journal(db, ret_err) : rc;
 }
 
+static void note_recovered_wal(struct store_db *db)
+{
+	db->wal_end = store_db_vfs_wal_bytes(db->vfs);
+	db->wal_frames = db->wal_end / STORE_DB_FRAME_BYTES;
+	db->wal_recovered = db->wal_end != 0;
+}
+
 int store_db_connect(struct store_db *db, bool create, struct rt_err *ret_err)
 {
 	ASSERT(db->sql == NULL);
@@ -286,6 +293,8 @@ int store_db_connect(struct store_db *db, bool create, struct rt_err *ret_err)
 	(void)store_db_number(db, "PRAGMA auto_vacuum", &auto_vacuum);
 	db->status.shrinks = auto_vacuum == 1;
 	(void)sqlite3_wal_hook(db->sql, committed, db);
+	if (create)
+		note_recovered_wal(db); /* making a file for the second time commits to its WAL */
 	return 0;
 }
 
@@ -505,9 +514,7 @@ static int open_file(struct store_db *db, struct rt_err *ret_err)
 		return 0;
 	}
 	db->found = true;
-	db->wal_end = store_db_vfs_wal_bytes(db->vfs);
-	db->wal_frames = db->wal_end / STORE_DB_FRAME_BYTES;
-	db->wal_recovered = db->wal_end != 0;
+	note_recovered_wal(db);
 	store_db_measure(db);
 	return 0;
 }
