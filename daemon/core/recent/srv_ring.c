@@ -170,7 +170,8 @@ static struct chunk *chunk_new(struct srv_ring *r, size_t need)
 {
 	size_t cap = need > CHUNK_BYTES ? need : CHUNK_BYTES;
 	struct chunk *c = NULL;
-	while (r->count > 0 && (r->counted + cap > r->max_bytes || srv_ring_bytes(r) + cap > r->max_bytes)) {
+	while (r->count > 0 &&
+		(r->counted + cap > r->max_bytes || srv_ring_bytes(r) + cap > r->max_bytes)) {
 		rt_free(c);
 		c = drop_first(r);
 	}

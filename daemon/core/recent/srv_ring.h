@@ -14,7 +14,8 @@ struct srv_ring;
 
 /* Knows nothing of what happened up to zxid. hash_seed is that of the shards, which find paths by the same hashes.
  * A change counts as 40 bytes and its path: so max_bytes says how far back the ring reaches, whatever the paths have in
- * common. Its memory is less than that, mostly by far. Ended ACLs are part of it, up to a quarter of max_bytes. */
+ * common. Its memory is less than that, mostly by far. Ended ACLs are part of it, up to a quarter of max_bytes,
+ * except for the fixed slots of ended_acls.h. */
 struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zxid);
 void srv_ring_free(struct srv_ring *r); /* NULL is fine */
 /* Changes max_bytes. The ring shrinks as further changes are added. */
