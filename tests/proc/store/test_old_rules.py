@@ -50,6 +50,8 @@ def write(server, level, gateway):
         client.must("create", "/zookeeper/keyspaces")  # 6
     client.call("create", "/any", acl=[(ALL, "role", "any")])  # 8
     client.call("create", "/template", flags=TEMPLATE)  # 11
+    client.must("create", "/closed", acl=[(ALL, "ip", "127.0.0.1")])
+    as_super("create -p /closed/heir/child")  # 11
     if level >= 8:
         for line in "grant team all /any", "grant team all /etcd", "bind team ip:127.0.0.1", "mode dry-run":
             as_super("access " + line)
@@ -98,7 +100,7 @@ def main():
     if options.record:
         record(runner, options.record)
         return
-    for level in range(1, 11):
+    for level in range(1, 12):
         runner.run("feature version %d" % level, opens, level)
     runner.finish()
 

@@ -7,7 +7,8 @@ has what that version's command said about them, and there are two backups. From
 leases, a folded history, and an encrypted value with its key ring. From 0.4.0 on they have accounts and tokens, past
 revisions, and a state file that has shrunk. From 0.5.0 on they have teams, a session of each, a session that a
 revocation has ended but that has not expired yet, and Spring roots. From 0.6.0 on their history has commands, and
-large values with small edits. From 0.8.0 on they come with an etcd token that their key has encrypted.
+large values with small edits. From 0.8.0 on they come with an etcd token that their key has encrypted. From 0.12.0 on
+their history has a lock with a templated name, and a node that has inherited its ACL.
 Archives are never regenerated.
 docs/internals/releasing.md says how to add those of a new release.
 """
@@ -127,6 +128,9 @@ def use_the_command(server, root):
     zxid = answer(server, "stat " + root + "/tool/a/b")[0]["mzxid"]
     as_super(server, "set", root + "/tool/a/b", "second")
     as_super(server, "delete", "-r", "--atomic", root + "/tool/a")
+    as_super(server, "create", root + "/private/heir")
+    as_super(server, "create", root + "/tool/lock")
+    as_super(server, "lock", root + "/tool/lock", "--", "true")
     as_super(server, "access", "grant", root[1:], "all", root)
     as_super(server, "access", "mode", "dry-run")
     return ["log -r -v %s/tool" % root, "get --at %s %s/tool/a/b" % (zxid, root), "why %s/tool/a/b" % root]
