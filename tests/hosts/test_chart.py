@@ -537,7 +537,7 @@ def released_and_back(t, k):
     newest = int(re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1])
     target = install_secure(k, adapt=lambda text: text.replace(CHART, "released/" + CHART))
     with attached.Applications(target) as applications, shared_lock.shared(t, target) as check_lock:
-        k.step(applications, f"helm upgrade pando released/{CHART} --reuse-values --set settings.entryLevel=10"
+        k.step(applications, f"helm upgrade pando released/{CHART} --reuse-values --set settings.entryLevel=11"
                              f"; {ROLLOUT}")
         k.step(applications, "change image.tag=" + version)
         has("the upgrade", version, 10)

@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "f85162c614521d4f"
+    pando/template: "ee074c17548b0773"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.12.0"
+          image: "pando:0.13.0-dev"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -6,7 +6,7 @@ features_of() {
 	case $1 in
 	0.7.0~*) echo "$1" ;;
 	0.[789].* | 0.1[01].*) echo 10 ;;
-	0.12.*) echo 11 ;;
+	0.1[23].*) echo 11 ;;
 	*) echo "$1" ;;
 	esac
 }
