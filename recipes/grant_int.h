@@ -55,7 +55,7 @@ struct pando_grant {
 		bool interrupted; /* atomic */
 		int result;
 	} waiter;
-	bool kazoo; /* its nodes have kazoo's names */
+	bool kazoo, curator; /* its nodes have that library's names */
 	struct {
 		bool is_logged, keeps_path;
 		pando_mixed_fn *fn;

@@ -80,8 +80,8 @@ static void line_ask(struct pando_grant *g)
 	enum rc_mark mark = l->claim.shared ? RC_SHARED : RC_EXCLUSIVE;
 	l->claim.infix = g->kazoo ? rc_kazoo_infix(mark) : l->infix;
 	l->turned.infix = g->kazoo ? rc_kazoo_infix(RC_SHARED) : "__READ__";
-	l->claim.universal_infix = rc_universal_infix(l->infix, g->kazoo);
-	l->turned.universal_infix = rc_universal_infix("__READ__", g->kazoo);
+	l->claim.universal_infix = g->curator ? NULL : rc_universal_infix(l->infix, g->kazoo);
+	l->turned.universal_infix = g->curator ? NULL : rc_universal_infix("__READ__", g->kazoo);
 	l->claim.dir_stays = l->turned.dir_stays = g->kazoo;
 	l->claim.waits = claim_waits;
 	l->claim.meets = claim_meets;
@@ -199,14 +199,18 @@ int pando_write_lock_to_read(struct pando_grant *g)
 	return PANDO_OK;
 }
 
-int pando_grant_use_kazoo_names(struct pando_grant *g)
+static int use_names(struct pando_grant *g, bool kazoo)
 {
 	PANDO_GUARD(client_of_line(g));
 	if (guard.result != PANDO_OK || g->phase != GRANT_IDLE)
 		return guard.result ?: PANDO_WRONG_TIME;
-	g->kazoo = true;
+	g->kazoo = kazoo;
+	g->curator = !kazoo;
 	return PANDO_OK;
 }
+
+int pando_grant_use_kazoo_names(struct pando_grant *g) { return use_names(g, true); }
+int pando_grant_use_curator_names(struct pando_grant *g) { return use_names(g, false); }
 
 int pando_grant_on_mixed(struct pando_grant *g, pando_mixed_fn *fn, void *arg)
 {

@@ -2,6 +2,7 @@
 #include "recipes/rc_int.h"
 
 #include <pando/grant.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,7 +64,7 @@ static bool find_holders(struct pando_holders *all, const char *path)
 		return false;
 	}
 	for (size_t i = 0; i < count; i++) {
-		places[i] = rc_contender_of(all->holders[i].node + skipped, -1);
+		places[i] = rc_listed_place(all->holders[i].node + skipped);
 		places[i].czxid = all->holders[i].fence;
 		places[i].session = all->holders[i].session;
 		places[i].index = i;
@@ -88,7 +89,7 @@ struct looking {
 	struct rc_op op;
 	char *path;
 	/* Whose places are read: a semaphore has those with leases, and then those that wait for one. */
-	enum { LINE, LEASES, LOCKS } line;
+	enum { LINE, LEASES, LOCKS, KAZOOS_GATE } line;
 	struct pando_holders *all;
 	size_t seen; /* so many of them have been read, the others have only their node */
 	bool whole;  /* the line is listed, not only its front */
@@ -123,7 +124,7 @@ static void place_seen(struct pando *c, const struct pando_reply *reply, void *a
 	if (k == NULL)
 		return;
 	int rc = reply->result;
-	bool is_data = rc_contender_of(k->all->holders[k->seen].node, -1).foreign &&
+	bool is_data = rc_listed_place(k->all->holders[k->seen].node).foreign &&
 		       (rc == PANDO_NO_AUTH || (rc == PANDO_OK && reply->stat->ephemeral_owner == 0));
 	if (rc == PANDO_NO_NODE || is_data) {
 		holders_remove(k->all, k->seen);
@@ -171,6 +172,23 @@ static bool is_semaphore(const struct pando_reply *names)
 	return leases;
 }
 
+/* Adds the children that are named like leases of kazoo's Semaphore. False: no memory. */
+static bool add_kazoos_leases(struct looking *k, const struct pando_reply *names)
+{
+	bool good = true;
+	for (size_t i = 0; good && i < names->names_count; i++)
+		if (rc_is_kazoos_lease(names->names[i]))
+			good = holders_add(k->all, k->path, &(struct rc_place){ .name = names->names[i] }, 1);
+	return good;
+}
+
+/* They are the last, and without that lock they are no leases. */
+static void drop_kazoos_leases(struct pando_holders *all)
+{
+	while (all->count > 0 && rc_is_kazoos_lease(strrchr(all->holders[all->count - 1].node, '/') + 1))
+		holders_remove(all, all->count - 1);
+}
+
 /* False: no memory. */
 static bool take_line(struct looking *k, const char *dir, const struct pando_reply *names)
 {
@@ -188,9 +206,15 @@ static bool take_line(struct looking *k, const char *dir, const struct pando_rep
 		k->tied = k->tied || places[i].number == RC_LAST_NUMBER;
 	bool good = holders_add(k->all, dir, places, k->checks && !k->tied ? held : count);
 	free(places);
+	size_t contenders = k->all->count;
+	if (good && k->line == LINE && !semaphore && !k->checks)
+		good = add_kazoos_leases(k, names);
 	if (!good)
 		return false;
-	if (semaphore || (k->line == LEASES && !k->checks)) {
+	if (k->all->count > contenders) {
+		k->line = KAZOOS_GATE;
+		read_line(k);
+	} else if (semaphore || (k->line == LEASES && !k->checks)) {
 		k->line++;
 		read_line(k);
 	} else {
@@ -202,6 +226,9 @@ static bool take_line(struct looking *k, const char *dir, const struct pando_rep
 /* For free; NULL: no memory. */
 static char *line_dir(const struct looking *k)
 {
+	char *gate;
+	if (k->line == KAZOOS_GATE)
+		return asprintf(&gate, "%s" RC_KAZOO_GATE, k->path) >= 0 ? gate : NULL;
 	return k->line == LINE ? strdup(k->path)
 			       : rc_join(k->path, k->line == LEASES ? RC_LEASES : RC_GATE);
 }
@@ -238,6 +265,11 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 	if (k == NULL)
 		return;
 	int rc = reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result; /* nobody was there */
+	if (k->line == KAZOOS_GATE && (reply->result == PANDO_NO_NODE || rc == PANDO_NO_AUTH)) {
+		drop_kazoos_leases(k->all);
+		look_at_next(k);
+		return;
+	}
 	if (rc == PANDO_OK && !k->whole && !front_is_enough(reply)) {
 		k->whole = true;
 		read_line(k);

@@ -124,6 +124,8 @@ static int acquire(struct pando_mutex *mutex, int timeout_ms, bool only_now)
 		return pando_last_error();
 	if (mutex->model->kazoo)
 		pando_grant_use_kazoo_names(owner->grant);
+	if (mutex->model->curator)
+		pando_grant_use_curator_names(owner->grant);
 	int result = only_now ? pando_grant_try(owner->grant)
 			      : pando_grant_take(owner->grant, timeout_ms);
 	if (result != PANDO_OK) {
@@ -192,9 +194,14 @@ struct pando_mutex *pando_mutex_new(
 
 void pando_mutex_use_kazoo_names(struct pando_mutex *mutex)
 {
-	if (mutex == NULL)
-		return;
-	mutex->model->kazoo = true;
+	if (mutex != NULL)
+		(void)pando_grant_use_kazoo_names(mutex->model);
+}
+
+void pando_mutex_use_curator_names(struct pando_mutex *mutex)
+{
+	if (mutex != NULL)
+		(void)pando_grant_use_curator_names(mutex->model);
 }
 
 void pando_mutex_free(struct pando_mutex *mutex)

@@ -39,18 +39,12 @@ bool live_node_names_lease(const struct live_node *node, struct rt_buf *out)
 	return true;
 }
 
-/* kazoo's Semaphore names a lease by a UUID of version 4, without hyphens. */
-static bool is_kazoos_lease(const char *name)
-{
-	return strspn(name, "0123456789abcdef") == 32 && name[32] == '\0' && name[12] == '4';
-}
-
 enum node_class live_node_exact_class(const struct live_node *node, int64_t lease_czxid)
 {
 	enum node_class class = live_node_class(node);
 	const char *slash = strrchr(node->path, '/');
 	if (class == NODE_EPHEMERAL && slash != node->path &&
-		(rc_contender_of(slash + 1, -1).foreign || is_kazoos_lease(slash + 1)))
+		(rc_contender_of(slash + 1, -1).foreign || rc_is_kazoos_lease(slash + 1)))
 		return NODE_CONTENDER;
 	if (class != NODE_LEASED || lease_czxid == LEASE_MISSING)
 		return class;
@@ -85,7 +79,7 @@ bool live_node_guards_subtree(const char *path, const char *top)
 	const char *name = strrchr(path, '/') + 1;
 	bool is_contender = rc_place_of(path).mark != RC_OTHER && !is_longer_word(name);
 	return names_a_key(path) ||
-	       ((is_contender || is_kazoos_lease(name)) && strcmp(path, top) != 0);
+	       ((is_contender || rc_is_kazoos_lease(name)) && strcmp(path, top) != 0);
 }
 
 static bool contains(struct rt_slice text, struct rt_slice part)

@@ -25,7 +25,7 @@ size_t lock_count_holders(struct rc_place *queue, size_t count);
 
 /* Orders all contenders at one path, and returns how many hold, at the front. They are its children, and a semaphore's
  * in RC_LEASES and RC_GATE; their names are relative to the path. If there are leases, all need their czxid and
- * session. A lease that is not yet granted is removed. */
+ * session. A lease that is not yet granted is removed. Those at RC_KAZOO_GATE count as in RC_GATE. */
 size_t lock_arrange(struct rc_place *all, size_t *inout_count);
 
 /* What a contender knows of those ahead of it that block it (rc_blocking_infixes). */

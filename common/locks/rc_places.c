@@ -197,11 +197,8 @@ struct rc_place rc_place_of(const char *name)
 	place.may_downgrade = has_infix(name, number, downgrading);
 	place.family = family_before(name, number);
 	if (place.mark == RC_SHARED) {
-		const char *slash = strrchr(name, '/');
 		place.seems_writer = has_infix(name, number, exclusive);
-		place.trusts_seeming = place.family == RC_KAZOO ||
-				       (place.family == RC_READ_WRITE &&
-					       rc_has_uuid(slash != NULL ? slash + 1 : name, RC_UUID_OURS));
+		place.trusts_seeming = place.family == RC_KAZOO;
 	}
 	return place;
 }
@@ -216,6 +213,29 @@ struct rc_place rc_contender_of(const char *name, int cversion)
 	place.foreign = place.number < (unsigned)cversion;
 	place.mark = place.foreign ? RC_EXCLUSIVE : RC_OTHER;
 	return place;
+}
+
+bool rc_is_kazoos_lease(const char *name)
+{
+	return strspn(name, "0123456789abcdef") == 32 && name[32] == '\0' && name[12] == '4';
+}
+
+struct rc_place rc_listed_place(const char *node)
+{
+	const char *slash = strrchr(node, '/');
+	if (!rc_is_kazoos_lease(slash != NULL ? slash + 1 : node))
+		return rc_contender_of(node, -1);
+	return (struct rc_place){ .name = node,
+		.mark = RC_LEASE,
+		.family = RC_NO_FAMILY,
+		.number = RC_LAST_NUMBER,
+		.foreign = true };
+}
+
+bool rc_is_waited_for(const char *name)
+{
+	enum rc_mark mark = rc_place_of(name).mark;
+	return mark == RC_EXCLUSIVE || mark == RC_SHARED;
 }
 
 /* A page orders negative numbers by their digits, which are at most RC_LAST_NUMBER + 1. */

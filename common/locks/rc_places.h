@@ -40,6 +40,8 @@ bool rc_may_ignore(enum rc_family theirs, enum rc_family ours);
 #define RC_COUNT "count" /* its limit, if that is shared */
 /* kazoo's Semaphore has its lock beside its path, with this suffix, and never deletes it. */
 #define RC_KAZOO_GATE "-__lock__"
+/* Whether a name is like those of its leases: a UUID of version 4, without hyphens. Only that lock makes it certain. */
+bool rc_is_kazoos_lease(const char *name);
 
 /* A waiter of a semaphore with a fixed limit is named _c_UUID-of-LIMIT-lock-SEQUENCE, and a slot's lease begins
  * likewise. Curator reads only what follows the infix. Returns LIMIT, or 0 for any other name. */
@@ -75,8 +77,7 @@ struct rc_place {
 	size_t index;       /* for the caller, to find its own record after sorting */
 	bool foreign;       /* see rc_contender_of */
 	bool may_downgrade; /* Curator's write lock */
-	/* Of readers. kazoo takes a universal one for a writer, unless it has kazoo's infix. So does one of ours that
-	 * lacks a universal name, since that is what release 0.11.0 does. */
+	/* Of readers. kazoo takes a universal one for a writer, unless it has kazoo's infix. */
 	bool seems_writer, trusts_seeming;
 };
 /* What one name stands for; the mark is RC_OTHER if it is not a contender. */
@@ -85,6 +86,10 @@ struct rc_place rc_place_of(const char *name);
  * are. Such a node is a contender only if it is ephemeral, which the caller has to check. cversion is the parent's, and
  * tells a sequence number from a time or an id; with 0 nothing is foreign, and with -1 any number will do. */
 struct rc_place rc_contender_of(const char *name, int cversion);
+/* The same for a node that has been listed as a contender, which may be a lease of kazoo's Semaphore. */
+struct rc_place rc_listed_place(const char *node);
+/* Whether a lock waits for a child of this name even if that is persistent. */
+bool rc_is_waited_for(const char *name);
 /* Returns the contenders among the names (see rc_contender_of), for free(). They are sorted by number, and a writer
  * precedes a reader with the same number. NULL if there are none or no memory; *ret_count tells which. */
 struct rc_place *rc_places(const char *const *names, size_t count, int cversion, size_t *ret_count);

@@ -2,13 +2,15 @@
 """pando's locks and elections beside other libraries', all with their defaults: never two holders, and a turn for each.
 
 A rival is a program that reads lines "take|drop|leader ID RECIPE PATH", and prints "holds ID" or "leader ID WHO".
---newest adds the rivals that Debian lacks, and the last release's command.
+--newest adds the rivals that Debian lacks, and the last release's command. The guide's table of libraries is read, and
+each of its cells is tried.
 """
 
 import contextlib
 import itertools
 import json
 import os
+import pathlib
 import random
 import subprocess
 import sys
@@ -101,7 +103,8 @@ class Command:
                 (c.granted.set if line == b"in\n" else lambda text=line: self.warnings.append(text))()
 
         c.process = subprocess.Popen(
-            [self.tool, *c.recipe.split(), "--id", c.id, c.path, "--", "sh", "-c", "echo in; exec cat"],
+            [self.tool, *c.recipe.split(), "--id", c.id, c.path, *["1"] * (c.recipe == "semaphore"), "--", "sh", "-c",
+             "echo in; exec cat"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             env=command.environment(self.server))
         threading.Thread(target=listen, daemon=True).start()
@@ -158,19 +161,24 @@ class World(contextlib.ExitStack):
         return [line.strip() for line in itertools.takewhile(lambda line: line[:1] == "\t", rest.splitlines())]
 
     def join(self, library, recipe, path):
-        """Returns when it holds, or has decided to wait."""
+        """Returns when it holds, has decided to wait, or has failed."""
         ahead = self.nodes(path)
         c = Contender(library, recipe, path)
         name, = until("the node of %s" % c, lambda: set(self.nodes(path)) - set(ahead))
         c.node = path + "/" + name
         session = self.client.must("exists", c.node).owner
-        until("the decision of %s" % c, lambda: c.holds or (library is self.http and ahead) or
+        until("the decision of %s" % c, lambda: c.holds or (library is self.http and ahead) or has_failed(c) or
               any(path + "/" + name in self.watched_by(session) for name in ahead))
         return c
 
 
+def has_failed(c):
+    return isinstance(c.library, Rival) and c.library.poll() is not None
+
+
 def curator(server):
-    return Rival(jvm.command(os.path.join(HERE, "rivals/Rival.java"), server.hosts),
+    return Rival(jvm.command(os.path.join(HERE, "rivals/Rival.java"), server.hosts,
+                             more_jars=jvm.debian("zookeeper-recipes-lock")),
                  ("mutex", "selector", "latch", "writer", "reader"))
 
 
@@ -200,6 +208,74 @@ def in_every_order(t, w, rival):
         path = new_path()
         take_turns(t, w, [w.join(*(ours if who == "O" else (rival, recipe)), path) for who in order])
     t.eq(w.command.warnings, [], "warnings")
+
+
+def rivals_of_the_table(w, newest):
+    """For each row of the guide's table: a function that gives a rival, and its recipes."""
+    def fresh(name):  # since it may exit
+        return lambda: w.enter_context(Rival([registries.fetch(name) / "zk_rival", w.server.hosts], ()))
+
+    java = {"InterProcessMutex, LeaderSelector": ["mutex", "selector"], "InterProcessReadWriteLock": ["writer"],
+            "LeaderLatch": ["latch"], "InterProcessSemaphoreMutex, InterProcessSemaphoreV2": ["semaphore-mutex"]}
+    return {**{"Curator's " + name: (lambda: w.curator, recipes) for name, recipes in java.items()},
+            "ZooKeeper's sample WriteLock": (lambda: w.curator, ["sample"]),
+            "kazoo's Lock, WriteLock, Election": (lambda: w.kazoo, ["Lock", "WriteLock", "Election"]),
+            "go-zookeeper/zk's Lock, from 1.0.3 on": newest and (fresh("go-zookeeper-1.0.3"), ["Lock"]),
+            "go-zookeeper/zk's Lock, up to 1.0.2": newest and (fresh("go-zookeeper-1.0.2"), ["Lock"]),
+            "Rust's zookeeper-client 0.6.4, `new_curator` with `lock-`": newest and (fresh("rust"), ["Lock"]),
+            "Rust's zookeeper 0.8, LeaderLatch": newest and (fresh("rust"), ["latch"])}
+
+
+def beside_a_semaphore(t, w, rival, recipe, ours):
+    """Their nodes are in directories below the path."""
+    path = new_path()
+    first = Contender(w.command, ours, path)
+    until("the first holder", first.granted.is_set)
+    theirs = Contender(rival, recipe, path)
+    until("their decision", lambda: theirs.holds or path + "/leases" in w.server.word("wchp").split() and
+          len(w.nodes(path + "/leases")) == 2)
+    behaviour = "holds too" if theirs.holds else "waits"
+    first.drop()
+    until("their turn", theirs.granted.is_set)
+    expect(t, pando(w.server, *ours.split(), "-w", "0", path, *["1"] * (ours == "semaphore"), "--", "true"), 10)
+    theirs.drop()
+    return behaviour
+
+
+def behaviour_beside(t, w, rival, recipe, ours):
+    if recipe == "semaphore-mutex":
+        return beside_a_semaphore(t, w, rival, recipe, ours)
+    path = new_path()
+    first = w.join(w.http if ours[0] == "/" else w.command, ours, path)
+    until("the first holder", first.granted.is_set)
+    theirs = w.join(rival, recipe, path)
+    if has_failed(theirs) or theirs.holds:
+        first.drop()
+        return "fails" if has_failed(theirs) else "holds too"
+    take_turns(t, w, [first, theirs, w.join(first.library, ours, path)])
+    return "waits"
+
+
+def the_guides_table(t, w, newest):
+    guide = pathlib.Path(pandotest.ROOT, "docs/use/recipes.md").read_text()
+    table = guide[guide.index("| Library |"):].split("\n\n")[0].splitlines()[2:]
+    rows = {cells[0]: cells[1:] for cells in (line.strip("| ").split(" | ") for line in table)}
+    rivals = rivals_of_the_table(w, newest)
+    t.eq(sorted(rows), sorted(rivals), "the libraries")
+    over_http = {"lock --curator": "/locks?curator", "elect --curator": "/elections?curator",
+                 "lock -x --curator": "/locks?curator&mode=write"}
+    for name, (by_default, to_use, on_zookeeper) in rows.items():
+        start, recipes = rivals[name] or (None, [])
+        to_use = to_use.split("`")[1]
+        for recipe in recipes:
+            t.eq(behaviour_beside(t, w, start(), recipe, "lock"), by_default.strip("*"), f"{name} beside lock")
+            like_zookeeper = on_zookeeper.split("`")[1]
+            like_zookeeper += " --curator" * (like_zookeeper != "semaphore" and "--kazoo" not in like_zookeeper)
+            for ours in filter(None, {to_use, like_zookeeper, over_http.get(like_zookeeper)}):
+                t.eq(behaviour_beside(t, w, start(), recipe, ours), "waits", f"{name} beside {ours}")
+    expect(t, pando(w.server, "lock", "--curator", "--kazoo", "/both", "--", "true"), 2, "cannot be combined")
+    t.eq(w.http.api.put("/locks/both?curator&kazoo", b"", w.http.api.session()).status, 400, "both over HTTP")
+    w.command.warnings.clear()
 
 
 def storm(t, kinds, steps, midway=lambda: None):
@@ -329,6 +405,7 @@ def main():
         for name, rival in w.rivals.items():
             runner.run(name + " in every order", in_every_order, w, rival)
             runner.run(name + " at random", at_random, w, rival)
+        runner.run("the guide's table", the_guides_table, w, options.newest)
         for test in readers_share, a_latch_is_not_stranded, kazoo_keeps_its_path, a_recursive_delete_spares_them:
             runner.run(test.__name__.replace("_", " "), test, w)
     runner.run("while the level rises", while_the_level_rises, options.newest)

@@ -341,9 +341,14 @@ def locks_of_all_protocols(t, page):
             client.must("create", "/two/" + name, b"__REVOKE__", flags=3)
         client.must("create", "/foreign/n_", b"zoe", flags=3)
         client.must("create", "/two/d-lock-", b"behind", flags=3)
+        for path in "/kazoo", "/kazoo-__lock__", "/lasting", "/services":
+            client.must("create", path)
+        for path, flags in ("/kazoo/" + "4" * 32, 1), ("/kazoo-__lock__/a__lock__", 3), ("/lasting/a__lock__", 2), (
+                "/services/" + "4" * 32, 1):
+            client.must("create", path, path[1:8].encode(), flags=flags)
         want = [["/consul/leader=", 1, 0, "ann"], ["/consul/pool", 1, 1, "bob"], ["/etcd/s", 1, 0, "/s/4"],
                 ["/etcd/~/vote", 1, 1, "vote/20000000"], ["/foreign", 1, 0, "zoe"],
-                ["/two", 2, 2, "(asked to release)"]]
+                ["/kazoo", 1, 1, "kazoo/4"], ["/lasting", 1, 0, "lasting"], ["/two", 2, 2, "(asked to release)"]]
         rows = map(json.loads, Tool(t, server).must("-o", "json", "locks").splitlines())
         t.eq([[row[key] for key in ("path", "holders", "waiters", "id")] for row in rows], want, "the command")
         page.load(server.api.port, "locks")

@@ -29,6 +29,7 @@ static void take_names(struct line *line, struct rt_vec encoded, const char *pre
 		line->has_content = line->has_content || lock_child_is_unknown(to);
 		to += name.len + 1;
 	}
+	line->listed = count;
 	line->places = rc_places(names, count, cversion, &line->count);
 	MUST(line->places != NULL);
 	line->bytes = encoded.bytes + count * sizeof *line->places;

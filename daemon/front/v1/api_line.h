@@ -14,6 +14,7 @@ struct line {
 	int64_t index;
 	bool has_others; /* the node has children that are not on this page, nor counted in `rest` */
 	bool has_leases;                /* one of the children is RC_LEASES */
+	size_t listed;                  /* how many names there are, each ending in a zero */
 	bool is_ephemeral, has_content; /* of the node itself, for lock_guess_of_node */
 	struct {
 		bool more;     /* there is another page */

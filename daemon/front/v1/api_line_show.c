@@ -111,6 +111,8 @@ static struct rt_slice path_at(struct show_call *show, size_t at)
 	rt_buf_clear(&show->path);
 	if (name[0] == '/')
 		rt_buf_str(&show->path, name);
+	else if (strncmp(name, RC_KAZOO_GATE "/", strlen(RC_KAZOO_GATE "/")) == 0)
+		rt_buf_fmt(&show->path, "%s%s", show->call.path, name);
 	else
 		line_path(&show->call, name, &show->path);
 	return rt_buf_view(&show->path);
@@ -351,9 +353,8 @@ static void break_ties(struct show_call *show)
 		line->places[show->at].number != RC_LAST_NUMBER && !line->places[show->at].foreign)
 		show->at++;
 	if (show->at < line->count) {
-		call_read_node(&show->call, WIRE_OP_EXISTS,
-			line_path(&show->call, line->places[show->at].name, &show->path), false,
-			on_tied);
+		call_read_node(
+			&show->call, WIRE_OP_EXISTS, path_at(show, show->at), false, on_tied);
 		return;
 	}
 	show->held = lock_arrange(line->places, &line->count);
@@ -401,6 +402,36 @@ static void on_leases(struct call *call, struct reply *reply)
 			false, on_gate);
 }
 
+/* Counts the children that are named like leases of kazoo's Semaphore, and if `adds` puts them in the line. */
+static size_t kazoos_leases(struct line *line, bool adds)
+{
+	size_t count = 0;
+	const char *name = line->names;
+	for (size_t i = 0; i < line->listed; i++, name += strlen(name) + 1) {
+		count += rc_is_kazoos_lease(name);
+		if (adds && rc_is_kazoos_lease(name))
+			*add_places(line, 1) = rc_listed_place(name);
+	}
+	return count;
+}
+
+static void on_kazoos_gate(struct call *call, struct reply *reply)
+{
+	struct show_call *show = show_of(call);
+	if (reply->err == ZK_OK)
+		kazoos_leases(&show->line, true);
+	if (take_part(call, reply, &show->gate, RC_KAZOO_GATE "/"))
+		break_ties(show);
+}
+
+static void read_kazoos_gate(struct show_call *show)
+{
+	rt_buf_clear(&show->path);
+	rt_buf_fmt(&show->path, "%s" RC_KAZOO_GATE, show->call.path);
+	call_read_node(&show->call, WIRE_OP_GET_CHILDREN2, rt_buf_view(&show->path), false,
+		on_kazoos_gate);
+}
+
 static void on_line(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
@@ -414,6 +445,8 @@ static void on_line(struct call *call, struct reply *reply)
 	else if (show->line.has_leases)
 		call_read_node(call, WIRE_OP_GET_CHILDREN2, line_path(call, RC_LEASES, &show->path),
 			false, on_leases);
+	else if (kazoos_leases(&show->line, false) > 0)
+		read_kazoos_gate(show);
 	else
 		break_ties(show);
 }

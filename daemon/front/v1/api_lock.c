@@ -22,7 +22,7 @@ struct lock_call {
 	const char *infix;
 	enum rc_mark mark;
 	enum rc_family family;         /* of its node */
-	bool kazoo;                    /* ?kazoo */
+	bool kazoo, curator;           /* ?kazoo, ?curator */
 	bool mixed;                    /* it has met a blocker that would not wait for it */
 	enum rc_family blocker_family; /* that blocker's kind */
 	bool stays;                    /* it stays in the queue when the request gives up */
@@ -193,7 +193,7 @@ static json_t *with_warning(const struct lock_call *lock, json_t *object)
 		[RC_MUTEX] = "/v1/locks without ?mode and ?kazoo",
 		[RC_LATCH] = "/v1/elections without ?kazoo",
 		[RC_READ_WRITE] = "/v1/locks with ?mode and without ?kazoo",
-		[RC_KAZOO] = "?kazoo",
+		[RC_KAZOO] = "?kazoo, and not ?curator,",
 	};
 	if (lock->mixed)
 		os_json_set(object, "warning",
@@ -500,7 +500,7 @@ static void on_created(struct call *call, struct reply *reply)
 static void create_own(struct lock_call *lock)
 {
 	struct call *call = &lock->call;
-	bool is_template = call->api->level.has_templates(call->api->level.arg);
+	bool is_template = !lock->curator && call->api->level.has_templates(call->api->level.arg);
 	line_path(call, is_template ? RC_NUMBER_PLACE : "", &lock->node);
 	rt_buf_slice(&lock->node, rt_buf_view(&lock->uuid));
 	rt_buf_str(&lock->node, is_template   ? rc_universal_infix(lock->infix, lock->kazoo)
@@ -646,7 +646,8 @@ static void on_found(struct call *call, struct reply *reply)
 static bool is_other_mode(const struct lock_call *lock, struct rc_place own)
 {
 	return own.mark != lock->mark ||
-	       (own.family != RC_UNIVERSAL && (own.family == RC_KAZOO) != lock->kazoo);
+	       (own.family == RC_UNIVERSAL ? lock->curator
+					   : (own.family == RC_KAZOO) != lock->kazoo);
 }
 
 static void on_join_listed(struct call *call)
@@ -688,8 +689,13 @@ static void acquire(struct lock_call *lock)
 	int64_t wait_ms = 0;
 	if (!take_mode(lock) || !call_flag(call, "stay", &lock->stays) ||
 		!call_flag(call, "kazoo", &lock->kazoo) ||
+		!call_flag(call, "curator", &lock->curator) ||
 		!call_duration(call, "wait", 0, API_WAIT_MAX_MS, &wait_ms))
 		return;
+	if (lock->kazoo && lock->curator) {
+		call_refuse(call, "?kazoo and ?curator cannot be combined");
+		return;
+	}
 	if (http_body(call->req).len > ID_MAX_BYTES) {
 		call_refuse(
 			call, "the body names the contender, in at most %d bytes", ID_MAX_BYTES);
@@ -797,13 +803,13 @@ static void contend(
 
 void api_lock(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "wait", "stay", "mode", "kazoo", NULL };
+	static const char *const known[] = { "wait", "stay", "mode", "kazoo", "curator", NULL };
 	contend(req, arg, "lock-", known);
 }
 
 void api_election(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "wait", "stay", "kazoo", NULL };
+	static const char *const known[] = { "wait", "stay", "kazoo", "curator", NULL };
 	/* Its UUID can have any version, so only the infix tells it from Curator's (rc_may_be_curators_latch). */
 	contend(req, arg, "http-latch-", known);
 }

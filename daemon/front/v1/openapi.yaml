@@ -603,6 +603,7 @@ paths:
         - $ref: "#/components/parameters/patience"
         - $ref: "#/components/parameters/stay"
         - $ref: "#/components/parameters/kazoo"
+        - $ref: "#/components/parameters/curator"
         - name: mode
           in: query
           schema: {enum: [read, write]}
@@ -651,6 +652,7 @@ paths:
         - $ref: "#/components/parameters/patience"
         - $ref: "#/components/parameters/stay"
         - $ref: "#/components/parameters/kazoo"
+        - $ref: "#/components/parameters/curator"
       requestBody: {$ref: "#/components/requestBodies/Contender"}
       responses:
         "200": {$ref: "#/components/responses/Held"}
@@ -889,6 +891,11 @@ components:
       in: query
       schema: {type: boolean}
       description: As --kazoo in pando-lock(1), so that a reader shares with kazoo's readers.
+    curator:
+      name: curator
+      in: query
+      schema: {type: boolean}
+      description: As --curator in pando-lock(1), for libraries that know only Curator's node names.
     fence:
       name: fence
       in: query

@@ -99,6 +99,11 @@ struct pando_grant *pando_leader_new(
  * PANDO_WRONG_TIME while the grant is held or awaited. */
 int pando_grant_use_kazoo_names(struct pando_grant *grant);
 
+/* Gives its nodes the names of Curator's corresponding recipe, as on ZooKeeper, for libraries that recognise no others.
+ * kazoo and Curator's other recipes then ignore the grant. The results are those of pando_grant_use_kazoo_names, and of
+ * these two calls the later one counts. */
+int pando_grant_use_curator_names(struct pando_grant *grant);
+
 /* Calls `fn` at most once per acquisition, with the name of a contender that may ignore this grant because it uses
  * an unknown recipe or a semaphore. Without PANDO_TEMPLATES that is true of every other kind of lock or election. `fn`
  * must not use the grant. A waiter notices the two contenders ahead of it. A holder reads the whole queue about once a

@@ -21,6 +21,8 @@ struct pando_mutex *pando_mutex_new(
 
 /* As pando_grant_use_kazoo_names. Call it before any thread uses the mutex. */
 void pando_mutex_use_kazoo_names(struct pando_mutex *mutex);
+/* As pando_grant_use_curator_names. Call it before any thread uses the mutex. */
+void pando_mutex_use_curator_names(struct pando_mutex *mutex);
 
 /* Releases the lock, whichever thread holds it, and frees the handle. No other thread may be using it. A thread that
  * exits does not release the lock. NULL is fine. */

@@ -11,7 +11,9 @@ import org.apache.curator.framework.recipes.leader.LeaderSelector;
 import org.apache.curator.framework.recipes.leader.LeaderSelectorListenerAdapter;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
+import org.apache.curator.framework.recipes.locks.InterProcessSemaphoreMutex;
 import org.apache.curator.retry.RetryForever;
+import org.apache.zookeeper.recipes.lock.WriteLock;
 
 public class Rival {
     private static CuratorFramework client;
@@ -37,6 +39,17 @@ public class Rival {
             });
             selector.setId(id);
             selector.start();
+        } else if (recipe.equals("semaphore-mutex")) {
+            InterProcessSemaphoreMutex lock = new InterProcessSemaphoreMutex(client, path);
+            lock.acquire();
+            hold(id);
+            lock.release();
+        } else if (recipe.equals("sample")) {
+            WriteLock lock = new WriteLock(client.getZookeeperClient().getZooKeeper(), path, null);
+            for (lock.lock(); !lock.isOwner();)
+                Thread.sleep(2);
+            hold(id);
+            lock.unlock();
         } else {
             InterProcessReadWriteLock both = new InterProcessReadWriteLock(client, path);
             InterProcessMutex lock = recipe.equals("mutex") ? new InterProcessMutex(client, path)

@@ -1,4 +1,4 @@
-"""Fetches the programs of tests/apps/registries.txt, from Maven Central, PyPI and Go's modules.
+"""Fetches the programs of tests/apps/registries.txt, from Maven Central, PyPI, Go's modules and crates.io.
 
     registries.py NAME                          prints the directory of one
     registries.py NAME SCRIPT [ARGUMENT]...     runs a test with its programs first in the PATH
@@ -64,10 +64,20 @@ def _go(work, packages):
         _run(work, "go", *words, CGO_ENABLED="0")
 
 
+def _cargo(work, packages):
+    *crates, source = packages
+    _run(work, "cargo", "init", "--vcs=none", "--name", pathlib.Path(source).stem)
+    (work / "src/main.rs").write_text((TABLE.parent / source).read_text())
+    _run(work, "cargo", "add", *crates)
+    _run(work, "cargo", "install", "--debug", "--path=.", "--root=.")
+    (work / "bin").rename(work / "out")
+
+
 def fetch(name):
     """The directory with its jars, modules or programs. Call it before entering a network of the test's own."""
     registry, *packages = PROGRAMS[name]
-    recipe = repr([packages, _go_sources(packages)])
+    recipe = repr([packages, _go_sources(packages),
+                   *((TABLE.parent / word).read_text() for word in packages if word.endswith(".rs"))])
     home = apps.HOME / ("%s-%s" % (name, hashlib.sha256(recipe.encode()).hexdigest()[:8]))
     apps.HOME.mkdir(parents=True, exist_ok=True)
     with open(apps.HOME / (registry + ".lock"), "wb") as lock, tempfile.TemporaryDirectory(dir=apps.HOME) as work:
@@ -75,7 +85,7 @@ def fetch(name):
         if home.exists():
             return home
         try:
-            {"maven": _maven, "pypi": _pypi, "go": _go}[registry](pathlib.Path(work), packages)
+            {"maven": _maven, "pypi": _pypi, "go": _go, "cargo": _cargo}[registry](pathlib.Path(work), packages)
         except (FileNotFoundError, subprocess.CalledProcessError) as error:
             said = " ".join(getattr(error, "output", str(error)).split())[:600]
             pandotest.skip("%s could not be fetched with %s: %s" % (name, registry, said), "PANDO_REQUIRE_REGISTRIES")

@@ -98,6 +98,7 @@ CALL(pando_grant_take, GRANT, WAITS | OFTEN, o->handle, some_ms())
 CALL(pando_grant_try, GRANT, WAITS, o->handle)
 CALL(pando_write_lock_to_read, GRANT, OFTEN, o->handle)
 CALL(pando_grant_use_kazoo_names, GRANT, ANYWHERE, o->handle)
+CALL(pando_grant_use_curator_names, GRANT, ANYWHERE, o->handle)
 CALL(pando_grant_on_mixed, GRANT, WAITS | OFTEN, o->handle, on_mixed, NULL)
 BOTH(pando_grant_release, GRANT, on_result, o->handle)
 BOTH(pando_fenced_set, GRANT, on_result, o->handle, VALUE, "1", 1)
@@ -223,6 +224,8 @@ ACTION(pando_mutex_new, MUTEX, CREATES)
 	o->handle = pando_mutex_new(client, some_path("held/lock", 6), OPTIONS);
 	if (draw(4) == 0)
 		pando_mutex_use_kazoo_names(o->handle);
+	else if (draw(4) == 0)
+		pando_mutex_use_curator_names(o->handle);
 }
 
 static void unlock(struct object *o)

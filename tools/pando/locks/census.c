@@ -31,16 +31,27 @@ static bool cut_name(char *path, const char *name)
 	return has_it;
 }
 
-/* A semaphore's holders are in PATH/leases, which a walk meets before its waiters in PATH/locks. */
+/* Cuts the path down to the semaphore's if it is the lock at which a semaphore's waiters would queue. */
+static bool cut_gate(char *path)
+{
+	size_t len = strlen(path), suffix_len = strlen(RC_KAZOO_GATE);
+	if (len <= suffix_len || strcmp(path + len - suffix_len, RC_KAZOO_GATE) != 0)
+		return cut_name(path, RC_GATE);
+	path[len - suffix_len] = '\0';
+	return true;
+}
+
+/* A walk meets a semaphore's holders before its waiters. */
 static void add_lock(struct path_set *locks, struct path_set *semaphores, const struct walk_node *n)
 {
 	char *path = rt_strdup(n->path);
 	if (n->class != NODE_LOCKED)
 		path_up(path);
-	if (rc_place_of(n->name).mark == RC_LEASE && cut_name(path, "leases"))
+	if (rc_is_kazoos_lease(n->name) ||
+		(rc_place_of(n->name).mark == RC_LEASE && cut_name(path, RC_LEASES)))
 		path_set_add(semaphores, path);
 	char *above = rt_strdup(path);
-	if (!cut_name(above, "locks") || !path_set_has(semaphores, above))
+	if (!cut_gate(above) || !path_set_has(semaphores, above))
 		path_set_add(locks, path);
 	rt_free(above);
 	rt_free(path);
@@ -107,7 +118,8 @@ static int find_locks(struct app *a, const char *top, struct path_list *ret, int
 			*ret_hidden = app_fail(a, NOT_ALLOWED,
 				"%s may be part of a lock; to tell, this needs to read " KEYSPACES_PATH,
 				n->path);
-		else if (node_is_of_lock(class))
+		else if (node_is_of_lock(class) ||
+			 (rc_is_waited_for(n->name) && keyspace_of(&a->main, n->path) == NULL))
 			add_lock(&locks, &semaphores, n);
 		else if (n->class != NODE_OWN && tree_whole(a, n) != OK)
 			*ret_hidden = NOT_ALLOWED;

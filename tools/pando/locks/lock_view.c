@@ -38,7 +38,7 @@ static int read_queue(struct app *a, const char *path, struct lock_view *view)
 		view->who = *view->queue;
 	struct lock_kinds kinds = { 0 };
 	for (size_t i = 0; i < view->who.count; i++)
-		lock_kinds_add(&kinds, rc_contender_of(view->who.holders[i].node, -1), 1);
+		lock_kinds_add(&kinds, rc_listed_place(view->who.holders[i].node), 1);
 	view->guess = lock_guess_of_queue(&kinds);
 	return r;
 }

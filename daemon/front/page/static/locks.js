@@ -1,17 +1,17 @@
 // Who holds each lock and who waits for it. The server keeps no list of locks: a lock is a directory with contenders.
-import { attempt, get, getNode, urlOf } from './api.js';
+import { attempt, get, getNode, isEphemeral, urlOf } from './api.js';
 import { badge, button, card, h, note, patch, pathLink, problem, sentence, sessionLink, table } from './dom.js';
 import { age, count, dateTime, plural, unmasked } from './format.js';
 import { RECORD_SUFFIX, jobsCard } from './jobs.js';
 import { repeat } from './live.js';
-import { isWithin, nameOf, parentOf, treeHref } from './paths.js';
+import { isWithin, parentOf, treeHref } from './paths.js';
 import { REVOKE_TEXT, askToRevoke } from './revoke.js';
 import { cached, scanNames, scanOwned } from './scan.js';
 
 const WAITERS_SHOWN = 20;
 const PERIOD_MS = 2000;
 const WALK_PERIOD_MS = 10000;
-const JOBS_PERIOD_MS = 60000; // of the search for new jobs
+const JOBS_PERIOD_MS = 60000; // of the searches by name
 const LOCKS_SHOWN = 50;
 const SCAN_MAX = 10000; // sessions
 const PATHS_LISTED = 100; // of each session, on a page of several
@@ -19,12 +19,15 @@ const LARGE_SESSIONS_MAX = 20;
 
 /** A sequential node. Whether it is a contender is for the server to say. */
 export const NUMBERED = /\d{10}$/;
+const KAZOO_LEASE = /\/[0-9a-f]{32}$/;
+const SEMAPHORE_PART = /^(.+)(\/leases|\/locks|-__lock__)$/;
 
 const readQueue = (path, signal) => get(urlOf('locks', path), { limit: WAITERS_SHOWN }, signal);
 
 /** {path, holders, waiters, numWaiters} of the lock at a path in any protocol, or of the semaphore it is part of. */
 export async function readLine(path, signal) {
-  const whole = ['leases', 'locks'].includes(nameOf(path)) && (await attempt(readQueue(parentOf(path), signal))).value;
+  const semaphore = SEMAPHORE_PART.exec(path)?.[1];
+  const whole = semaphore && (await attempt(readQueue(semaphore, signal))).value;
   const isPart = whole && [...whole.holders, ...whole.waiters].some(({ node }) => parentOf(node) !== whole.path);
   return isPart ? whole : readQueue(path, signal);
 }
@@ -62,7 +65,7 @@ async function scanSessions(signal) {
   }
   const partial = next !== null || large.length > LARGE_SESSIONS_MAX;
   const paths = sessions.flatMap(session => session.ephemerals);
-  return { locks: paths.filter(path => NUMBERED.test(path)).map(parentOf), partial };
+  return { locks: paths.filter(path => NUMBERED.test(path) || KAZOO_LEASE.test(path)).map(parentOf), partial };
 }
 
 async function scanTree(root, signal) {
@@ -99,10 +102,14 @@ async function scanKeys(root, signal) {
   return found;
 }
 
+/** No session names these, such as kazoo's with ephemeral=False. */
+const isPersistentContender = ({ path, stat }) => /lock(-|__)\d{10}$/.test(path) && stat && !isEphemeral(stat);
+
 async function findLocks(scans, filter, signal) {
   const root = filter.startsWith('/') ? parentOf(filter) : '/';
-  const [{ locks, partial, hidden }, keys, records] = await Promise.all(scans.map(scan => scan(root)));
-  const paths = [...new Set([...locks, ...keys.locks])].filter(path => path.includes(filter)).sort();
+  const [{ locks, partial, hidden }, keys, records, persistent] = await Promise.all(scans.map(scan => scan(root)));
+  const paths = [...new Set([...locks, ...keys.locks, ...persistent.paths.map(parentOf)])]
+    .filter(path => path.includes(filter)).sort();
   const lines = new Map(); // by path, since the directories of a semaphore are one lock
   for (const asked of paths.slice(0, LOCKS_SHOWN)) {
     const { value, failure } = await attempt(readLine(asked, signal)), path = value?.path ?? asked;
@@ -128,7 +135,8 @@ function locksList({ lines, jobs, total, partial, hidden }) {
 export function locksView(root, signal) {
   const list = h('div.stack');
   const scans = [scanner(signal), cached(WALK_PERIOD_MS, top => scanKeys(top, signal)),
-    cached(JOBS_PERIOD_MS, top => scanNames(top, RECORD_SUFFIX, signal))];
+    cached(JOBS_PERIOD_MS, top => scanNames(top, RECORD_SUFFIX, node => node.path.endsWith(RECORD_SUFFIX), signal)),
+    cached(JOBS_PERIOD_MS, top => scanNames(top, 'lock', isPersistentContender, signal))];
   const filter = h('input', {
     type: 'search', 'aria-label': 'Filter', 'data-key': '/', placeholder: 'Filter by path', oninput: () => refresh(),
   });

@@ -31,15 +31,18 @@ export async function scanOwned(root, signal) {
   return found;
 }
 
-/** {paths, partial} of the nodes with this suffix. It skips the rest of a large subtree, so as to reach the others. */
-export async function scanNames(root, suffix, signal) {
+/**
+ * {paths, partial} of the nodes whose names contain a text, and which `isWanted` accepts. It skips the rest of a large
+ * subtree, so as to reach the others.
+ */
+export async function scanNames(root, contains, isWanted, signal) {
   const tops = await subtreesAt(root, signal), found = { paths: [], partial: tops.length > SUBTREES_MAX };
   for (const top of tops.slice(0, SUBTREES_MAX)) {
     for (let after = top, i = 0; after && i < PAGES_MAX; i++) {
-      const query = { tree: true, data: false, contains: suffix, limit: PAGE_NODES, after };
+      const query = { tree: true, data: false, contains, limit: PAGE_NODES, after };
       const { value: page, failure } = await attempt(getNode(top, query, signal));
       if (failure?.isOutage) throw failure;
-      found.paths.push(...page?.nodes.map(node => node.path).filter(path => path.endsWith(suffix)) ?? []);
+      found.paths.push(...page?.nodes.filter(isWanted).map(node => node.path) ?? []);
       after = page?.next && childOf(lineage(page.next)[lineage(top).length], LAST_NAME);
       found.partial ||= Boolean(after);
     }

@@ -171,6 +171,18 @@ def test_kazoos_names(t, server):
         api.delete("/session", session)
 
 
+def test_curators_names(t, server):
+    """tests/interop/test_one_lock.py tries them with the libraries that need them."""
+    api, session = server.api, server.api.session()
+    for target, infix in (("/locks/curator/a?curator", "-lock-"), ("/locks/curator/b?curator&mode=read", "-__READ__"),
+                          ("/elections/curator/c?curator", "-latch-")):
+        name = api.put(target, None, session)["node"].rpartition("/")[2]
+        t.ok(name.startswith("_c_") and name[:-10].endswith(infix), name)
+    api.put("/locks/curator/d", None, session)
+    t.eq(api.put("/locks/curator/d?curator", None, session).code, "place_taken", "another name for its place")
+    api.delete("/session", session)
+
+
 def test_a_lock_behind_a_semaphore(t, server):
     api, tool, target = server.api, Tool(t, server), "/locks/pool"
 
