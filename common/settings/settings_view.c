@@ -20,6 +20,20 @@ static bool list_ok(const char *list)
 		       list[strlen(list) - 1] != ',' && strstr(list, ",,") == NULL);
 }
 
+bool view_split_profiles(char *list, const char *ret[VIEW_PROFILES_MAX + 1])
+{
+	size_t count = 0;
+	for (char *name; (name = strsep(&list, ", ")) != NULL;) {
+		if (*name == '\0')
+			continue;
+		if (count == VIEW_PROFILES_MAX)
+			return false;
+		ret[count++] = name;
+	}
+	ret[count] = NULL;
+	return true;
+}
+
 bool view_scope_ok(const char *applications, const char *const *profiles, const char *label)
 {
 	bool good = list_ok(applications) && part_ok(label);
@@ -60,7 +74,7 @@ bool view_init(const char *applications, const char *const *profiles, const char
 	for (const char *at = applications; at != NULL;) {
 		size_t len = strcspn(at, ",");
 		name_list_add(&ret->applications, "%.*s", (int)len, at);
-		at = at[len] == ',' ? at + len + 1 : NULL;
+		at = at[len] == ',' ? at + len + 1 + strspn(at + len + 1, " ") : NULL;
 	}
 	for (; profiles != NULL && *profiles != NULL; profiles++)
 		if (!recurs(profiles))

@@ -16,6 +16,10 @@ struct layer_view {
 	struct name_list wanted;
 };
 
+enum { VIEW_PROFILES_MAX = 16 };
+/* Splits a list in place, at commas and blanks. `ret` ends with NULL. False if there are too many. */
+bool view_split_profiles(char *list, const char *ret[VIEW_PROFILES_MAX + 1]);
+
 /* Whether these can be parts of layers' names. Any may be NULL. applications is separated by commas, and profiles ends
  * with NULL. */
 bool view_scope_ok(const char *applications, const char *const *profiles, const char *label);

@@ -12,7 +12,7 @@
 #include "daemon/front/v1/api_decrypt.h"
 
 /* These bound the time for which one request can hold its thread. */
-enum { PROFILES_MAX = 16, LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
+enum { LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
 enum { SCOPE_BYTES = 3072 }; /* which each layer's path repeats */
 enum { READS_MAX = 16 };     /* layers that do not change meanwhile take eight at most */
 
@@ -21,7 +21,7 @@ struct config_call {
 	enum { AS_SPRING, AS_JSON, AS_FILE } as;
 	enum settings_form form;
 	char *scope; /* the URL's end, cut into the following */
-	const char *application, *label, *profiles[PROFILES_MAX + 1];
+	const char *application, *label, *profiles[VIEW_PROFILES_MAX + 1];
 	const char *root; /* NULL for the default */
 	struct layer_view view;
 	unsigned reads;
@@ -476,10 +476,9 @@ static bool take_scope(struct config_call *config)
 	if (strlen(http_subpath(call->req)) + strlen(call->path) > SCOPE_BYTES)
 		return call_refuse(call, "the root and the names may have %d bytes together",
 			(int)SCOPE_BYTES);
-	for (size_t i = 0; i < PROFILES_MAX && profiles != NULL; i++)
-		config->profiles[i] = strsep(&profiles, ",");
-	if (profiles != NULL)
-		return call_refuse(call, "there may be at most %d profiles", (int)PROFILES_MAX);
+	if (!view_split_profiles(profiles, config->profiles))
+		return call_refuse(
+			call, "there may be at most %d profiles", (int)VIEW_PROFILES_MAX);
 	bool good = view_scope_ok(config->application, config->profiles, config->label);
 	if (good && !view_init(config->application, config->profiles, config->label, &config->view))
 		return call_refuse(call, "there are too many applications for these profiles");

@@ -234,6 +234,15 @@ def refusals(t, root):
           root.run("get", "a", "-a", "mail")[0]), (401, 7), "a document that may not be read")
 
 
+def blanks_in_lists(t, root):
+    for layer, key, value in ("shop", "db", "development"), ("shop,prod", "db", "live"), ("mail", "port", "25"):
+        root.must("set", layer, f"{key}={value}")
+    want = {"db": "live", "port": "25"}
+    t.eq(root.render("-a", "shop, mail", "-p", "eu, prod"), root.get("/shop,mail/eu,prod?format=json").json, "render")
+    got = root.get("/shop,%20mail/eu,%20prod?format=json").json
+    t.eq({key: str(value) for key, value in got.items()}, want, "over HTTP")
+
+
 def unserved_files(t, root):
     """A Config Server would give db=live in each refused case, where the shared default is localhost."""
     def load(text, other, *options, name="mail.yml"):
@@ -358,7 +367,8 @@ def main():
             pandotest.wait_until(lambda: port.status("/v1/whoami") == 200, "the HTTP port")
             for case in (the_model, the_recorded_runs, ordinary_layers, ordinary_secrets, later_imports, a_watcher,
                          a_large_repository, refusals, a_checkout_without_a_label, master_by_its_label,
-                         a_folder_for_each_service, the_order_of_folders, references_to_variables, unserved_files):
+                         a_folder_for_each_service, the_order_of_folders, references_to_variables, blanks_in_lists,
+                         unserved_files):
                 t.run(case.__name__.replace("_", " "), case, Root(t, server, "/teams/" + case.__name__))
             t.run("an orderly stop", lambda t: t.eq(server.terminate(), 0, server.stderr()[-2000:]))
     t.finish()

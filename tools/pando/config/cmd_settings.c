@@ -8,6 +8,7 @@
 
 #include "common/secrets/wiped_text.h"
 #include "common/settings/settings_render.h"
+#include "common/settings/settings_view.h"
 #include "common/settings/spring_keys.h"
 #include "common/settings/spring_root.h"
 #include "schema/runtime/rt_mem.h"
@@ -22,7 +23,7 @@
 #include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/secrets/secrets.h"
 
-enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };
+enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, EDITS_MAX = 1000 };
 enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER, OPT_SPRING_KEY, OPT_SPRING_SALT };
 enum { OPT_SPRING = OPT_SPRING_SALT + 1, OPT_SEARCH_PATHS, OPT_KEEP_CIPHER };
 
@@ -86,18 +87,14 @@ static int view_open(struct app *a, const struct call *c, const char *keyring, p
 {
 	*ret = (struct view){ .client = NULL };
 	struct pando *client;
-	const char *profiles[PROFILES_MAX + 1] = { NULL }, *given = call_value(c, 'p');
-	size_t len = given == NULL ? 0 : strlen(given), count = 0;
-	char *text = rt_alloc(len + 1);
-	memcpy(text, given == NULL ? "" : given, len + 1);
-	char *at = strtok(text, ", ");
-	for (; at != NULL && count < PROFILES_MAX; at = strtok(NULL, ", "))
-		profiles[count++] = at;
+	const char *profiles[VIEW_PROFILES_MAX + 1];
+	char *text = rt_strdup(call_value(c, 'p') ?: "");
+	bool fits = view_split_profiles(text, profiles);
 	char *label = spring_label_of(call_value(c, 'l'));
 	const struct pando_settings_scope scope = {
 		.application = call_value(c, 'a'), .profiles = profiles, .label = label
 	};
-	int r = at != NULL ? app_fail(a, USAGE, "-p takes at most %d profiles", (int)PROFILES_MAX)
+	int r = !fits ? app_fail(a, USAGE, "-p takes at most %d profiles", (int)VIEW_PROFILES_MAX)
 			   : ring_open(a, keyring, RING_IF_GIVEN, &ret->ring);
 	if (r == OK)
 		r = reader_open(a, c, fn != NULL, &client);

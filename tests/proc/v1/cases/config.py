@@ -113,7 +113,7 @@ def test_refusals(t, server):
     api = server.api
     store(api, "/refused", {"clash": "a.b=1\na_b=2", "loop": "a=" + "${a}" * 8, "unclosed": "a=" + "${" * 100000,
                             "long": "a=1\n" * 20001})
-    for target in ("mail/", "/prod", "a,b/prod", "mail/prod,", "mail/a@b", "mail/prod?format=xml", "mail/prod?root=/",
+    for target in ("mail/", "/prod", "a,b/prod", "mail/a@b", "mail/prod?format=xml", "mail/prod?root=/",
                    "mail/prod?root=x", "mail/\x01", "mail/" + ",".join("p" * 17)):
         t.eq(api.get("/config/" + target).outcome, (400, "bad_request"), target)
     for end in ("default", "default/blue"):
