@@ -8,6 +8,8 @@
 #include <string.h>
 
 #define TEXT_BYTES 24u
+/* An attempt is cheap, and an unlucky client waits for about ten pauses in a row. */
+#define PAUSE_MAX_MS 10
 
 /* One change of a node's data. */
 struct update {
@@ -28,7 +30,7 @@ static void update_written(struct pando *c, const struct pando_reply *reply, voi
 		rc_op_make_dir(&u->op, u->path, (size_t)(strrchr(u->path, '/') - u->path), true);
 	} else if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE ||
 		   reply->result == PANDO_NODE_EXISTS) {
-		rc_op_lose_race(&u->op);
+		rc_op_lose_race(&u->op, PAUSE_MAX_MS);
 	} else {
 		rc_op_finish(&u->op, reply->result);
 	}

@@ -23,8 +23,10 @@
  *     created for the line's sake, and nobody joins while the queue is being deleted
  * Q7  directories that were refused or deleted are created by the next put, and by the take after one that failed
  *     for lack of them. A call that misses one reports why it was refused. That answer comes first, since it was asked
- *     for first. A server checks the ACL before it looks for the node, so the refusal alone means nothing */
-#include "recipes/rc_int.h"
+ *     for first. A server checks the ACL before it looks for the node, so the refusal alone means nothing
+ * Q8  other kinds of queue take every child of PATH for an item, so the directories are created only after a look at
+ *     it. But an asynchronous put must keep its place among the client's requests, and so cannot wait for that look */
+#include "recipes/queue_int.h"
 
 #include <pando/queue.h>
 #include <stdio.h>
@@ -39,24 +41,10 @@
 #define DELAY_MS_MAX 10000
 #define NEVER INT64_MAX
 
-struct pando_queue {
-	struct rc_refs refs;
-	struct pando *client;
-	char *entries;
-	char *taken;
-	char *takers;
-	char *later;
-	char *id;
-	bool no_line;   /* this client may not join the line (Q4) */
-	bool lacks_dirs; /* Q7 */
-	_Atomic int dirs_result; /* the first refusal of the latest attempt to create them */
-	bool freed;
-	struct taking *taking;
-};
-
 static void queue_destroy(struct rc_refs *refs)
 {
 	struct pando_queue *q = (struct pando_queue *)refs;
+	free(q->path);
 	free(q->entries);
 	free(q->taken);
 	free(q->takers);
@@ -64,49 +52,6 @@ static void queue_destroy(struct rc_refs *refs)
 	free(q->id);
 	pando_unref(q->client);
 	free(q);
-}
-
-static void dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	struct pando_queue *q = arg;
-	int result = reply->result;
-	if (q->dirs_result == PANDO_OK && result != PANDO_NODE_EXISTS && result != PANDO_UNKNOWN &&
-		result != PANDO_CONNECTION_LOST && result != PANDO_SESSION_EXPIRED)
-		q->dirs_result = result;
-	rc_unref(&q->refs);
-}
-
-static void first_dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	((struct pando_queue *)arg)->dirs_result = PANDO_OK;
-	dir_created(c, reply, arg);
-}
-
-static int create_dirs(struct pando_queue *q);
-
-/* If any of these requests was lost, so was the last. Whatever was lost after it is then repeated behind them. */
-static void last_dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	struct pando_queue *q = arg;
-	if (reply->result == PANDO_UNKNOWN && !q->freed)
-		create_dirs(q);
-	dir_created(c, reply, arg);
-}
-
-/* They stay: an empty queue is one too. */
-static int create_dirs(struct pando_queue *q)
-{
-	PANDO_GUARD(q->client);
-	const char *const dirs[] = { q->entries, q->taken, q->takers, q->later };
-	int rc = guard.result;
-	for (size_t i = 0; rc == PANDO_OK && i < sizeof dirs / sizeof *dirs; i++) {
-		pando_done_fn *done = dirs[i] == q->later ? last_dir_created : dir_created;
-		rc = i == 0 ? rc_make_dir(q->client, dirs[i], NULL, true, first_dir_created, q)
-			    : pando_create_async(q->client, dirs[i], NULL, PANDO_FOREVER, done, q);
-		if (rc == PANDO_OK)
-			rc_ref(&q->refs);
-	}
-	return rc;
 }
 
 /* Q7 */
@@ -122,15 +67,16 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 		return rc_new_failed(c);
 	rc_identity(self, sizeof self);
 	*q = (struct pando_queue){ .client = pando_ref(c),
+		.path = strdup(path),
 		.entries = rc_join(path, "entries"),
 		.taken = rc_join(path, "taken"),
 		.takers = rc_join(path, "takers"),
 		.later = rc_join(path, "later"),
 		.id = strdup(self),
 		.refs = { 1, queue_destroy } };
-	bool good = q->entries != NULL && q->taken != NULL && q->takers != NULL &&
+	bool good = q->path != NULL && q->entries != NULL && q->taken != NULL && q->takers != NULL &&
 		    q->later != NULL && q->id != NULL;
-	int rc = good ? create_dirs(q) : PANDO_NO_MEMORY;
+	int rc = good ? queue_prepare_dirs(q) : PANDO_NO_MEMORY;
 	if (rc == PANDO_OK)
 		return q;
 	rc_unref(&q->refs);
@@ -174,7 +120,7 @@ static void put_answered(struct pando *c, const struct pando_reply *reply, void 
 	const struct pando_reply refusal = { .result = put_result(p->queue, reply->result),
 		.zxid = reply->zxid };
 	if (reply->result == PANDO_NO_NODE)
-		create_dirs(p->queue); /* Q7. Sent again, the item might follow later ones. */
+		queue_prepare_dirs(p->queue); /* Q7. Sent again, the item might follow later ones. */
 	if (p->done != NULL)
 		p->done(c, refusal.result == reply->result ? reply : &refusal, p->arg);
 	rc_unref(&p->queue->refs);
@@ -197,6 +143,7 @@ int pando_queue_put_async(struct pando_queue *q, const void *data, size_t data_l
 	char *path;
 	int rc = put_path(q, priority, delay_ms, &path);
 	if (rc == PANDO_OK) {
+		queue_create_dirs_unseen(q);
 		rc = pando_create_async(q->client, path, &node, 0, put_answered, p);
 		free(path);
 	}
@@ -223,7 +170,8 @@ int pando_queue_put(struct pando_queue *q, const void *data, size_t data_len, in
 	if (rc != PANDO_OK)
 		return rc;
 	rc = pando_create(c, path, &node, rc_time_left(c, until_ms), NULL);
-	if (rc == PANDO_NO_NODE && create_dirs(q) == PANDO_OK) /* Q7 */
+	/* Q7. Replies come in order, so the look has been acted on when the second attempt fails. */
+	for (int i = 0; i < 2 && rc == PANDO_NO_NODE && (i > 0 || queue_prepare_dirs(q) == PANDO_OK); i++)
 		rc = pando_create(c, path, &node, rc_time_left(c, until_ms), NULL);
 	free(path);
 	return put_result(q, rc);
@@ -392,6 +340,7 @@ struct taking {
 	struct pando_timer *due; /* the next later item; in the line, the next look */
 	struct pando_listener *session;
 	struct queue_scan scan;
+	bool awaits_dirs; /* Q8 */
 	bool looking;
 	bool woken;     /* a watch has caused the look */
 	bool stale;     /* a watch has fired during the look */
@@ -811,6 +760,9 @@ static void taking_look(struct rc_op *op)
 			look_for_taker(t);
 		return;
 	}
+	t->awaits_dirs = t->queue->is_unseen;
+	if (t->awaits_dirs)
+		return;
 	rc_forget(&op->calls);
 	pando_timer_stop(t->due);
 	t->look_at_ms = NEVER;
@@ -820,6 +772,12 @@ static void taking_look(struct rc_op *op)
 	if (read_page(t, t->queue->later, (struct pando_page){ .limit = 1 }, t->put_later,
 		    later_seen))
 		read_pages(t, true);
+}
+
+void queue_resume_taking(struct pando_queue *q)
+{
+	if (q->taking != NULL && q->taking->awaits_dirs)
+		taking_look(&q->taking->op);
 }
 
 static void entries_changed(struct rc_op *op, const struct pando_event *event)
@@ -911,8 +869,8 @@ int pando_queue_take_async(struct pando_queue *q, int timeout_ms, pando_item_fn 
 		return PANDO_CLOSED;
 	if (q->taking != NULL)
 		return PANDO_WRONG_TIME;
-	if (q->lacks_dirs)
-		q->lacks_dirs = create_dirs(q) != PANDO_OK; /* Q7 */
+	if (q->lacks_dirs) /* Q7 */
+		q->lacks_dirs = queue_prepare_dirs(q) != PANDO_OK;
 	struct taking *t = calloc(1, sizeof *t);
 	if (t == NULL)
 		return PANDO_NO_MEMORY;

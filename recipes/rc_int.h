@@ -111,7 +111,7 @@ void rc_op_resume(struct rc_op *op);
  * memory. The path must last as long as the op. */
 bool rc_op_take_turn(struct rc_op *op, const char *path);
 /* For such an op, when another client has written first: calls look, at once or after a backoff. */
-void rc_op_lose_race(struct rc_op *op);
+void rc_op_lose_race(struct rc_op *op, int64_t pause_max_ms);
 /* For the end of any op. */
 void rc_op_end_turn(struct rc_op *op);
 /* For rc_op_start_writing: creates the first `len` bytes of path as rc_make_dir does, and then calls look or ends with

@@ -7,8 +7,7 @@
 
 #include "recipes/rc_int.h"
 
-#define PAUSE_FIRST_MS 10
-#define PAUSE_MAX_MS 50
+#define PAUSE_FIRST_MS 2
 
 static int by_path(const void *a, const void *b)
 {
@@ -53,12 +52,12 @@ bool rc_op_take_turn(struct rc_op *op, const char *path)
 
 /* A client that wakes up reads while a busy winner's next write is under way, and loses again. Only an attempt right
  * after a conflict starts level with the winner, so every second one does. */
-void rc_op_lose_race(struct rc_op *op)
+void rc_op_lose_race(struct rc_op *op, int64_t pause_max_ms)
 {
 	op->turn.has_paused = !op->turn.has_paused;
 	if (op->turn.has_paused) {
 		rc_op_pause(op);
-		rc_backoff_start(&op->retry, PAUSE_MAX_MS);
+		rc_backoff_start(&op->retry, pause_max_ms);
 	} else {
 		op->look(op);
 	}

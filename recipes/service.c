@@ -169,6 +169,13 @@ struct pando_services {
 	char *path;
 	pando_services_fn *fn;
 	void *arg;
+	struct pando *client;
+	bool is_loaded;       /* the cache has been complete */
+	bool is_stale;        /* atomic: the cache has changed since the records were read from it */
+
+	pthread_mutex_t mutex;          /* for what follows; taken before the cache's */
+	struct service_record *records; /* the enabled instances, in order of id */
+	size_t count, capacity;
 	size_t next; /* to be picked */
 };
 
@@ -180,7 +187,9 @@ static void services_changed(
 	bool of_service = event->node == NULL || strcmp(event->node->path, s->path) != 0 ||
 			  (event->type == PANDO_CACHE_ADDED &&
 				  pando_cache_children(cache, s->path, NULL, NULL) > 0);
-	if (s->fn != NULL && of_service && event->type != PANDO_CACHE_FAILED)
+	__atomic_store_n(&s->is_stale, true, __ATOMIC_SEQ_CST);
+	s->is_loaded |= event->type == PANDO_CACHE_READY;
+	if (s->fn != NULL && s->is_loaded && of_service && event->type != PANDO_CACHE_FAILED)
 		s->fn(s, s->arg);
 }
 
@@ -194,6 +203,8 @@ struct pando_services *pando_services_new(
 		return rc_new_failed(c);
 	s->fn = fn;
 	s->arg = arg;
+	s->client = c; /* the cache has a reference */
+	pthread_mutex_init(&s->mutex, NULL);
 	s->path = rc_join(base, name);
 	PANDO_GUARD(c); /* so that no callback finds the services without their cache */
 	s->cache = s->path != NULL ? pando_cache_new(c, s->path, services_changed, s) : NULL;
@@ -203,11 +214,19 @@ struct pando_services *pando_services_new(
 	return rc_new_failed(c);
 }
 
+static void forget_records(struct pando_services *s)
+{
+	while (s->count > 0)
+		service_record_done(&s->records[--s->count]);
+}
+
 void pando_services_free(struct pando_services *s)
 {
 	if (s == NULL)
 		return;
 	pando_cache_free(s->cache);
+	forget_records(s);
+	free(s->records);
 	free(s->path);
 	free(s);
 }
@@ -226,50 +245,63 @@ int pando_services_on_failure(struct pando_services *s, pando_failure_fn *fn, vo
 	return pando_cache_on_failure(s->cache, fn, arg);
 }
 
-struct visiting {
-	pando_service_fn *fn;
-	void *arg;
-	size_t count;
-	size_t only; /* the one of this number; SIZE_MAX: all */
-};
-
-static void visit_service(const struct pando_cache_node *node, void *arg)
+static void add_record(const struct pando_cache_node *node, void *arg)
 {
-	struct visiting *v = arg;
-	struct service_record s;
-	if (service_record_read(node->data, &s) && !s.disabled) {
-		const struct pando_service service = { .name = s.name, .id = s.id, .address = s.address,
-			.port = s.port, .tls_port = s.tls_port, .payload = s.payload, .since = s.since };
-		if (v->fn != NULL && (v->only == SIZE_MAX || v->only == v->count))
-			v->fn(&service, v->arg);
-		v->count++;
+	struct pando_services *s = arg;
+	if (s->count == s->capacity) {
+		struct service_record *more = reallocarray(s->records, 2 * s->count + 8, sizeof *more);
+		if (more == NULL) {
+			__atomic_store_n(&s->is_stale, true, __ATOMIC_SEQ_CST); /* the next call tries again */
+			return;
+		}
+		s->records = more;
+		s->capacity = 2 * s->count + 8;
 	}
-	service_record_done(&s);
+	struct service_record *record = &s->records[s->count];
+	if (service_record_read(node->data, record) && !record->disabled)
+		s->count++;
+	else
+		service_record_done(record);
+}
+
+/* Takes the mutex and brings the records up to date, so that they are parsed once for a change, not for each call. */
+static bool lock_records(struct pando_services *s)
+{
+	if (s == NULL || !rc_lock(s->client, &s->mutex))
+		return false;
+	if (__atomic_exchange_n(&s->is_stale, false, __ATOMIC_SEQ_CST)) {
+		forget_records(s);
+		pando_cache_children(s->cache, s->path, add_record, s);
+	}
+	return true;
+}
+
+static void visit_record(const struct service_record *r, pando_service_fn *fn, void *arg)
+{
+	const struct pando_service service = { .name = r->name, .id = r->id, .address = r->address,
+		.port = r->port, .tls_port = r->tls_port, .payload = r->payload, .since = r->since };
+	if (fn != NULL)
+		RC_VISIT(fn(&service, arg));
 }
 
 size_t pando_services_each(struct pando_services *s, pando_service_fn *fn, void *arg)
 {
-	if (s == NULL)
+	if (!lock_records(s))
 		return 0;
-	struct visiting v = { .fn = fn, .arg = arg, .only = SIZE_MAX };
-	pando_cache_children(s->cache, s->path, visit_service, &v);
-	return v.count;
+	size_t count = s->count;
+	for (size_t i = 0; i < count; i++)
+		visit_record(&s->records[i], fn, arg);
+	pthread_mutex_unlock(&s->mutex);
+	return count;
 }
 
 bool pando_services_pick(struct pando_services *s, pando_service_fn *fn, void *arg)
 {
-	if (s == NULL)
+	if (!lock_records(s))
 		return false;
-	size_t count = pando_services_each(s, NULL, NULL);
-	if (count == 0)
-		return false;
-	size_t next = __atomic_fetch_add(&s->next, 1, __ATOMIC_RELAXED) % count;
-	/* One that went in between shortens the list: then the first will do. */
-	struct visiting v = { .fn = fn, .arg = arg, .only = next };
-	pando_cache_children(s->cache, s->path, visit_service, &v);
-	if (v.count > next)
-		return true;
-	v = (struct visiting){ .fn = fn, .arg = arg, .only = 0 };
-	pando_cache_children(s->cache, s->path, visit_service, &v);
-	return v.count > 0;
+	bool has_one = s->count > 0;
+	if (has_one)
+		visit_record(&s->records[s->next++ % s->count], fn, arg);
+	pthread_mutex_unlock(&s->mutex);
+	return has_one;
 }

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/text/utf8.h"
 
@@ -171,11 +172,52 @@ static void take_field(void *record, const char *name, char *value)
 	free(value);
 }
 
+struct wanted {
+	const char *name;
+	char *value;
+};
+
+static void take_wanted(void *wanted, const char *name, char *value)
+{
+	struct wanted *w = wanted;
+	if (strcmp(name, w->name) != 0) {
+		free(value);
+		return;
+	}
+	free(w->value);
+	w->value = value;
+}
+
+/* A member of the object, which may be NULL, as value_text gives it. */
+static char *member_of(const char *object, const char *name)
+{
+	struct wanted w = { name, NULL };
+	if (read_object(object, take_wanted, &w))
+		return w.value;
+	free(w.value);
+	return NULL;
+}
+
+/* Spring's load balancer passes over an instance that has any status but UP. */
+static bool is_out_of_service(const char *payload)
+{
+	char *metadata = service_payload_is_springs(payload) ? member_of(payload, "metadata")
+							     : NULL;
+	char *status = member_of(metadata, "instance_status");
+	bool is_out = status != NULL && *skip_space(status) != '\0' &&
+		      strcasecmp(status, "UP") != 0;
+	free(status);
+	free(metadata);
+	return is_out;
+}
+
 bool service_record_read(const char *text, struct service_record *ret)
 {
 	*ret = (struct service_record){ 0 };
 	text = text != NULL ? text + utf8_bom_len(text, strlen(text)) : NULL;
-	return read_object(text, take_field, ret) && ret->name != NULL && ret->id != NULL;
+	bool good = read_object(text, take_field, ret) && ret->name != NULL && ret->id != NULL;
+	ret->disabled = ret->disabled || is_out_of_service(ret->payload);
+	return good;
 }
 
 void service_record_done(struct service_record *s)
@@ -201,4 +243,12 @@ bool service_payload_is_typed(const char *payload)
 {
 	bool has_class = false;
 	return read_object(payload, note_class, &has_class) && has_class;
+}
+
+bool service_payload_is_springs(const char *payload)
+{
+	char *class = member_of(payload, "@class");
+	bool is_springs = class != NULL && strcmp(class, SERVICE_SPRING_CLASS) == 0;
+	free(class);
+	return is_springs;
 }

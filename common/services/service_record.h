@@ -10,7 +10,7 @@ struct service_record {
 	char *name, *id, *address, *payload;
 	int port, tls_port;
 	int64_t since;
-	bool disabled;
+	bool disabled; /* by Curator's flag, or by Spring's status */
 };
 
 /* False if the text, which may be NULL, is no such record. Call service_record_done in any case. */
@@ -23,5 +23,9 @@ bool service_needs_brackets(const char *address);
 /* Whether the payload, which may be NULL, is a JSON object that names its Java class. Curator needs that to read it as
  * anything but a string. */
 bool service_payload_is_typed(const char *payload);
+
+/* Whether it names the only class that Spring Cloud ZooKeeper can read. */
+#define SERVICE_SPRING_CLASS "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance"
+bool service_payload_is_springs(const char *payload);
 
 #endif

@@ -16,6 +16,8 @@
 #include "recipes/rc_int.h"
 #include "recipes/settings/settings_prune.h"
 
+#define RACE_PAUSE_MAX_MS 50 /* an attempt reads and writes whole layers */
+
 /* --- writing a change ------------------------------------------------------------------------- */
 
 /* `acl` is that of the change's record. False: no memory. */
@@ -344,7 +346,7 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 		return;
 	}
 	if (beaten && (rc = work_begin(w)) == PANDO_OK) {
-		rc_op_lose_race(&w->op);
+		rc_op_lose_race(&w->op, RACE_PAUSE_MAX_MS);
 		return;
 	}
 	if (rc == PANDO_OK)

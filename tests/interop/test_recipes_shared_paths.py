@@ -541,6 +541,39 @@ def slots_beside_curator(t, server):
             t.ok(greedy.prints("allows 3 at once, but the next in line keeps waiting behind 2"), "Curator's number")
 
 
+def shows_kazoos_locks(t, server):
+    def listed(path):
+        rows = map(json.loads, command.Tool(t, server).must("-o", "json", "locks", path).splitlines())
+        return [[row[key] for key in ("path", "holders", "waiters", "id")] for row in rows]
+
+    with kazoo(server) as client:
+        client.Lock("/shown/lasting", "zoe").acquire(ephemeral=False)
+        ann, bob, cy = (client.Semaphore("/shown/pool", name, 2) for name in ("ann", "bob", "cy"))
+        t.ok(ann.acquire() and bob.acquire(), "two leases")
+        waiter = client.handler.spawn(cy.acquire)
+        until("a waiter", lambda: client.get_children("/shown/pool-__lock__"))
+        t.eq(listed("/shown"), [["/shown/lasting", 1, 0, "zoe"], ["/shown/pool", 2, 1, "ann"]], "the locks")
+        if not t.real:
+            line = server.api.get("/locks/shown/pool")
+            t.eq([[one["id"] for one in line[key]] for key in ("holders", "waiters")], [["ann", "bob"], ["b'cy'"]],
+                 "over HTTP, where kazoo has encoded the waiter's id twice")
+        ann.release()
+        waiter.join()
+        t.eq(listed("/shown/pool"), [["/shown/pool", 2, 0, "bob"]], "after a release")
+
+
+def refuses_kazoos_plain_queue(t, server):
+    with kazoo(server) as client:
+        theirs = client.Queue("/plain")
+        theirs.put(b"item")
+        before = client.exists("/plain")
+        for words in "take -w 1m /plain", "put /plain x":
+            expect(t, pando(server, "queue", *words.split()), 1, "another kind of queue")
+        t.eq((client.exists("/plain"), len(theirs), theirs.get()), (before, 1, b"item"), "kazoo's queue")
+        client.create("/prepared/note-20270106", makepath=True)
+        expect(t, pando(server, "queue", "put", "/prepared", "x"), 0)
+
+
 def locks_of_unknown_kinds(t, server):
     with server.client() as client:
         client.must("create", "/elastic")
@@ -610,7 +643,7 @@ def main():
     tests = [writer_waits_for_downgrade, downgrade_two_places_ahead, kazoo_names,
              kazoo_names_in_the_library, services_outlast_refusals, waits_for_foreign_contenders,
              a_lock_and_a_semaphore_take_turns, revoking_loses_no_id, kazoo_keeps_its_paths, refuses_kazoos_semaphore,
-             locks_of_unknown_kinds]
+             locks_of_unknown_kinds, shows_kazoos_locks, refuses_kazoos_plain_queue]
     # Names that not every library waits for are made only on ZooKeeper, and at feature version 10.
     mixes = [warns_of_a_mix]
     if not runner.real:

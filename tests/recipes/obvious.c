@@ -183,6 +183,54 @@ static void an_early_contender_gets_the_universal_name(void)
 	pando_grant_free(g);
 }
 
+static void curators_names_can_be_chosen(void)
+{
+	struct pando_mutex *mutex = pando_mutex_new(rival, "/curator", NULL);
+	pando_mutex_use_curator_names(mutex);
+	CHECK_IS(pando_mutex_lock(mutex, PATIENCE), PANDO_OK);
+	const char *node = pando_grant_node(pando_mutex_grant(mutex));
+	CHECK(strstr(node, "/curator/_c_") == node && strstr(node, "-lock-0") != NULL);
+	CHECK_IS(pando_grant_use_curator_names(pando_mutex_grant(mutex)), PANDO_WRONG_TIME);
+	pando_mutex_unlock(mutex);
+	pando_mutex_free(mutex);
+}
+
+enum { INSTANCES = 100 };
+
+static void count_instances(struct pando_services *services, void *count)
+{
+	count_kind(count, pando_services_each(services, NULL, NULL) == INSTANCES);
+}
+
+static void note_port(const struct pando_service *service, void *picks)
+{
+	((int *)picks)[service->port]++;
+}
+
+static void the_first_list_of_instances_is_whole(void)
+{
+	struct pando_member *members[INSTANCES];
+	for (int i = 0; i < INSTANCES; i++)
+		members[i] = pando_service_register(rival, "/whole",
+			&(struct pando_service){ .name = "web", .port = i }, NULL, NULL);
+	for (int i = 0; i < INSTANCES; i++)
+		CHECK_IS(pando_member_wait(members[i], PATIENCE), PANDO_OK);
+	struct count calls = COUNT_INIT;
+	struct pando_services *services =
+		pando_services_new(rival, "/whole", "web", count_instances, &calls);
+	count_wait_kind(&calls, true, 1);
+	CHECK(calls.kinds[false] == 0);
+	int picks[INSTANCES] = { 0 };
+	for (int i = 0; i < INSTANCES; i++)
+		pando_services_pick(services, note_port, picks);
+	for (int i = 0; i < INSTANCES; i++) {
+		CHECK(picks[i] == 1);
+		pando_member_free(members[i]);
+	}
+	AWAIT(!pando_services_pick(services, NULL, NULL));
+	pando_services_free(services);
+}
+
 static void drop_when_lost(struct pando_grant *g, enum pando_grant_event event, void *arg)
 {
 	if (event == PANDO_GRANT_LOST)
@@ -434,6 +482,8 @@ int main(int argc, char **argv)
 	RUN(a_token_names_one_tenure);
 	RUN(a_lost_grant_has_one_result);
 	RUN(an_early_contender_gets_the_universal_name);
+	RUN(curators_names_can_be_chosen);
+	RUN(the_first_list_of_instances_is_whole);
 	RUN(a_drop_after_a_loss_is_final);
 	RUN(abandoned_requests_are_not_sent);
 	RUN(a_silent_server_gets_one_attempt);

@@ -15,7 +15,8 @@ struct pando_queue;
 
 /* Creates an object for the queue at `path`. It returns NULL on failure. If a put or a take returns PANDO_NO_NODE, the
  * queue's directories were missing; they are created for the next call. If the server refuses that, the call returns
- * its reason. */
+ * its reason. PANDO_NODE_EXISTS means that the path holds items of another kind of queue, such as kazoo's plain Queue;
+ * nothing is written then, unless pando_queue_put_async is called before the server has first answered. */
 struct pando_queue *pando_queue_new(struct pando *c, const char *path);
 /* Frees the object. It ends a pending take with PANDO_CLOSED, and leaves items that were taken valid. NULL is fine. */
 void pando_queue_free(struct pando_queue *queue);

@@ -31,7 +31,7 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 
 struct pando_services;
 
-/* Called when instances came, went or changed. */
+/* Called once the whole list is known, and then when instances came, went or changed. */
 typedef void pando_services_fn(struct pando_services *services, void *arg);
 
 /* Tracks the instances of one service. It returns NULL on failure. */

@@ -2,6 +2,7 @@
 """Barriers and slots whose users crash, restart or disagree."""
 
 import contextlib
+import json
 import pathlib
 import subprocess
 import sys
@@ -186,6 +187,23 @@ def without_the_right_to_write(t):
                 t.eq([status for status, _ in finish_all(writer, other)], [0, 0], "beside one that may write")
 
 
+def beside_springs_instances(t, server, _):
+    spring = "org.springframework.cloud.zookeeper.discovery.ZookeeperInstance"
+    register = "service register /spring web 80 --payload".split()
+    t.eq(pando(server, *register, '{"zone":"a"}', "--", "true"), (0, ""), "without Spring's instances")
+    with server.client() as client:
+        expect(t, pando(server, "create", "-p", "/springs/web"), 0)
+        for status in "UP", "up", "", "OUT_OF_SERVICE", "DOWN":
+            payload = {"@class": spring, "metadata": {"instance_status": status}}
+            client.must("create", "/springs/web/i" + status, json.dumps(
+                {"name": "web", "id": "i" + status, "address": "h", "port": 1, "payload": payload}).encode())
+    t.eq(pando(server, "service", "list", "/springs"), (0, "web h:1 i\nweb h:1 iUP\nweb h:1 iup\n"), "in service")
+    register[2] = "/springs"
+    expect(t, pando(server, *register, '{"zone":"a"}', "--", "true"), 0, "Spring Cloud", spring)
+    t.eq(pando(server, *register, json.dumps({"@class": spring}), "--", "true"), (0, ""), "with Spring's class")
+    t.eq(pando(server, *register[:-1], "--", "true"), (0, ""), "without a payload")
+
+
 def run(t, test, server):
     with contextlib.ExitStack() as stack:
         def start(line):
@@ -199,7 +217,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server(SETTINGS | {"znode.container.checkIntervalMs": 100}) as server:
         for test in (nested_barriers, lost_participants, a_restarted_waiter, beside_one_that_does_not_track,
-                     raising_the_number, lowering_the_number, revoking_one_slot):
+                     raising_the_number, lowering_the_number, revoking_one_slot, beside_springs_instances):
             runner.run(test.__name__.replace("_", " "), run, test, server)
     if not runner.real:
         runner.run("a barrier without the right to write", without_the_right_to_write)

@@ -192,6 +192,16 @@ static int barrier_join(struct app *a, const struct call *c)
 
 #define NO_QUEUE "%s: invalid queue path; use a path below the root, such as /NAME"
 
+static int queue_refused(struct app *a, int result, const char *path)
+{
+	if (result != PANDO_NODE_EXISTS)
+		return app_refused(a, result, path);
+	return app_fail(a, FAILED,
+		"%s holds items of another kind of queue, such as kazoo's plain Queue, so nothing was written; "
+		"choose another path, or use kazoo's LockingQueue",
+		path);
+}
+
 static int queue_open(
 	struct app *a, const char *path, struct pando **ret, struct pando_queue **ret_q)
 {
@@ -223,7 +233,7 @@ static int queue_put(struct app *a, const struct call *c)
 		int rc = pando_queue_put(q, c->args[i], strlen(c->args[i]), (int)priority, delay_ms,
 			(int)a->timeout_ms);
 		if (rc != PANDO_OK)
-			r = app_refused(a, rc, c->args[0]);
+			r = queue_refused(a, rc, c->args[0]);
 	}
 	pando_queue_free(q);
 	pando_close(t);
@@ -245,7 +255,7 @@ static int take_one(struct queue_worker *w, struct pando_queue *q, int wait_ms, 
 	       : o->result == PANDO_OK ? queue_work(w, o->item)
 	       : o->result == PANDO_TIMED_OUT
 		       ? app_fail(a, NO_NODE, "%s: timed out waiting for an item", w->path)
-		       : app_refused(a, o->result, w->path);
+		       : queue_refused(a, o->result, w->path);
 }
 
 static int queue_take(struct app *a, const struct call *c)
@@ -330,12 +340,38 @@ static int warn_of_same_id(struct app *a, const struct call *c)
 	return r;
 }
 
+/* Spring casts the payload of every instance to its own class. Only a hint, so whatever fails here is left unsaid. */
+static void warn_of_spring(struct app *a, const struct call *c)
+{
+	char *path;
+	MUST(asprintf(&path, "%s/%s", c->args[0], c->args[1]) >= 0);
+	struct walk *w = walk_new(a, &a->main, path, WALK_DATA, 1);
+	const struct walk_node *n;
+	bool has_spring = false;
+	int fd = app_mute(a);
+	while (!has_spring && walk_next(w, &n) == OK && n != NULL) {
+		struct service_record s;
+		has_spring = service_record_read(n->data, &s) && service_payload_is_springs(s.payload);
+		service_record_done(&s);
+	}
+	app_unmute(a, fd);
+	if (has_spring)
+		app_warn(a,
+			"%s has instances of Spring Cloud, whose lookup of the whole service fails on this payload; "
+			"put the values into --payload '{\"@class\":\"" SERVICE_SPRING_CLASS "\",\"metadata\":{...}}'",
+			path);
+	walk_free(w);
+	free(path);
+}
+
 /* Until it is there, and for as long as this runs; or while the command does. */
 static int stay(struct app *a, const struct call *c, struct registration *reg)
 {
 	int r = call_has(c, OPT_ID) ? warn_of_same_id(a, c) : OK;
 	if (r != OK)
 		return r;
+	if (call_has(c, OPT_PAYLOAD) && !service_payload_is_springs(call_value(c, OPT_PAYLOAD)))
+		warn_of_spring(a, c);
 	while (r == OK && reg->result == PANDO_OK && !(reg->there && c->rest_n > 0))
 		r = app_turn(a, -1, -1);
 	if (reg->result != PANDO_OK && r != NOT_ALLOWED)
