@@ -24,14 +24,14 @@ INTEROP_PACKAGES=(chromium chromium-driver libnss3-tools
 	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
 	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev
 	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni haproxy
-	python3-etcd3gw runsc "${MANUAL_PACKAGES[@]}")
+	python3-etcd3gw runsc gpg gpg-agent gpgconf openssh-client tmux make rsync sudo "${MANUAL_PACKAGES[@]}")
 HOSTS_PACKAGES=(systemd-container debootstrap iproute2 podman crun iptables
 	containerd runc containernetworking-plugins conntrack)
-APPS_PACKAGES=(nginx-light postgresql strace clickhouse-server maven python3-pip)
+APPS_PACKAGES=(nginx-light postgresql strace clickhouse-server maven python3-pip openssh-server sccache)
 # The services that those packages start. The tests only need their programs.
 declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
 	[nginx-light]=nginx [haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql
-	[containerd]=containerd [clickhouse-server]=clickhouse-server)
+	[containerd]=containerd [clickhouse-server]=clickhouse-server [openssh-server]=ssh)
 
 # Where there is no apt, these stand for the packages of a build: pkg-config's modules, and programs.
 declare -A MODULES=([libevent-dev]=libevent [libsqlite3-dev]=sqlite3 [libssl-dev]=openssl [libjansson-dev]=jansson

@@ -41,6 +41,10 @@ foreach name, args : {'one-lock': [], 'one-lock-newest': ['--newest']}
   test(name, debian_python, args: [files('test_one_lock.py'), args], env: tool_env, depends: [pandod_exe, pando_exe],
     suite: args == [] ? ['fast', 'interop', 'jars'] : ['apps'], timeout: 900)
 endforeach
+foreach name, args : {'real-jobs': [], 'real-jobs-all': ['--all']}
+  test(name, debian_python, args: [files('test_real_jobs.py'), args], env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: args == [] ? ['fast', 'interop'] : ['apps'], timeout: 900)
+endforeach
 test('leaders', debian_python, args: [files('test_leaders.py')], env: tool_env + go_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars', 'slow'], timeout: 600)
 attached_env = tool_env + go_env + {'PANDO_SCHEDULER': recipes_examples[1].full_path()}

@@ -1,5 +1,7 @@
 """A pando command that holds a lock or the like while it runs a job."""
 
+import pathlib
+import re
 import signal
 import subprocess
 
@@ -59,6 +61,24 @@ def state(pid):
 
 def parent(pid):
     return int(_stat(pid)[1])
+
+
+def process_name(pid):
+    return pathlib.Path(f"/proc/{pid}/comm").read_text().strip()
+
+
+def descendants(pid):
+    """Those of its main thread."""
+    try:
+        found = list(map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()))
+    except OSError:
+        return []
+    return found + [other for child in found for other in descendants(child)]
+
+
+def pauses(pid):
+    """How often it has gone to sleep."""
+    return int(re.search(r"\nvoluntary_ctxt_switches:\s*(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1])
 
 
 def alive(pid):

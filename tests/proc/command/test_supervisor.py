@@ -17,7 +17,8 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."
 import pandotest  # noqa: E402
 from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
 from jobs import (  # noqa: E402
-    SESSION, SETTINGS, alive, children, default_signals, is_held_by_tracer, lose, parent, state, until)
+    SESSION, SETTINGS, alive, children, default_signals, descendants, is_held_by_tracer, lose, parent, pauses,
+    process_name, state, until)
 from proxy import Proxy  # noqa: E402
 
 SHORT = ["--session", "4s"]
@@ -25,9 +26,12 @@ TERMINATED, KILLED = 128 + signal.SIGTERM, 128 + signal.SIGKILL
 # Without --rootless, runsc would change the host's network.
 GVISOR = ["runsc", "--rootless", "--network=host", "do"]
 SLEEPER = ["--", "sh", "-c", "echo $$; exec sleep 10000"]
-# Prints its own pid and that of a worker, which is an orphan in another session and ignores SIGTERM.
-WITH_WORKER = ["--", "sh", "-c",
-               """setsid -f sh -c "trap '' TERM; echo $$ \\$\\$; exec sleep 10000"; exec sleep 10000"""]
+# Prints its own pid and that of a worker, which is an orphan in another process group and ignores SIGTERM.
+WITH_WORKER = ["--", "bash", "-c",
+               """(set -m; sh -c "trap '' TERM; echo $$ \\$\\$; exec sleep 10000" &); exec sleep 10000"""]
+# Prints the pid of a child that has a session of its own, as sudo's does, and that ignores SIGTERM.
+WITH_SESSION = ["--", "sh", "-c", """setsid sh -c "trap '' TERM; echo $$ \\$\\$; exec sleep 10000" & wait"""]
+WITH_DAEMON = ["--", "sh", "-c", "setsid -f sh -c 'echo $$; exec sleep 10000'; read x; exit 0"]
 # Prints every signal that it gets, until SIGUSR2 or the end of a child that is outside its process group.
 LISTENER = ["--", sys.executable, "-uc", """
 import os, subprocess
@@ -268,16 +272,105 @@ def wait_all(t, server):
 
 
 def descendants_keep_the_lock(t, server):
-    with Holder(server, "lock", "/behind", "--", "setsid", "-f", "sh", "-c", "echo $$; exec sleep 10000") as holder:
-        daemon, = holder.pids()
-        holder.says(f"descendants run: {daemon} (sleep)")
-        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/behind", "--", "true")
-        os.kill(daemon, signal.SIGKILL)
+    with Holder(server, "lock", "/behind", "--", "sh", "-c", "nohup sleep 10000 & echo $!") as holder:
+        worker, = holder.pids()
+        holder.says(f"descendants run: {worker} (sleep); to leave them running without the lock, start them with "
+                    "setsid, or use --no-wait-all")
+        Tool(t, server).fails(10, "held by another client since 2", "lock", "-w", "0", "/behind", "--", "true")
+        os.kill(worker, signal.SIGKILL)
         t.eq((holder.wait(), len(holder.err.lines)), (0, 1), "the command's status, and one message")
 
 
+def a_service_may_be_a_daemon(t, server):
+    for words in ("elect /s", "lock --again /s", "lock --check true /s", "lock --forward HUP /s", "lock --wait-all /s",
+                  "semaphore --slot /s 1"):
+        with Holder(server, *words.split(), *WITH_DAEMON) as holder:
+            daemon, = holder.pids()
+            with successor(server, "/s", [daemon]) as next_holder:
+                holder.process.stdin.close()
+                until("the command's end", lambda: len(descendants(holder.pid)) == 3)
+                Tool(t, server).fails(10, "held by another", "lock", "-w", "100ms", "/s", "--", "true")
+                holder.process.terminate()
+                t.eq(next_holder.rest(), ["held"], words)
+
+
+def daemons_are_named(t, server):
+    for options, count in ([], 1), (["-q"], 0), (["--no-wait-all"], 0):
+        with Holder(server, "lock", *options, "/named", *WITH_DAEMON) as holder:
+            daemon, = holder.pids()
+            holder.process.stdin.close()
+            t.eq((holder.wait(), alive(daemon)), (0, True), "the status, and the daemon")
+            os.kill(daemon, signal.SIGKILL)
+            until("the last message", lambda: holder.err.ended)
+            t.eq(holder.err.text().count(f"run on without the lock: {daemon} ("), count, f"{options}")
+
+
+def a_late_setsid_is_noticed(t, server):
+    job = "exec 3<&0; (read x <&3; exec setsid sleep 10000) & echo $$; echo $!"
+    with Holder(server, "lock", "/late-daemon", "--", "sh", "-c", job) as holder:
+        command, (daemon,) = int(holder.line()), holder.pids()
+        until("the command's end", lambda: state(command) is None)
+        Tool(t, server).fails(10, "held by another", "lock", "-w", "100ms", "/late-daemon", "--", "true")
+        holder.process.stdin.close()
+        t.eq((holder.wait(), alive(daemon)), (0, True), "the status, and the daemon")
+
+
+def a_nested_lock_hides_no_daemon(t, server):
+    with Holder(server, "lock", "/outer", "--", TOOL, "lock", "/inner", *WITH_DAEMON) as holder:
+        daemon, = holder.pids()
+        until("an orphan", lambda: process_name(parent(daemon)) == "job-watchdog")
+        lose(server, "/outer")
+        t.eq((holder.wait(), alive(daemon)), (TERMINATED, True), "the status, and the daemon")
+
+
+def a_child_with_a_session_does_not_escape(t, server):
+    causes = {"SIGTERM": lambda holder, _: os.kill(holder.pid, signal.SIGTERM),
+              "SIGTERM for the group": lambda holder, _: os.killpg(holder.pid, signal.SIGTERM),
+              "Ctrl-C": lambda holder, _: os.killpg(holder.pid, signal.SIGINT),
+              "SIGKILL for the group": lambda holder, _: os.killpg(holder.pid, signal.SIGKILL),
+              "SIGKILL for the command": lambda _, command: os.kill(command, signal.SIGKILL),
+              "a loss": lambda *_: lose(server, "/escape5")}
+    with contextlib.ExitStack() as stack:
+        jobs = [(holder, *holder.pids()) for number in range(len(causes)) for holder in
+                [stack.enter_context(Holder(server, "lock", "--grace", "100ms", f"/escape{number}", *WITH_SESSION))]]
+        marks = [pauses(parent(command)) for _, command, _ in jobs]
+        for (cause, strike), (holder, command, child), mark in zip(causes.items(), jobs, marks):
+            watchdog = parent(command)
+            until("a look at the job", lambda: pauses(watchdog) > mark + 3)
+            strike(holder, command)
+            until("the watchdog's end", lambda: not alive(watchdog))
+            t.ok(not alive(child), cause)
+
+
+def the_rest_of_a_failed_job_may_finish(t, server):
+    for end, status in ("exit 3", 3), ("kill -9 $$", KILLED):
+        job = f"exec 3<&0 > >(read x; echo $x; read x <&3; echo mailed); echo $$; {end}"
+        with Holder(server, "lock", "--grace", "10m", "/mailer", "--", "bash", "-c", job) as holder:
+            command = int(holder.line())
+            until("the command's end", lambda: state(command) is None)
+            Tool(t, server).fails(10, "held by another", "lock", "-w", "1s", "/mailer", "--", "true")
+            holder.process.stdin.close()
+            t.eq((holder.wait(), holder.rest()), (status, ["mailed"]), end)
+
+
+def a_worker_finishes_its_step(t, server):
+    os.mkfifo(gate := os.path.join(server.folder, "gate"))
+    Tool(t, server).must("queue", "put", "/steps", "one", "two")
+    job = f"trap 'echo told' TERM; sh -c 'echo $PPID; read x <{gate}; echo done'; exit 0"
+    with Holder(server, "queue", "take", "-n", "2", "/steps", "--", "sh", "-c", job) as holder:
+        shell, = holder.pids()
+        mark = pauses(shell)
+        holder.process.terminate()
+        until("the signal", lambda: not alive(shell) or pauses(shell) > mark)
+        with open(gate, "r+b", buffering=0) as file:
+            file.write(b"\n")
+            t.eq((holder.rest(), holder.wait()), (["done", "told"], TERMINATED), "the output and the status")
+    t.eq(len(children(server, "/steps/entries")), 1, "the items that are left")
+
+
 def descendants_of_a_failure_are_stopped(t, server):
-    with Holder(server, "lock", "/failed", "--", "sh", "-c", "sleep 10000 & echo $!; read x; exit 3") as holder:
+    with Holder(server, "lock", "--grace", "100ms", "/failed", "--", "sh", "-c",
+                "sleep 10000 & echo $!; read x; exit 3") as holder:
         pids = holder.pids()
         with successor(server, "/failed", pids) as next_holder:
             holder.process.stdin.close()
@@ -382,6 +475,8 @@ def main():
              a_suspended_job_dies_before_the_expiry, a_stopped_process_is_not_resumed_after_a_loss,
              sigterm_arrives_once, sigint_stops_the_job, signals_are_forwarded, inherited_children_are_left_alone,
              descendants_keep_the_lock, descendants_of_a_failure_are_stopped, descendants_can_be_left,
+             a_service_may_be_a_daemon, daemons_are_named, a_late_setsid_is_noticed, a_nested_lock_hides_no_daemon,
+             a_child_with_a_session_does_not_escape, the_rest_of_a_failed_job_may_finish, a_worker_finishes_its_step,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
              a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:

@@ -29,7 +29,7 @@ static int lock(struct app *a, const struct call *c)
 		return app_fail(a, USAGE, "-r (read lock) and -x (write lock) cannot be combined");
 	if (call_has(c, OPT_ONCE_WITHIN) && (call_has(c, 'r') || call_has(c, OPT_AGAIN)))
 		return app_fail(a, USAGE, "--once-within cannot be combined with -r or --again");
-	return hold_run(a, c, make_lock, call_has(c, OPT_ONCE_WITHIN));
+	return hold_run(a, c, make_lock, false);
 }
 
 static struct pando_grant *make_semaphore(
@@ -178,7 +178,7 @@ static int listen_to_keys(struct app *a, const char *path)
 static int elect(struct app *a, const struct call *c)
 {
 	if (!call_has(c, 'l'))
-		return hold_run(a, c, make_leader, false);
+		return hold_run(a, c, make_leader, true);
 	int r = keyspaces_load(a, &a->main) ?: spelling_warn_if_missing(a, c->args[0]);
 	if (r != OK)
 		return r;
@@ -187,7 +187,7 @@ static int elect(struct app *a, const struct call *c)
 
 #define HOLD_OPTS                                                                                  \
 	{ 'w', "wait", "TIME", "give up after this time; 0 means do not wait" },                   \
-		{ 'q', "quiet", NULL, "give up without a message if another client holds it" },    \
+		{ 'q', "quiet", NULL, "report neither that another client holds it, nor daemons" },  \
 		{ 'E', "skip-status", "N", "exit with N if another client holds it or has run the job (10)" }, \
 		{ 'v', "verbose", NULL, "report when waiting begins and ends" },                   \
 		{ OPT_GRACE, "grace", "TIME",                                                      \
@@ -203,7 +203,7 @@ static int elect(struct app *a, const struct call *c)
 		{ OPT_CHECK_START, "check-start", "TIME",                                          \
 			"time for the command to start before failed checks count (1m)" },         \
 		{ OPT_WAIT_ALL, "wait-all", NULL,                                                  \
-			"wait for the command's descendants even after it has failed" },           \
+			"wait for all descendants, also for daemons and after a failure" },           \
 		{ OPT_NO_WAIT_ALL, "no-wait-all", NULL,                                            \
 			"release when the command exits, and leave its descendants running" },     \
 	{                                                                                          \
@@ -211,6 +211,7 @@ static int elect(struct app *a, const struct call *c)
 	}
 
 #define KAZOO_HELP "keep the path for kazoo; on ZooKeeper, also use kazoo's node names"
+#define CURATOR_HELP "use Curator's own node names, for libraries that know no others"
 
 static const struct opt lock_opts[] = {
 	{ 'r', "read", NULL, "take the shared read lock" },
@@ -218,6 +219,7 @@ static const struct opt lock_opts[] = {
 	{ OPT_ONCE_WITHIN, "once-within", "TIME",
 		"run only one of the invocations that start within this time" },
 	{ OPT_KAZOO, "kazoo", NULL, KAZOO_HELP },
+	{ OPT_CURATOR, "curator", NULL, CURATOR_HELP },
 	HOLD_OPTS,
 	{ 0 },
 };
@@ -233,6 +235,7 @@ static const struct opt holders_opts[] = {
 static const struct opt elect_opts[] = {
 	{ 'l', "listen", NULL, "do not join; print the leader and every change of leader" },
 	{ OPT_KAZOO, "kazoo", NULL, KAZOO_HELP },
+	{ OPT_CURATOR, "curator", NULL, CURATOR_HELP },
 	HOLD_OPTS,
 	{ 0 },
 };

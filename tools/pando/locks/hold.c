@@ -9,6 +9,7 @@
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/locks/census.h"
+#include "tools/pando/locks/held_since.h"
 #include "tools/pando/locks/last_run.h"
 #include "tools/pando/locks/release.h"
 
@@ -136,7 +137,7 @@ static int read_once_option(struct holding *h)
 	return read_duration(h, OPT_ONCE_WITHIN, &h->last_run.window_ms) ? OK : USAGE;
 }
 
-static int read_options(struct holding *h)
+static int read_options(struct holding *h, bool is_election)
 {
 	const struct call *c = h->call;
 	const char *signals = call_value(c, OPT_FORWARD);
@@ -156,6 +157,13 @@ static int read_options(struct holding *h)
 	h->guard.descendants = call_has(c, OPT_WAIT_ALL)      ? RUN_WAIT_ALWAYS
 			       : call_has(c, OPT_NO_WAIT_ALL) ? RUN_LEAVE
 							      : RUN_WAIT_AFTER_SUCCESS;
+	/* A service may be a daemon itself, and so may whatever --wait-all is to wait for. */
+	h->guard.spares_daemons = !is_election && !call_has(c, OPT_AGAIN) &&
+				  !call_has(c, OPT_CHECK) && signals == NULL &&
+				  !call_has_named(c, "slot") && !call_has(c, OPT_WAIT_ALL);
+	h->guard.names_daemons = !call_has(c, 'q') && !call_has(c, OPT_NO_WAIT_ALL);
+	if (call_has_named(c, "kazoo") && call_has_named(c, "curator"))
+		return app_fail(h->app, USAGE, "--kazoo and --curator cannot be combined");
 	return read_health_options(h) ?: read_once_option(h);
 }
 
@@ -208,7 +216,7 @@ static void on_mixed(const char *name, void *arg)
 		[RC_MUTEX] = "`pando lock` without -r, -x and --kazoo",
 		[RC_LATCH] = "`pando elect` without --kazoo",
 		[RC_READ_WRITE] = "`pando lock -r` or `pando lock -x` without --kazoo",
-		[RC_KAZOO] = "--kazoo",
+		[RC_KAZOO] = "--kazoo, and not --curator,",
 	};
 	enum rc_family family = rc_place_of(name).family;
 	if (family == RC_NO_FAMILY) {
@@ -269,11 +277,7 @@ static int not_in_time(struct term *t)
 			"%s: not acquired in time, because the connection to the servers is down",
 			t->path);
 	t->skipped = true;
-	if (t->quiet)
-		return REFUSED;
-	return app_fail(t->app, REFUSED,
-		"%s: held by another client; see `holders %s`, or wait longer with -w", t->path,
-		t->path);
+	return REFUSED;
 }
 
 static int refused(struct term *t, int result)
@@ -433,8 +437,14 @@ static int status_after_skip(const struct holding *h, const struct term *t)
 		release_confirm(a, h->path, a->timeout_ms);
 		r = confirm_holder(a, h->path);
 	}
-	if (r == OK && h->once && t->quiet && !t->seen.taken)
+	if (r == OK && !t->quiet && !t->seen.taken) {
+		char since[HELD_SINCE_TEXT];
+		app_fail(a, REFUSED,
+			"%s: held by another client%s; see `holders %s`, or wait longer with -w",
+			h->path, held_since_text(a, h->path, since), h->path);
+	} else if (r == OK && h->once && !t->seen.taken) {
 		r = last_run_explain_holder(&h->last_run);
+	}
 	return r ?: (int)h->skip_status;
 }
 
@@ -448,9 +458,12 @@ static int serve_term(struct holding *h, struct term *t)
 		return app_fail(h->app, USAGE,
 			"%s: invalid lock path; use a path below the root, such as /locks/NAME",
 			h->path);
-	/* A semaphore has only Curator's names, and no --kazoo. */
-	if (pando_grant_on_mixed(t->grant, on_mixed, t) == PANDO_OK && call_has(h->call, OPT_KAZOO))
+	/* A semaphore takes none of these: it has only Curator's names. */
+	(void)pando_grant_on_mixed(t->grant, on_mixed, t);
+	if (call_has_named(h->call, "kazoo"))
 		(void)pando_grant_use_kazoo_names(t->grant);
+	if (call_has_named(h->call, "curator"))
+		(void)pando_grant_use_curator_names(t->grant);
 	bool verbose = call_has(h->call, 'v');
 	if (verbose)
 		job_note(h->app, "%s: waiting for its turn", h->path);
@@ -499,20 +512,20 @@ static int serve_terms(struct holding *h)
 	}
 }
 
-int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool once)
+int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool is_election)
 {
 	struct holding h = { .app = a,
 		.call = c,
 		.path = c->args[0],
 		.new_grant = new_grant,
-		.once = once,
+		.once = call_has_named(c, "once-within"),
 		.wait_ms = -1,
 		.lost_status = -1,
 		.skip_status = REFUSED,
 		.guard = { .grace_ms = GRACE_MS, .time_left = job_time_left },
 		.first_session = pando_session_id(a->main.client),
 		.backoff_ms = BACKOFF_MIN_MS };
-	int r = read_options(&h) ?: run_check_proc(a);
+	int r = read_options(&h, is_election) ?: run_check_proc(a);
 	if (r != OK)
 		return r;
 	/* A reload that goes to every instance must not end the standbys. */

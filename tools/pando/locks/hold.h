@@ -9,11 +9,12 @@
 #define SLOT_VARIABLE "PANDO_SLOT"
 
 /* A command that calls hold_run has these options, -w, -q, -v and -E. Only a lock has --once-within, and a semaphore
- * has --slot instead of --kazoo. */
+ * has --slot instead of --kazoo and --curator. */
 enum {
 	OPT_GRACE = OPT_LONG,
 	OPT_ID,
 	OPT_KAZOO,
+	OPT_CURATOR,
 	OPT_AGAIN,
 	OPT_FORWARD,
 	OPT_LOST_STATUS,
@@ -30,7 +31,7 @@ enum {
 typedef struct pando_grant *hold_grant_fn(
 	struct app *a, const struct call *c, const struct pando_grant_options *options);
 
-/* Returns the exit status. `once` says whether --once-within was given. */
-int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool once);
+/* Returns the exit status. `is_election`: the command is a service, whatever the options. */
+int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool is_election);
 
 #endif

@@ -9,6 +9,7 @@
 #include "common/history/past.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/locks/held_since.h"
 
 enum { UNFINISHED = -1, POLL_MS = 100 };
 
@@ -249,9 +250,11 @@ int last_run_explain_holder(const struct last_run *run)
 		if (r != OK)
 			return app_stopped(a, r);
 	}
+	char since[HELD_SINCE_TEXT];
 	app_fail(a, REFUSED,
-		"%s: this run is skipped, because an earlier run or another program holds the lock; see `holders %s`",
-		run->lock_path, run->lock_path);
+		"%s: this run is skipped, because an earlier run or another program holds the lock%s; "
+		"see `holders %s`",
+		run->lock_path, held_since_text(a, run->lock_path, since), run->lock_path);
 	return OK;
 }
 

@@ -29,7 +29,6 @@ static int fail_lost(const struct queue_worker *w)
 struct claim {
 	const struct queue_worker *worker;
 	struct run_guard guard;
-	int64_t kill_at_ms;
 };
 
 static void on_claim(struct pando *c, const struct pando_event *event, void *arg)
@@ -40,13 +39,6 @@ static void on_claim(struct pando *c, const struct pando_event *event, void *arg
 	job_warn(claim->worker->app, "%s: the item is lost; stopping the command",
 		claim->worker->path);
 	claim->guard.over = claim->guard.passed_on = true;
-	claim->kill_at_ms = job_now() + GRACE_MS;
-}
-
-static int64_t time_left(void *arg)
-{
-	const struct claim *claim = arg;
-	return claim->guard.over ? claim->kill_at_ms - job_now() : INT32_MAX;
 }
 
 /* The command reads the item from its standard input. */
@@ -80,10 +72,10 @@ static int run_claimed(const struct queue_worker *w, const struct pando_item *it
 	struct app *a = w->app;
 	struct pando *c = a->main.client;
 	struct claim claim = { .worker = w,
-		.guard = { .grace_ms = JOB_NEVER,
+		.guard = { .grace_ms = GRACE_MS,
 			.descendants = RUN_LEAVE,
-			.time_left = time_left,
-			.arg = &claim } };
+			.spares_daemons = true,
+			.stops_by_itself = true } };
 	sigemptyset(&claim.guard.forwarded);
 	char *taken;
 	MUST(asprintf(&taken, "%s/taken%s", w->path, strrchr(item->node, '/')) >= 0);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "schema/runtime/rt_assert.h"
+#include "tools/pando/lib/job/job_members.h"
 
 enum { KILL_AGAIN_MS = 10 };
 
@@ -108,29 +109,9 @@ void job_reap(struct job *job)
 	}
 }
 
-bool job_is_over(const struct job *job)
+bool job_is_nested_watchdog(const struct proc *proc)
 {
-	return job->shared->empty || (!job->guarded && job->shared->pid[JOB_COMMAND] == 0);
-}
-
-/* J1: the job is the descendants of the innermost helper */
-static pid_t innermost_supervisor(const struct job *job)
-{
-	pid_t pid = 0;
-	for (int role = JOB_WATCHDOG; role >= JOB_PANDO && pid == 0; role--)
-		pid = job->shared->pid[role];
-	return pid;
-}
-
-struct procs job_processes(const struct job *job)
-{
-	struct procs list = { 0 };
-	if (job->guarded && !job->shared->empty)
-		list = procs_below(innermost_supervisor(job));
-	pid_t command = job->shared->pid[JOB_COMMAND];
-	if (list.count == 0 && command != 0)
-		procs_add(&list, proc_read(command));
-	return list;
+	return strcmp(proc->name, JOB_WATCHDOG_NAME) == 0 && getsid(proc->pid) == proc->pid;
 }
 
 static bool first_warning(struct job_shared *s, pid_t pid)
@@ -147,8 +128,7 @@ bool job_signal(struct job *job, const struct proc *proc, int sig)
 {
 	ASSERT(proc->pid > 0);
 	/* The watchdog of a nested pando has its own deadline to keep, and exits with its job. */
-	if (sig != SIGKILL && strcmp(proc->name, JOB_WATCHDOG_NAME) == 0 &&
-		getsid(proc->pid) == proc->pid)
+	if (sig != SIGKILL && job_is_nested_watchdog(proc))
 		return false;
 	if (kill(proc->pid, sig) == 0)
 		return true;
@@ -171,7 +151,7 @@ static void signal_once(struct job *job, const struct proc *proc, int sig, unsig
 
 void job_forward(struct job *job, int sig, unsigned flags)
 {
-	pid_t command = job->shared->pid[JOB_COMMAND], root = innermost_supervisor(job);
+	pid_t command = job->shared->pid[JOB_COMMAND], root = job_innermost(job);
 	struct procs list = job_processes(job);
 	for (size_t i = 0; i < list.count; i++)
 		if (command != 0 ? list.items[i].pid == command : list.items[i].parent == root)
@@ -186,6 +166,8 @@ static void terminate(struct job *job, unsigned flags, struct procs *stopped)
 	bool is_first = stopped->count == 0;
 	/* The kernel sends the command SIGTERM when its parent dies. */
 	pid_t has_it = s->pid[JOB_WATCHDOG] == 0 ? s->pid[JOB_COMMAND] : 0;
+	if (is_first)
+		job_bind_sessions(job, flags & JOB_WAS_HIT);
 	/* Parents first: a script whose step is ended would otherwise begin the next one. */
 	struct procs list = job_processes(job);
 	for (size_t i = 0; i < list.count; i++) {
@@ -217,7 +199,8 @@ void job_stop(struct job *job, unsigned flags)
 	if (!atomic_compare_exchange_strong(&s->kill_at_ms, &unset, kill_at_ms) ||
 		now_ms >= s->deadline_ms)
 		return;
-	if (job->guarded && proc_read(innermost_supervisor(job)).state == '?') {
+	if (job->guarded && proc_read(job_innermost(job)).state == '?') {
+		job_bind_sessions(job, flags & JOB_WAS_HIT); /* or the job might seem to be over */
 		s->stop_flags = flags;
 		s->stop_delegated = true;
 		job_wake_helpers(job);
@@ -239,6 +222,7 @@ int job_enforce(struct job *job, int limit_ms)
 		due_ms = kill_at_ms;
 	int64_t wait_ms = due_ms - now_ms;
 	if (wait_ms <= 0) {
+		job_bind_sessions(job, false);
 		struct procs list = job_processes(job);
 		for (size_t i = 0; i < list.count; i++)
 			job_signal(job, &list.items[i], SIGKILL);

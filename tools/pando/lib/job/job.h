@@ -1,4 +1,4 @@
-/* A job is a command and all its descendants. Three processes supervise it:
+/* A job is a command and its descendants, perhaps except daemons (job_members.h). Three processes supervise it:
  *
  *     pando                   holds the session, and decides when the job has to stop
  *       job-witness           stays in pando's process group, to tell which signals went to the whole group
@@ -9,10 +9,10 @@
  * do all job control. The watchdog needs a session and not only a group: as the command's parent it would otherwise
  * keep the group from being orphaned, and Ctrl-Z would suspend a job that no shell can resume.
  *
- * J1  All three are subreapers, so the job is exactly the descendants of the innermost living helper. Children that
+ * J1  All three are subreapers, so the job lies among the descendants of the innermost living helper. Children that
  *     pando inherited through exec are outside it. They are taken for the job only if both helpers are killed.
  * J2  The job is over when a supervisor has no children left. That comes from wait(2), so a process that a walk of
- *     /proc misses, or that we may not signal, still holds up the release.
+ *     /proc misses, or that we may not signal, still holds up the release. D4 is the only other end.
  * J3  pando keeps publishing a deadline before which its session cannot expire. At the deadline the innermost helper
  *     sends SIGKILL without asking. It needs no network, and pando cannot block it: they share only atomics.
  *
@@ -44,6 +44,7 @@
 #define JOB_WATCHDOG_NAME "job-watchdog"
 #define JOB_NEVER INT64_MAX
 #define JOB_WARNINGS_MAX 10
+#define JOB_SESSIONS_MAX 512
 
 /* Each is the parent of the next. */
 enum job_role { JOB_PANDO, JOB_WITNESS, JOB_WATCHDOG, JOB_COMMAND };
@@ -67,6 +68,13 @@ struct job_shared {
 	atomic_bool received[JOB_COMMAND][NSIG];
 	/* A helper copies `round` to `answered` when `received` has all that was sent to it before. */
 	atomic_uint round, answered[JOB_COMMAND];
+
+	/* For job_members.c. The job's sessions, each with the time at which it was last seen: */
+	_Atomic uint64_t sessions[JOB_SESSIONS_MAX];
+	_Atomic int64_t bound_since_ms; /* those seen since then are bound (D2); or 0 */
+	atomic_bool sessions_overflow;  /* so all count as bound */
+	atomic_bool only_daemons[2];    /* D4, before and after the binding */
+	_Atomic int64_t survey_ms;      /* the pause after the last survey */
 };
 
 /* Each supervisor has its own copy. */
@@ -74,10 +82,12 @@ struct job {
 	struct app *app;
 	struct job_shared *shared;
 	bool guarded; /* by a lock; otherwise only the command is signalled, and never killed or suspended */
+	bool spares_daemons;
 	int64_t grace_ms;
-	pid_t group;          /* pando's process group */
-	int lifeline;         /* a pipe whose only writing end is pando's */
-	struct procs stopped; /* by job_stop_for_pando */
+	pid_t group, session;            /* pando's */
+	int64_t survey_at_ms, exited_ms; /* of job_survey */
+	int lifeline;                    /* a pipe whose only writing end is pando's */
+	struct procs stopped;            /* by job_stop_for_pando */
 	/* Only in pando: the running health check, or 0, and the status of the last one that exited. */
 	pid_t check_pid;
 	int check_status;
@@ -97,18 +107,16 @@ void job_reap(struct job *job);
 /* Kills the running health check, if any, with its process group. Does not wait for it. */
 void job_kill_check(struct job *job);
 
-/* Whether nothing is left that job_stop would wait for. */
-bool job_is_over(const struct job *job);
-
-/* The job's processes, parents first, for procs_done. */
-struct procs job_processes(const struct job *job);
+/* Whether the process is the watchdog of a pando that runs within the job. */
+bool job_is_nested_watchdog(const struct proc *proc);
 
 /* Signals one of the job's processes. False if it was not sent, after a warning if that is for lack of permission. */
 bool job_signal(struct job *job, const struct proc *proc, int sig);
 
 enum {
-	JOB_GROUP_HAS_IT = 1,  /* pando's process group has had this signal already */
-	JOB_LOCK_PASSED_ON = 2 /* so a suspended process is killed instead of resumed */
+	JOB_GROUP_HAS_IT = 1,   /* pando's process group has had this signal already */
+	JOB_LOCK_PASSED_ON = 2, /* so a suspended process is killed instead of resumed */
+	JOB_WAS_HIT = 4         /* processes may have died already of what stops the job */
 };
 
 /* Signals the command or, once that has exited, the orphans that it has left. */

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "tools/pando/cli/tls_options.h"
+#include "tools/pando/lib/job/job_members.h"
 #include "tools/pando/lib/job/job_signals.h"
 
 /* Only a parent is told that a process is suspended, so the watchdog looks this often. It then waits as long again,
@@ -142,21 +143,23 @@ static void supervise(struct helper *h)
 	for (bool news = true, orphaned = false;;) {
 		if (news)
 			report(h);
-		if (job->shared->dismissed || (orphaned && job_is_over(job)))
+		if (job->shared->dismissed)
 			break;
 		int wait_ms = -1;
 		if (h->role == JOB_WATCHDOG || job->shared->pid[JOB_WATCHDOG] == 0) {
-			if (orphaned)
-				job_stop(job, 0);
+			if (orphaned) /* pando's whole group may have been killed */
+				job_stop(job, JOB_WAS_HIT);
 			job_stop_for_pando(job);
 			if (job->guarded && !job_is_over(job))
 				/* J3: SIGKILL at the deadline */
-				wait_ms = job_enforce(job, WATCH_MS);
+				wait_ms = job_survey(job, news, job_enforce(job, WATCH_MS));
 			if (orphaned)
 				thaw(h);
 			else if (job->guarded)
 				follow_suspension(h);
 		}
+		if (orphaned && job_is_over(job))
+			break;
 		news = poll(fds, orphaned ? 1 : 2, wait_ms) != 0;
 		orphaned = fds[1].revents != 0;
 	}

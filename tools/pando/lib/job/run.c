@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "tools/pando/lib/job/job_helpers.h"
+#include "tools/pando/lib/job/job_members.h"
 #include "tools/pando/lib/job/job_signals.h"
 
 enum {
@@ -18,7 +19,7 @@ enum {
 /* The pauses between two reports of a job that survives SIGKILL. */
 enum { SURVIVOR_MIN_MS = 3000, SURVIVOR_MAX_MS = 30000 };
 
-/* After the command's exit. A tee(1) that copies its last message needs a moment, and ends by itself. */
+/* After a service's exit. A tee(1) that copies its last message needs a moment, and ends by itself. */
 enum { LINGER_MS = 500, DESCENDANTS_NOTE_MS = 10000, DESCENDANTS_NAMED = 5 };
 
 struct run {
@@ -61,7 +62,11 @@ static void handle_signal(struct run *r, int sig)
 			app_request_stop(sig);
 		if (r->withdraw != NULL)
 			r->withdraw(r->withdraw_arg);
-		job_stop(&r->job, sig == SIGTERM ? flags : 0);
+		flags = sig == SIGTERM ? flags : 0;
+		if (r->guard != NULL && r->guard->stops_by_itself)
+			job_forward(&r->job, SIGTERM, flags);
+		else
+			job_stop(&r->job, flags | (witness ? JOB_WAS_HIT : 0));
 	} else if (!app_ignored_at_start(SIGINT)) {
 		r->ctrl_c = true;
 		job_forward(&r->job, sig, flags);
@@ -119,7 +124,8 @@ static int publish_deadline(const struct run *r)
 	if (g == NULL)
 		return INT32_MAX;
 	int64_t now_ms = job_now(); /* first, so that a pause here makes the deadline earlier */
-	int64_t left_ms = g->time_left(g->arg), wait_ms = left_ms / 32;
+	int64_t left_ms = g->time_left != NULL ? g->time_left(g->arg) : INT32_MAX;
+	int64_t wait_ms = left_ms / 32;
 	s->deadline_ms = g->passed_on && s->frozen ? now_ms : now_ms + left_ms;
 	return wait_ms < SOON_MS ? SOON_MS : wait_ms > LATER_MS ? LATER_MS : (int)wait_ms;
 }
@@ -131,27 +137,36 @@ static void stop_if_needed(struct run *r, bool exited)
 		job_stop(&r->job, r->guard->passed_on ? JOB_LOCK_PASSED_ON : 0);
 	if (s->helper_killed && s->kill_at_ms == 0) {
 		job_warn(r->job.app, "a helper process was killed; stopping the command");
-		job_stop(&r->job, 0);
+		job_stop(&r->job, JOB_WAS_HIT);
 	}
 	/* A script's background processes ignore Ctrl-C. A signal that is still being looked into may be the one that
 	 * killed the command, and then decides who needs SIGTERM. */
-	if (exited && r->phase == QUIET && (s->command_killed || r->ctrl_c))
-		job_stop(&r->job, 0);
+	if (!exited || r->phase != QUIET)
+		return;
+	bool may_finish = r->job.spares_daemons && r->guard->descendants == RUN_WAIT_AFTER_SUCCESS;
+	if (r->ctrl_c || (s->command_killed && !may_finish))
+		job_stop(&r->job, JOB_WAS_HIT);
 }
 
-/* fate completes a sentence whose subject is the command. */
-static void name_descendants(struct run *r, const char *fate)
+/* Frees the list. */
+static void name_processes(struct run *r, const char *what, struct procs list, const char *remedy)
 {
-	struct procs list = job_processes(&r->job);
 	char names[DESCENDANTS_NAMED * (sizeof list.items->name + 16) + 8] = "";
 	size_t len = 0;
 	for (size_t i = 0; i < list.count && i < DESCENDANTS_NAMED; i++)
 		len += (size_t)snprintf(names + len, sizeof names - len, "%s%d (%s)",
 			i > 0 ? ", " : ": ", (int)list.items[i].pid, list.items[i].name);
-	job_note(r->job.app,
-		"the command has %s%s%s; to leave them running without the lock, use --no-wait-all",
-		fate, names, list.count > DESCENDANTS_NAMED ? " and others" : "");
+	job_note(r->job.app, "%s%s%s; %s", what, names,
+		list.count > DESCENDANTS_NAMED ? " and others" : "", remedy);
 	procs_done(&list);
+}
+
+static void name_daemons(struct run *r)
+{
+	struct procs list = job_daemons(&r->job);
+	if (list.count > 0)
+		name_processes(r, "the command has left daemons, which run on without the lock",
+			list, "to hold it for them too, use --wait-all");
 }
 
 /* For a command that has exited while descendants remain. Returns the milliseconds until it should be done again, at
@@ -163,14 +178,23 @@ static int follow_descendants(struct run *r, int limit_ms)
 		s->kill_at_ms != 0 || r->has_named_descendants)
 		return limit_ms;
 	r->exited_ms = r->exited_ms ?: job_now();
-	int64_t left_ms =
-		r->exited_ms + (s->status == 0 ? DESCENDANTS_NOTE_MS : LINGER_MS) - job_now();
+	int64_t linger_ms = s->status == 0          ? DESCENDANTS_NOTE_MS
+			    : r->job.spares_daemons ? r->job.grace_ms
+						    : LINGER_MS;
+	int64_t left_ms = linger_ms - (job_now() - r->exited_ms);
 	if (left_ms > 0)
 		return left_ms < limit_ms ? (int)left_ms : limit_ms;
+	struct procs list = job_processes(&r->job);
 	r->has_named_descendants = true;
-	name_descendants(r,
-		s->status == 0 ? "exited, and the lock is held for as long as its descendants run"
-			       : "failed, so its descendants are stopped");
+	if (list.count > 0) /* else only daemons are left, or /proc hides the others */
+		name_processes(r,
+			s->status == 0
+				? "the command has exited, and the lock is held for as long as its descendants run"
+				: "the command has failed, so its descendants are stopped",
+			list,
+			r->job.spares_daemons
+				? "to leave them running without the lock, start them with setsid, or use --no-wait-all"
+				: "to leave them running without the lock, use --no-wait-all");
 	if (s->status != 0)
 		job_stop(&r->job, 0);
 	return limit_ms;
@@ -234,15 +258,17 @@ static void supervise(struct run *r)
 	for (;;) {
 		job_signals_drain();
 		job_reap(job);
-		bool over = job_is_over(job), exited = s->pid[JOB_COMMAND] == 0, frozen = s->frozen;
+		bool exited = s->pid[JOB_COMMAND] == 0, frozen = s->frozen;
 		if (exited || frozen)
 			turn(r, 0); /* the loss of the lock may still be unread */
 		int wait_ms = publish_deadline(r);
 		handle_signals(r);
 		stop_if_needed(r, exited);
+		wait_ms = job_survey(job, true, wait_ms);
+		bool over = job_is_over(job); /* only now, since a stop can add to the job */
 		bool wait_all = s->kill_at_ms != 0 ||
 				(r->guard != NULL && r->guard->descendants != RUN_LEAVE);
-		if (r->phase == QUIET && (wait_all ? over : exited))
+		if (r->phase == QUIET && exited && (over || !wait_all))
 			return;
 		if (exited && !over)
 			wait_ms = follow_descendants(r, wait_ms);
@@ -279,6 +305,8 @@ static int run_job(struct run *r, const struct job_command *command)
 		health_check_init(&r->health, &r->guard->health, command);
 	if (error == 0)
 		supervise(r);
+	if (error == 0 && r->guard != NULL && r->guard->names_daemons)
+		name_daemons(r);
 	job_kill_check(&r->job);
 	a->idle = idle;
 	app_calm();
@@ -318,7 +346,9 @@ static int run_with(
 		.shared = s,
 		.guarded = guard != NULL,
 		.grace_ms = guard != NULL ? guard->grace_ms : JOB_NEVER,
-		.group = getpgrp() };
+		.spares_daemons = guard != NULL && guard->spares_daemons,
+		.group = getpgrp(),
+		.session = getsid(0) };
 	r.wake_fd =
 		job_signals_begin(s->received[JOB_PANDO], guard != NULL ? &guard->forwarded : NULL);
 	int status = r.wake_fd < 0 ? cannot_start(a, argv[0], errno)

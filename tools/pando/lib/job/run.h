@@ -7,19 +7,23 @@
 #include "tools/pando/cli/app.h"
 #include "tools/pando/lib/job/health_check.h"
 
-/* What becomes of the descendants of a program that has exited by itself. */
+/* What becomes of the rest of the job when its program has exited by itself. */
 enum run_descendants {
-	RUN_WAIT_AFTER_SUCCESS, /* after any other status they are stopped */
+	RUN_WAIT_AFTER_SUCCESS, /* after any other status it is stopped */
 	RUN_WAIT_ALWAYS,
 	RUN_LEAVE
 };
 
-/* For a program that, with all its descendants, may run only while a lock is held. */
+/* For a program that, with the rest of its job, may run only while a lock is held. */
 struct run_guard {
 	int64_t grace_ms; /* from SIGTERM to SIGKILL */
 	enum run_descendants descendants;
-	sigset_t forwarded; /* signals that go to the program instead of stopping it */
-	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. */
+	/* Not for a service. Its daemons are outside the job, whose rest gets grace_ms to finish after a failure. */
+	bool spares_daemons;
+	bool names_daemons;   /* that it leaves */
+	bool stops_by_itself; /* a signal for pando becomes a SIGTERM for the program alone */
+	sigset_t forwarded;   /* signals that go to the program instead of stopping it */
+	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. May be NULL. */
 	int64_t (*time_left)(void *arg);
 	void *arg;
 	struct health_check_options health;

@@ -1,0 +1,203 @@
+#include "tools/pando/lib/job/job_members.h"
+
+#include <errno.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/pando/lib/job/job_signals.h"
+
+enum {
+	SURVEY_MIN_MS = 5,
+	SURVEY_MS = 250,
+	SURVEY_COST_SHARE = 100, /* a job of thousands of threads is walked less often */
+	NOTICE_MS = 750          /* from a signal to the group until pando has acted on it */
+};
+
+/* A note is a time and a session id in one word, since two supervisors may write at once. Linux's pids have 22 bits. */
+enum { ID_BITS = 22 };
+static pid_t noted_id(uint64_t note) { return (pid_t)(note & ((1U << ID_BITS) - 1)); }
+static int64_t noted_ms(uint64_t note) { return (int64_t)(note >> ID_BITS); }
+
+/* J1: the job is among the descendants of the innermost helper */
+pid_t job_innermost(const struct job *job)
+{
+	pid_t pid = 0;
+	for (int role = JOB_WATCHDOG; role >= JOB_PANDO && pid == 0; role--)
+		pid = job->shared->pid[role];
+	return pid;
+}
+
+bool job_is_over(const struct job *job)
+{
+	const struct job_shared *s = job->shared;
+	return s->empty || s->only_daemons[s->bound_since_ms != 0] ||
+	       (!job->guarded && s->pid[JOB_COMMAND] == 0);
+}
+
+/* ---- Sessions ---- */
+
+static bool is_jobs_session(const struct job *job, pid_t id)
+{
+	const struct job_shared *s = job->shared;
+	int64_t since_ms = s->bound_since_ms;
+	if (id == job->session || s->sessions_overflow)
+		return true;
+	for (size_t i = 0; since_ms != 0 && i < JOB_SESSIONS_MAX && s->sessions[i] != 0; i++) {
+		uint64_t note = s->sessions[i];
+		if (noted_id(note) == id && noted_ms(note) >= since_ms)
+			return true;
+	}
+	return false;
+}
+
+/* Takes the session's own slot, or else the first free one, or else the oldest. */
+static void note_session(struct job_shared *s, pid_t id)
+{
+	size_t at;
+	uint64_t old;
+	do {
+		at = 0;
+		old = UINT64_MAX;
+		for (size_t i = 0; i < JOB_SESSIONS_MAX && old != 0 && noted_id(old) != id; i++) {
+			uint64_t note = s->sessions[i];
+			if (note < old || noted_id(note) == id) {
+				at = i;
+				old = note;
+			}
+		}
+		int64_t since_ms = s->bound_since_ms;
+		if (noted_id(old) != id && since_ms != 0 && noted_ms(old) >= since_ms) {
+			s->sessions_overflow = true;
+			return;
+		}
+	} while (!atomic_compare_exchange_strong(
+		&s->sessions[at], &old, (uint64_t)job_now() << ID_BITS | (uint64_t)id));
+}
+
+static void note_sessions(const struct job *job, const struct procs *members)
+{
+	for (size_t i = 0; i < members->count; i++) {
+		pid_t id = getsid(members->items[i].pid);
+		if (id > 0 && id != job->session)
+			note_session(job->shared, id);
+	}
+}
+
+/* ---- Processes ---- */
+
+/* D1. The watchdog of a nested pando adopts orphans too, so it is nobody's parent in this sense. */
+static bool has_parent_in(const struct procs *members, const struct proc *proc)
+{
+	for (size_t i = members->count; i-- > 0;)
+		if (members->items[i].pid == proc->parent)
+			return !job_is_nested_watchdog(&members->items[i]);
+	return false;
+}
+
+static void sort_descendants(const struct job *job, struct procs *members, struct procs *daemons)
+{
+	pid_t root = job_innermost(job), command = job->shared->pid[JOB_COMMAND];
+	struct procs all = procs_below(root);
+	for (size_t i = 0; i < all.count; i++) {
+		const struct proc *proc = &all.items[i];
+		pid_t id = getsid(proc->pid);
+		/* A daemon may never reap its zombies. A session that cannot be learnt counts as the job's. */
+		bool is_gone = (id < 0 && errno == ESRCH) ||
+			       (proc->state == 'Z' && proc->parent != root);
+		if (!job->spares_daemons || proc->pid == command || has_parent_in(members, proc) ||
+			(!is_gone && (id < 0 || is_jobs_session(job, id))))
+			procs_add(members, *proc);
+		else if (proc->parent == root && daemons != NULL)
+			procs_add(daemons, *proc);
+	}
+	procs_done(&all);
+}
+
+struct procs job_processes(const struct job *job)
+{
+	struct procs list = { 0 };
+	if (job->guarded && !job->shared->empty)
+		sort_descendants(job, &list, NULL);
+	pid_t command = job->shared->pid[JOB_COMMAND];
+	if (list.count == 0 && command != 0)
+		procs_add(&list, proc_read(command));
+	return list;
+}
+
+struct procs job_daemons(const struct job *job)
+{
+	struct procs members = { 0 }, daemons = { 0 }, living = { 0 };
+	if (job->spares_daemons && !job->shared->empty)
+		sort_descendants(job, &members, &daemons);
+	for (size_t i = 0; i < daemons.count; i++)
+		if (daemons.items[i].state != 'Z')
+			procs_add(&living, daemons.items[i]);
+	procs_done(&members);
+	procs_done(&daemons);
+	return living;
+}
+
+void job_bind_sessions(struct job *job, bool was_hit)
+{
+	struct job_shared *s = job->shared;
+	if (!job->spares_daemons)
+		return;
+	int64_t unset = 0, since_ms = job_now() - (was_hit ? s->survey_ms + NOTICE_MS : 0);
+	atomic_compare_exchange_strong(&s->bound_since_ms, &unset, since_ms > 0 ? since_ms : 1);
+	struct procs members = job_processes(job);
+	note_sessions(job, &members);
+	procs_done(&members);
+}
+
+/* ---- Watching them ---- */
+
+static int64_t cpu_us(void)
+{
+	struct timespec t;
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+	return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
+}
+
+static void survey(struct job *job)
+{
+	struct job_shared *s = job->shared;
+	struct procs members = { 0 }, daemons = { 0 };
+	bool is_bound = s->bound_since_ms != 0, has_exited = s->pid[JOB_COMMAND] == 0;
+	sort_descendants(job, &members, &daemons);
+	if (!is_bound)
+		note_sessions(job, &members);
+	/* D4. If the walk shows no child at all, it has failed, and only J2 can end the job. */
+	if (has_exited && members.count == 0 && daemons.count > 0) {
+		s->only_daemons[is_bound] = true;
+		job_signals_wake();
+	}
+	procs_done(&members);
+	procs_done(&daemons);
+}
+
+int job_survey(struct job *job, bool news, int limit_ms)
+{
+	struct job_shared *s = job->shared;
+	if (!job->spares_daemons || job_innermost(job) != getpid())
+		return limit_ms;
+	if (s->command_killed && s->bound_since_ms == 0)
+		job_bind_sessions(job, true);
+	if (job_is_over(job))
+		return limit_ms;
+	int64_t now_ms = job_now();
+	bool has_exited = s->pid[JOB_COMMAND] == 0;
+	job->survey_at_ms = job->survey_at_ms ?: now_ms + SURVEY_MS;
+	if (now_ms >= job->survey_at_ms || (has_exited && news)) {
+		int64_t began_us = cpu_us();
+		survey(job);
+		/* Nothing announces a setsid. It usually comes within moments of the command's exit. */
+		job->exited_ms = has_exited ? job->exited_ms ?: now_ms : 0;
+		int64_t pause_ms = SURVEY_MIN_MS + (now_ms - job->exited_ms) / 4;
+		int64_t least_ms = (cpu_us() - began_us) * SURVEY_COST_SHARE / 1000;
+		pause_ms = has_exited && pause_ms < SURVEY_MS ? pause_ms : SURVEY_MS;
+		s->survey_ms = pause_ms > least_ms ? pause_ms : least_ms;
+		job->survey_at_ms = now_ms + s->survey_ms;
+	}
+	int64_t wait_ms = job->survey_at_ms - now_ms;
+	return wait_ms < limit_ms ? (int)wait_ms : limit_ms;
+}
