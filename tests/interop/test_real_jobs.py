@@ -240,7 +240,7 @@ class World(contextlib.ExitStack):
         if is_whole:
             self.programs.update(MORE_DAEMONS)
             self.controls.append("consul")
-            self.consul = self.enter_context(consul_cluster.ConsulCluster(1))[0]
+            self.consul, = self.enter_context(consul_cluster.ConsulCluster(1))
             self.environment.update(CHECKPOINT_DISABLE="1", CONSUL_HTTP_ADDR=self.consul.consul.address,
                                     SSH_PORT=str(self.start_sshd()))
 
