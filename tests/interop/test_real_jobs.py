@@ -208,7 +208,8 @@ def under_pando(world, command, program, ending):
                 return cell.fate()
             cell.finish.write(b"\n")
             if program in {**DAEMONS, **MORE_DAEMONS}:
-                os.kill(cell.left, signal.SIGTERM)
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(cell.left, signal.SIGTERM)
         until("the end of %s: %s" % (command, cell.log()), cell.has_finished)
         fate = cell.fate()
         if has_successor and (successor.wait(PATIENCE) == 0) != (fate == "spared"):

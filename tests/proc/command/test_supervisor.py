@@ -323,6 +323,27 @@ def a_nested_lock_hides_no_daemon(t, server):
         t.eq((holder.wait(), alive(daemon)), (TERMINATED, True), "the status, and the daemon")
 
 
+def a_nested_elect_keeps_its_daemon(t, server):
+    job = """setsid -f sh -c 'trap "" TERM; echo $$; exec sleep 10000'"""
+    with Holder(server, "lock", "--grace", "100ms", "/around", "--", TOOL, "elect", "/within", "--", "sh", "-c",
+                job) as holder:
+        daemon, = holder.pids()
+        until("an orphan", lambda: process_name(parent(daemon)) == "job-watchdog")
+        lose(server, "/around")
+        holder.wait()
+        t.ok(not alive(daemon), "the service does not outlast both locks")
+
+
+def a_worker_leaves_no_step_behind(t, server):
+    Tool(t, server).must("queue", "put", "/left", "one")
+    with Holder(server, "queue", "take", "/left", "--", "sh", "-c",
+                "trap 'exit 1' TERM; sleep 10000 & echo $!; wait") as holder:
+        step, = holder.pids()
+        holder.process.terminate()
+        holder.wait()
+        t.ok(not alive(step), "the item is back, so nobody may work on it")
+
+
 def a_child_with_a_session_does_not_escape(t, server):
     causes = {"SIGTERM": lambda holder, _: os.kill(holder.pid, signal.SIGTERM),
               "SIGTERM for the group": lambda holder, _: os.killpg(holder.pid, signal.SIGTERM),
@@ -477,6 +498,7 @@ def main():
              descendants_keep_the_lock, descendants_of_a_failure_are_stopped, descendants_can_be_left,
              a_service_may_be_a_daemon, daemons_are_named, a_late_setsid_is_noticed, a_nested_lock_hides_no_daemon,
              a_child_with_a_session_does_not_escape, the_rest_of_a_failed_job_may_finish, a_worker_finishes_its_step,
+             a_nested_elect_keeps_its_daemon, a_worker_leaves_no_step_behind,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
              a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:

@@ -42,6 +42,8 @@
 
 #define JOB_WITNESS_NAME "job-witness"
 #define JOB_WATCHDOG_NAME "job-watchdog"
+/* The command line of a watchdog whose job may leave daemons. */
+#define JOB_SPARING_TITLE JOB_WATCHDOG_NAME " -d"
 #define JOB_NEVER INT64_MAX
 #define JOB_WARNINGS_MAX 10
 #define JOB_SESSIONS_MAX 512

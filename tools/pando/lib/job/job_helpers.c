@@ -168,11 +168,11 @@ static void supervise(struct helper *h)
 
 /* ---- starting ---- */
 
-static void set_name(const char *name)
+static void set_name(const char *name, const char *command_line)
 {
 	prctl(PR_SET_NAME, name);
 	memset(title, 0, title_size);
-	snprintf(title, title_size, "%s", name);
+	snprintf(title, title_size, "%s", command_line);
 }
 
 static void close_unless_needed(const struct helper *h, int fd)
@@ -234,7 +234,8 @@ _Noreturn static void become_helper(struct job *job, enum job_role role, const i
 		job->shared->start_error = errno;
 		_exit(1);
 	}
-	set_name(role == JOB_WATCHDOG ? JOB_WATCHDOG_NAME : JOB_WITNESS_NAME);
+	const char *name = role == JOB_WATCHDOG ? JOB_WATCHDOG_NAME : JOB_WITNESS_NAME;
+	set_name(name, role == JOB_WATCHDOG && job->spares_daemons ? JOB_SPARING_TITLE : name);
 	if (role == JOB_WATCHDOG)
 		setsid();
 	/* A signal from before the watchdog's fork would look like one that the command has had. */

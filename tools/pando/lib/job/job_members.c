@@ -1,6 +1,9 @@
 #include "tools/pando/lib/job/job_members.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -85,12 +88,25 @@ static void note_sessions(const struct job *job, const struct procs *members)
 
 /* ---- Processes ---- */
 
-/* D1. The watchdog of a nested pando adopts orphans too, so it is nobody's parent in this sense. */
+static bool is_sparing_watchdog(const struct proc *proc)
+{
+	char path[40], title[sizeof JOB_SPARING_TITLE] = "";
+	(void)snprintf(path, sizeof path, "/proc/%d/cmdline", (int)proc->pid);
+	int fd = job_is_nested_watchdog(proc) ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+	if (fd < 0)
+		return false;
+	bool is_whole = read(fd, title, sizeof title) == (ssize_t)sizeof title;
+	close(fd);
+	return is_whole && memcmp(title, JOB_SPARING_TITLE, sizeof title) == 0;
+}
+
+/* D1. The watchdog of a nested pando adopts orphans too. It counts as their parent only if it guards them, as that of
+ * elect does. */
 static bool has_parent_in(const struct procs *members, const struct proc *proc)
 {
 	for (size_t i = members->count; i-- > 0;)
 		if (members->items[i].pid == proc->parent)
-			return !job_is_nested_watchdog(&members->items[i]);
+			return !is_sparing_watchdog(&members->items[i]);
 	return false;
 }
 

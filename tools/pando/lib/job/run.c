@@ -34,8 +34,9 @@ struct run {
 	int64_t exited_ms;   /* when the command's exit was noticed, or 0 */
 	bool has_named_descendants;
 	sigset_t asked;
-	bool ctrl_c;      /* the job got a SIGINT, and decides for itself */
-	bool interrupted; /* only pando got a SIGINT */
+	bool ctrl_c;            /* the job got a SIGINT, and decides for itself */
+	bool interrupted;       /* only pando got a SIGINT */
+	bool was_asked_to_stop; /* the command alone; its steps must not outlast it */
 	bool login_refused;
 	void (*withdraw)(void *arg); /* NULL unless it is a service */
 	void *withdraw_arg;
@@ -63,7 +64,8 @@ static void handle_signal(struct run *r, int sig)
 		if (r->withdraw != NULL)
 			r->withdraw(r->withdraw_arg);
 		flags = sig == SIGTERM ? flags : 0;
-		if (r->guard != NULL && r->guard->stops_by_itself)
+		r->was_asked_to_stop = r->guard != NULL && r->guard->stops_by_itself;
+		if (r->was_asked_to_stop)
 			job_forward(&r->job, SIGTERM, flags);
 		else
 			job_stop(&r->job, flags | (witness ? JOB_WAS_HIT : 0));
@@ -144,7 +146,7 @@ static void stop_if_needed(struct run *r, bool exited)
 	if (!exited || r->phase != QUIET)
 		return;
 	bool may_finish = r->job.spares_daemons && r->guard->descendants == RUN_WAIT_AFTER_SUCCESS;
-	if (r->ctrl_c || (s->command_killed && !may_finish))
+	if (r->ctrl_c || r->was_asked_to_stop || (s->command_killed && !may_finish))
 		job_stop(&r->job, JOB_WAS_HIT);
 }
 
