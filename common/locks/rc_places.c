@@ -232,10 +232,10 @@ struct rc_place rc_listed_place(const char *node)
 		.foreign = true };
 }
 
-bool rc_is_waited_for(const char *name)
+bool rc_may_be_persistent(const char *name)
 {
 	enum rc_mark mark = rc_place_of(name).mark;
-	return mark == RC_EXCLUSIVE || mark == RC_SHARED;
+	return (mark == RC_EXCLUSIVE || mark == RC_SHARED) && strstr(name, "lock__") != NULL;
 }
 
 /* A page orders negative numbers by their digits, which are at most RC_LAST_NUMBER + 1. */

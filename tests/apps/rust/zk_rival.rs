@@ -9,6 +9,7 @@ use zookeeper_client::{Acls, Client, CreateMode, LockOptions, LockPrefix};
 
 fn lock(hosts: &str, path: &str, hold: impl FnOnce()) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _context = runtime.enter(); // dropping the guard spawns a task
     let client = runtime.block_on(Client::connect(hosts)).unwrap();
     let parents = CreateMode::Persistent.with_acls(Acls::anyone_all());
     let options = LockOptions::new(Acls::anyone_all()).with_ancestor_options(parents).unwrap();

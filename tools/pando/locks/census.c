@@ -119,7 +119,7 @@ static int find_locks(struct app *a, const char *top, struct path_list *ret, int
 				"%s may be part of a lock; to tell, this needs to read " KEYSPACES_PATH,
 				n->path);
 		else if (node_is_of_lock(class) ||
-			 (rc_is_waited_for(n->name) && keyspace_of(&a->main, n->path) == NULL))
+			 (rc_may_be_persistent(n->name) && keyspace_of(&a->main, n->path) == NULL))
 			add_lock(&locks, &semaphores, n);
 		else if (n->class != NODE_OWN && tree_whole(a, n) != OK)
 			*ret_hidden = NOT_ALLOWED;

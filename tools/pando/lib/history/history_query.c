@@ -128,6 +128,14 @@ static void stop_waiting(struct pending *p)
 		p->question = NULL;
 }
 
+bool history_prefetch_is_answered(const struct app *a)
+{
+	const struct prefetch *f = a->prefetched;
+	while (f != NULL && f->pending->answered)
+		f = f->next;
+	return f == NULL;
+}
+
 void history_prefetch_done(struct app *a)
 {
 	for (struct prefetch *f; (f = a->prefetched) != NULL; rt_free(f)) {

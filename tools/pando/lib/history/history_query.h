@@ -92,6 +92,8 @@ enum { HISTORY_PREFETCH_MAX = 5000 };
 void history_prefetch(struct app *a, struct pando_history_query query, bool is_state);
 /* Frees the pages that were not used. */
 void history_prefetch_done(struct app *a);
+/* Whether all questions that were sent ahead have their answers. */
+bool history_prefetch_is_answered(const struct app *a);
 
 /* Reports a node that the history marks as unknown. `consequence` is empty, or begins with a comma. */
 int history_fail_unknown(struct app *a, const char *path, const char *consequence);
