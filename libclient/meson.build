@@ -22,7 +22,8 @@ client_tls_dep = declare_dependency(link_with: client_tls_lib, include_directori
 
 client_map = files('libpando.map')
 client_sources = files(
-  'loop/lp.c', 'loop/lp_job.c', 'loop/lp_names.c', 'loop/lp_secret.c', 'loop/lp_servers.c',
+  'loop/lp.c', 'loop/lp_ask.c', 'loop/lp_job.c', 'loop/lp_names.c', 'loop/lp_rotation.c',
+  'loop/lp_secret.c', 'loop/lp_servers.c',
   'loop/lp_login.c', 'loop/lp_sasl.c', with_sasl ? 'loop/lp_cyrus.c' : 'loop/lp_cyrus_none.c', 'sync/sy_login.c',
   'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c', 'sync/sy_tls.c',
   'sync/sy_guard.c', 'sync/sy_history.c', 'sync/sy_log.c')

@@ -1,10 +1,12 @@
 #include "recipes/rc_life.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
+#include "common/policy/own_subtree.h"
 #include "recipes/rc_int.h"
 
 #define BACKOFF_FIRST_MS 100
@@ -312,6 +314,35 @@ void rc_object_free(struct rc_object *object)
 		rc_run_between_callbacks(object->client, run_free, object);
 }
 
+static struct rt_slice slice_of(const char *text)
+{
+	return (struct rt_slice){ (const uint8_t *)text, (uint32_t)strlen(text) };
+}
+
+/* Examples use paths such as /config and /services, which lie outside of a team's subtree. */
+static void explain_denial(const struct rc_object *object)
+{
+	enum { ASK_MS = 1000 };
+	char text[512];
+	struct pando_reply *reply = NULL;
+	struct own_subtree own = { .refused = slice_of(object->path) };
+	if (*pando_chroot(object->client) == '\0' &&
+		pando_my_subtrees(object->client, ASK_MS, &reply) == PANDO_OK)
+		for (size_t i = 0; i < reply->acl_count; i++)
+			own_subtree_consider(
+				&own, slice_of(reply->acl[i].scheme), slice_of(reply->acl[i].id));
+	struct rt_slice home = own_subtree_chosen(&own);
+	if (home.len > 0)
+		(void)snprintf(text, sizeof text,
+			"%s: permission denied; your roles cover %.*s, so give a path below that",
+			object->path, (int)home.len, (const char *)home.p);
+	else
+		(void)snprintf(text, sizeof text, "%s: permission denied by an ACL or by roles",
+			object->path);
+	pando_reply_free(reply);
+	pando_set_last_error(PANDO_NO_AUTH, text);
+}
+
 int rc_object_wait(struct rc_object *object, int timeout_ms)
 {
 	if (timeout_ms < PANDO_FOREVER)
@@ -325,6 +356,10 @@ int rc_object_wait(struct rc_object *object, int timeout_ms)
 	pthread_mutex_lock(&object->result_mutex);
 	result = object->result;
 	pthread_mutex_unlock(&object->result_mutex);
+	if (result == PANDO_NO_AUTH)
+		explain_denial(object);
+	else if (result != PANDO_OK)
+		pando_set_last_error(result, NULL);
 	return result;
 }
 

@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define FIRST_SLOTS 16u
+#define QUOTAS_PATH "/zookeeper/quota"
 
 /* ---- Roles ---- */
 
@@ -46,7 +47,14 @@ struct access access_begin_read(
 	if (who->has_account && (rights == WIRE_PERM_READ || rights == POLICY_LOOKUP) &&
 		path_is_within(path, rt_slice_str(KEYSPACES_PATH)))
 		return access_begin(who, POLICY_LOOKUP, rt_slice_str("/"));
-	return access_begin(who, rights, path);
+	struct access request = access_begin(who, rights, path);
+	/* Whoever may read a subtree may read its quota. */
+	const uint32_t len = sizeof QUOTAS_PATH - 1;
+	if (request.roles != POLICY_ALLOWED &&
+		(rights == WIRE_PERM_READ || rights == POLICY_LOOKUP) && path.len > len &&
+		path_is_within(path, rt_slice_str(QUOTAS_PATH)))
+		return access_begin(who, rights, rt_slice_of(path.p + len, path.len - len));
+	return request;
 }
 
 struct access access_begin_range(const struct access_caller *who, uint32_t rights,
@@ -58,29 +66,65 @@ struct access access_begin_range(const struct access_caller *who, uint32_t right
 	return access_by(who, policy_cover_range(who->policy, &who->roles, rights, root, keys));
 }
 
+static bool names_include(struct rt_slice names, struct rt_slice role)
+{
+	for (uint32_t at = 0, end = 0; end < names.len; end++) {
+		if (names.p[end] != ' ')
+			continue;
+		if (rt_slice_eq(rt_slice_of(names.p + at, end - at), role))
+			return true;
+		at = end + 1;
+	}
+	return false;
+}
+
+void access_put_roles_within(
+	const struct access_caller *who, uint32_t rights, struct rt_slice root, struct rt_buf *out)
+{
+	uint32_t count;
+	const struct policy_rule *rules = policy_rules(who->policy, &count);
+	struct policy_subject left = who->roles;
+	for (const struct policy_rule *r = rules; count-- > 0 && r->rights != 0; r++) {
+		if ((r->rights & rights) == 0 || !policy_has_role(&left, r) ||
+			!(policy_covers(root, r->target) || policy_covers(r->target, root)))
+			continue;
+		left.roles[r->role_number / 64] &= ~(UINT64_C(1) << r->role_number % 64);
+		rt_buf_slice(out, r->role);
+		rt_buf_char(out, ' ');
+	}
+}
+
+bool access_shares_role(
+	const struct access_caller *who, struct rt_slice root, struct rt_slice names)
+{
+	if (access_begin(who, POLICY_WRITE_RIGHTS, root).roles != POLICY_REFUSED)
+		return true;
+	uint32_t count;
+	const struct policy_rule *rules = policy_rules(who->policy, &count);
+	for (const struct policy_rule *r = rules; count-- > 0 && r->rights != 0; r++)
+		if (policy_has_role(&who->roles, r) && names_include(names, r->role))
+			return true;
+	return false;
+}
+
 enum policy_verdict access_to_monitor(const struct policy *p, struct rt_vec identities)
 {
-	struct access_caller who = caller_of(identities);
-	caller_assign_roles(&who, p);
+	struct access_caller who = caller_under(p, identities);
 	return access_begin(&who, POLICY_MONITOR, rt_slice_str("/")).roles;
 }
 
 bool access_reaches(const struct policy *p, struct rt_vec identities, struct rt_slice path)
 {
-	struct access_caller who = caller_of(identities);
-	caller_assign_roles(&who, p);
+	struct access_caller who = caller_under(p, identities);
 	return access_begin(&who, POLICY_LOOKUP, path).grant != NULL;
 }
 
 bool access_may_decrypt(const struct policy *p, struct rt_vec identities, struct rt_slice path)
 {
-	struct access_caller who = caller_of(identities);
+	struct access_caller who = caller_under(p, identities);
 	if (p == NULL || who.is_super)
 		return who.is_super;
-	struct rt_reader r = rt_reader_of_vec(identities);
-	for (struct caller_identity one; caller_next_identity(&who, &r, &one);)
-		if (!rt_slice_is(one.scheme, "ip"))
-			policy_add_roles(p, one.scheme, one.id, &who.roles);
+	who.roles = caller_named_roles(&who);
 	for (uint32_t i = 0; i < p->grant_count; i++) {
 		const struct policy_rule *grant = &p->rules[i];
 		struct rt_slice name = grant->role;
@@ -124,6 +168,15 @@ static bool has_identity(const struct access_caller *who, const struct wire_id *
 		if (rt_slice_eq(one.scheme, id->scheme) && rt_slice_eq(one.id, id->id))
 			return true;
 	return false;
+}
+
+bool access_owns(const struct access_caller *who, struct rt_slice owner)
+{
+	struct rt_reader r = rt_reader_of(owner.p, owner.len);
+	for (struct wire_acl a; rt_left(&r) > 0;)
+		if (wire_acl_decode(&r, &a) != 0 || !has_identity(who, &a.id))
+			return false;
+	return owner.len > 0;
 }
 
 /* Both lists may have hundreds of elements, and one request may ask tens of thousands of times. So each is walked once:
@@ -170,7 +223,7 @@ struct acl_verdict {
 	uint64_t who;
 	uint32_t identity_bytes; /* a connection only ever adds identities */
 	uint8_t perms;
-	bool matches_any_role;
+	bool matches_any_role, is_super; /* which change with the policy */
 	bool granted;
 };
 
@@ -184,6 +237,7 @@ static struct acl_verdict *slot_of(const struct acl_memo *m, const struct acl_ve
 		if (v->entries == NULL || (v->entries == key->entries && v->who == key->who &&
 						  v->perms == key->perms &&
 						  v->matches_any_role == key->matches_any_role &&
+						  v->is_super == key->is_super &&
 						  v->identity_bytes == key->identity_bytes))
 			return v;
 	}
@@ -209,7 +263,8 @@ static bool admits_remembered(const struct access *request, uint32_t perms, stru
 		.who = request->caller->number,
 		.identity_bytes = request->caller->identities.bytes,
 		.perms = (uint8_t)perms,
-		.matches_any_role = request->matches_any_role };
+		.matches_any_role = request->matches_any_role,
+		.is_super = request->caller->is_super };
 	if (m->count >= m->size / 2)
 		grow(m);
 	struct acl_verdict *v = slot_of(m, &key);

@@ -50,7 +50,7 @@ struct access_acl {
 /* A request for any of `rights` on a path; the empty one is the root. Without a policy the roles allow everything.
  * With one, only the super user has rights on POLICY_PATH, in every mode. */
 struct access access_begin(const struct access_caller *who, uint32_t rights, struct rt_slice path);
-/* The same for a request that is not applied from the log. The accounts and keyspace list then have special rules. */
+/* The same for a request that is not applied from the log. Accounts, keyspaces and quotas then have special rules. */
 struct access access_begin_read(
 	const struct access_caller *who, bool has_accounts, uint32_t rights, struct rt_slice path);
 /* A request for a range of etcd's keys. `directory` is the deepest one that holds all of it. */
@@ -61,6 +61,18 @@ struct access access_begin_range(const struct access_caller *who, uint32_t right
 bool access_decide(const struct access *request, uint32_t perms, struct access_acl acl);
 /* An ACL as a change carries it: null if everybody may read. */
 struct access_acl access_readers(struct rt_slice readers);
+
+/* Whether the caller has every identity of a session's owner, given as encoded wire_acl entries. Teams may share a
+ * certificate or a role, so one is not enough. Nobody owns a session that has none. */
+bool access_owns(const struct access_caller *who, struct rt_slice owner);
+
+/* Appends the names of the caller's roles that have any of `rights` somewhere in the subtree, each followed by a space.
+ * The caller must have a policy. */
+void access_put_roles_within(
+	const struct access_caller *who, uint32_t rights, struct rt_slice root, struct rt_buf *out);
+/* Whether the caller has one of the roles so named, or may write the whole subtree. True unless roles confine it. */
+bool access_shares_role(
+	const struct access_caller *who, struct rt_slice root, struct rt_slice names);
 
 /* The rest are about roles alone. p may be NULL. */
 

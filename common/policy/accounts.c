@@ -415,3 +415,13 @@ void accounts_describe_change(
 		}
 	}
 }
+
+bool account_password_is_old(const struct account_entry *entry)
+{
+	if (entry == NULL || entry->kind != ACCOUNT_PASSWORD)
+		return false;
+	for (const struct account_entry *e = entry + 1; e < entry->account->end; e++)
+		if (e->kind == ACCOUNT_PASSWORD)
+			return true;
+	return false;
+}

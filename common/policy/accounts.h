@@ -94,6 +94,9 @@ struct rt_vec accounts_effective_acl(
 void accounts_describe_change(
 	const struct accounts *before, const struct accounts *after, struct rt_buf *out);
 
+/* Whether the entry, which may be NULL, is a password before its account's last and newest. */
+bool account_password_is_old(const struct account_entry *entry);
+
 /* Whether it can be the name of an account, or a token's label. */
 bool account_name_valid(struct rt_slice name);
 /* An account's id is NAME in the first generation, and NAME#GENERATION from the second. */

@@ -42,15 +42,22 @@ bool caller_is_marker(struct rt_slice scheme)
 	return take_marker(&(struct access_caller){ 0 }, scheme);
 }
 
+bool caller_is_owner_scheme(struct rt_slice scheme)
+{
+	return rt_slice_is(scheme, ACCOUNT_SCHEME) || rt_slice_is(scheme, "x509") ||
+	       rt_slice_is(scheme, "sasl") || rt_slice_is(scheme, POLICY_SUPER);
+}
+
 struct access_caller caller_of(struct rt_vec identities)
 {
 	struct access_caller who = { .identities = identities };
 	struct rt_reader r = rt_reader_of_vec(identities);
 	for (struct disk_identity one; rt_left(&r) > 0 && disk_identity_decode(&r, &one) == 0;) {
+		who.is_named |= caller_is_owner_scheme(one.scheme);
 		if (who.address.p == NULL && rt_slice_is(one.scheme, "ip"))
 			who.address = one.id;
 		else if (rt_slice_is(one.scheme, POLICY_SUPER))
-			who.is_super = true;
+			who.is_super = who.is_configured_super = true;
 		else if (rt_slice_is(one.scheme, ACCOUNT_SCHEME))
 			who.has_account = true;
 		else if (one.id.len == 0)
@@ -71,7 +78,17 @@ bool caller_next_identity(
 	return true;
 }
 
-void caller_assign_roles(struct access_caller *who, const struct policy *p)
+struct policy_subject caller_named_roles(const struct access_caller *who)
+{
+	struct policy_subject roles = { 0 };
+	struct rt_reader r = rt_reader_of_vec(who->identities);
+	for (struct caller_identity one; caller_next_identity(who, &r, &one);)
+		if (policy_scheme_names_somebody(one.scheme))
+			policy_add_roles(who->policy, one.scheme, one.id, &roles);
+	return roles;
+}
+
+void caller_assign_past_roles(struct access_caller *who, const struct policy *p)
 {
 	who->policy = p;
 	who->roles = (struct policy_subject){ 0 };
@@ -81,4 +98,24 @@ void caller_assign_roles(struct access_caller *who, const struct policy *p)
 	struct rt_reader r = rt_reader_of_vec(who->identities);
 	for (struct caller_identity one; caller_next_identity(who, &r, &one);)
 		policy_add_roles(p, one.scheme, one.id, &who->roles);
+}
+
+void caller_assign_roles(struct access_caller *who, const struct policy *p)
+{
+	caller_assign_past_roles(who, p);
+	who->named_rights = 0;
+	if (p != NULL && p->has_named_rights) {
+		const struct policy_subject named = caller_named_roles(who);
+		for (uint32_t right = POLICY_ADMINISTRATOR; right <= POLICY_BACKUP; right *= 2)
+			if (policy_grant_above(p, &named, right, rt_slice_str("/")) != NULL)
+				who->named_rights |= right;
+	}
+	who->is_super = who->is_configured_super || (who->named_rights & POLICY_ADMINISTRATOR) != 0;
+}
+
+struct access_caller caller_under(const struct policy *p, struct rt_vec identities)
+{
+	struct access_caller who = caller_of(identities);
+	caller_assign_roles(&who, p);
+	return who;
 }

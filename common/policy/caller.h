@@ -26,7 +26,11 @@ struct access_caller {
 	/* Encoded disk_identity, with the markers. */
 	struct rt_vec identities;
 	struct rt_slice address;
-	bool is_super, has_account;
+	/* The configured super user, or an administrator under its policy. */
+	bool is_super;
+	bool is_configured_super, has_account;
+	/* It has an identity of which caller_is_owner_scheme is true. */
+	bool is_named;
 	/* The request came through one of the HTTP ports. Only log entries record this. */
 	bool is_http;
 	/* Its member has skipACL, or has turned the digest scheme off. */
@@ -48,6 +52,7 @@ struct access_caller {
 	/* NULL if there is none. */
 	const struct policy *policy;
 	struct policy_subject roles;
+	uint32_t named_rights; /* of POLICY_NAMED_RIGHTS */
 };
 
 struct caller_identity {
@@ -58,6 +63,14 @@ struct caller_identity {
 struct access_caller caller_of(struct rt_vec identities);
 /* Gives the caller the roles that it has under a policy, which may be NULL, in place of any others. */
 void caller_assign_roles(struct access_caller *who, const struct policy *p);
+/* The same for a policy of the past. Whether the caller is an administrator stays as it is now. */
+void caller_assign_past_roles(struct access_caller *who, const struct policy *p);
+/* Both steps at once. */
+struct access_caller caller_under(const struct policy *p, struct rt_vec identities);
+/* The roles that it has by who it is, without those of bindings to world and ip. It must have a policy. */
+struct policy_subject caller_named_roles(const struct access_caller *who);
+/* Whether a session's identity of this scheme is among those that its owner must have. */
+bool caller_is_owner_scheme(struct rt_slice scheme);
 
 /* Reads the next identity that ACLs and bindings are compared with, from a reader of who->identities. */
 bool caller_next_identity(

@@ -14,6 +14,7 @@
 #define POLICY_LEVEL 4u        /* the first apply level at which that node can be a policy */
 #define POLICY_LIMITS_LEVEL 6u /* and at which a policy can have limits */
 #define POLICY_RANGES_LEVEL 9u /* and grants on ranges of keys */
+#define POLICY_ADMINISTRATOR_LEVEL 12u /* and the rights s and b */
 /* The scheme of the super user's identity, and of the one entry in the ACL that marks the node as the policy. No
  * other request, at any level, can put it into an ACL. */
 #define POLICY_SUPER "super"
@@ -26,6 +27,10 @@
 #define POLICY_SUBTREE "subtree"
 /* Likewise for one that does not exist now, but may have a history. */
 #define POLICY_MISSING_SUBTREE "missing-subtree"
+/* Likewise for a limit of one of its roles, as "ROLE WHAT N". */
+#define POLICY_OWN_LIMIT "limit"
+/* Likewise, but in every reply, for the right s or b by its policy_right_name. It is only news: it grants nothing. */
+#define POLICY_OWN_RIGHT "right"
 
 #define POLICY_BYTES_MAX 262144
 #define POLICY_ROLES_MAX 1024
@@ -43,10 +48,16 @@
 /* The values are those of the metric zk_pando_access_mode. */
 enum policy_mode { POLICY_OFF, POLICY_DRY_RUN, POLICY_ENFORCE };
 
-/* Rights are the bits of enum wire_perm, and one more. */
+/* Rights are the bits of enum wire_perm, and three more. */
 #define POLICY_NODE_RIGHTS 31u
 #define POLICY_MONITOR 32u /* commands that show paths or sessions; granted only on the root */
-#define POLICY_RIGHTS 6u
+/* To do all that the super user can, and to take backups. Both are granted only on the root, are needed in every mode,
+ * and come with no binding to world or ip. */
+#define POLICY_ADMINISTRATOR 256u
+#define POLICY_BACKUP 512u
+#define POLICY_NAMED_RIGHTS (POLICY_ADMINISTRATOR | POLICY_BACKUP)
+#define POLICY_ROOT_RIGHTS (POLICY_MONITOR | POLICY_NAMED_RIGHTS)
+#define POLICY_RIGHTS 8u /* how many can be granted */
 /* Never granted, only asked for: to learn whether a node exists. It comes with any right on nodes, for the prefix,
  * what is below it, and its ancestors. */
 #define POLICY_LOOKUP 64u
@@ -142,6 +153,11 @@ const char *policy_check_range(struct policy_range keys);
 void policy_show_key(struct rt_buf *out, struct rt_slice key);
 /* Appends what a grant is on: its prefix, or "the keys [FROM, TO) of ROOT". */
 void policy_show_target(struct rt_buf *out, const struct policy_rule *grant);
+/* False for the schemes world and ip, whose bindings give none of POLICY_NAMED_RIGHTS. */
+static inline bool policy_scheme_names_somebody(struct rt_slice scheme)
+{
+	return !rt_slice_is(scheme, "ip") && !rt_slice_is(scheme, "world");
+}
 /* Splits SCHEME:ID; false without a colon. */
 bool policy_split_identity(
 	struct rt_slice identity, struct rt_slice *ret_scheme, struct rt_slice *ret_id);
@@ -150,11 +166,18 @@ struct rt_slice policy_digest_user(struct rt_slice id);
 /* Appends SCHEME:ID as people may see it: with "x" for the hash of a digest id. */
 void policy_show_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id);
 
-/* Letters of "rwcdam" as bits; 0 for any other text. */
+/* Letters of "rwcdamsb" as bits; 0 for any other text. */
 uint32_t policy_parse_rights(struct rt_slice letters);
 void policy_show_rights(uint32_t rights, char ret[POLICY_RIGHTS + 1]);
-/* The name of the lowest of these bits: "read", ..., "monitor", "lookup". */
+/* The name of the lowest of these bits: "read", ..., "monitor", "lookup", ..., "backup". */
 const char *policy_right_name(uint32_t rights);
+
+/* Whether an entry of the reply to whoAmI is the news that the caller is an administrator. */
+static inline bool policy_says_administrator(struct rt_slice scheme, struct rt_slice id)
+{
+	return rt_slice_is(scheme, POLICY_OWN_RIGHT) &&
+	       rt_slice_is(id, policy_right_name(POLICY_ADMINISTRATOR));
+}
 
 /* "sessions", "watches", "requests" and "write-bytes" (static), and back; false for any other name. */
 const char *policy_limit_name(enum policy_limit what);

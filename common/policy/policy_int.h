@@ -31,7 +31,7 @@ struct policy {
 	uint32_t address_count;
 	struct policy_limits *limited; /* NULL for none */
 	uint32_t limited_count;
-	bool binds_account;
+	bool binds_account, has_named_rights;
 };
 
 /* Whether the rule gives one of the subject's roles any of the rights. */

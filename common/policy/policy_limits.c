@@ -36,6 +36,8 @@ bool policy_limits_apply(const struct policy_limits *l, const struct policy_subj
 
 uint32_t policy_level(const struct policy *p)
 {
+	if (p->has_named_rights)
+		return POLICY_ADMINISTRATOR_LEVEL;
 	if (p->range_count > 0)
 		return POLICY_RANGES_LEVEL;
 	if (p->binds_account)

@@ -15,7 +15,9 @@
 
 #define HASH_CHARS_MIN 24u /* 128 bits in base64 */
 
-static const char right_letters[POLICY_RIGHTS + 1] = "rwcdam";
+static const char right_letters[POLICY_RIGHTS + 1] = "rwcdamsb";
+static const uint32_t right_bits[POLICY_RIGHTS] = { 1, 2, 4, 8, 16, POLICY_MONITOR,
+	POLICY_ADMINISTRATOR, POLICY_BACKUP };
 static const char *const mode_names[] = { "off", "dry-run", "enforce" };
 
 uint32_t policy_parse_rights(struct rt_slice letters)
@@ -25,7 +27,7 @@ uint32_t policy_parse_rights(struct rt_slice letters)
 		const char *at = memchr(right_letters, letters.p[i], POLICY_RIGHTS);
 		if (at == NULL)
 			return 0;
-		rights |= 1u << (at - right_letters);
+		rights |= right_bits[at - right_letters];
 	}
 	return rights;
 }
@@ -33,7 +35,7 @@ uint32_t policy_parse_rights(struct rt_slice letters)
 void policy_show_rights(uint32_t rights, char ret[POLICY_RIGHTS + 1])
 {
 	for (uint32_t i = 0; i < POLICY_RIGHTS; i++)
-		if ((rights >> i & 1) != 0)
+		if ((rights & right_bits[i]) != 0)
 			*ret++ = right_letters[i];
 	*ret = '\0';
 }
@@ -41,8 +43,8 @@ void policy_show_rights(uint32_t rights, char ret[POLICY_RIGHTS + 1])
 const char *policy_right_name(uint32_t rights)
 {
 	static const char *const names[] = { "read", "write", "create", "delete", "admin",
-		"monitor", "lookup", "any write access" };
-	ASSERT(rights != 0 && rights < 2 * POLICY_WRITE_WITHIN);
+		"monitor", "lookup", "any write access", "administrator", "backup" };
+	ASSERT(rights != 0 && rights < 2 * POLICY_BACKUP);
 	return names[__builtin_ctz(rights)];
 }
 
@@ -190,9 +192,10 @@ static const char *parse_grant(struct parser *q, struct policy_rule *r)
 {
 	r->rights = policy_parse_rights(policy_take_until(&r->target, ' '));
 	if (r->rights == 0)
-		return "rights are letters of rwcdam";
-	if ((r->rights & POLICY_MONITOR) != 0 && !rt_slice_is(r->target, "/"))
-		return "the right m can be granted only on /";
+		return "rights are letters of rwcdamsb";
+	if ((r->rights & POLICY_ROOT_RIGHTS) != 0 && !rt_slice_is(r->target, "/"))
+		return "the rights m, s and b can be granted only on /";
+	q->policy->has_named_rights |= (r->rights & POLICY_NAMED_RIGHTS) != 0;
 	if (++q->policy->grant_count > POLICY_GRANTS_MAX)
 		return "a policy has at most " NUMBER(POLICY_GRANTS_MAX) " grants";
 	if (r->target.len > q->policy->longest_prefix)
@@ -221,7 +224,7 @@ static bool parse_key(struct parser *q, struct rt_slice word, struct rt_slice *r
 static const char *parse_range(struct parser *q, struct policy_rule *r)
 {
 	r->rights = policy_parse_rights(policy_take_until(&r->target, ' '));
-	if (r->rights == 0 || (r->rights & POLICY_MONITOR) != 0)
+	if (r->rights == 0 || (r->rights & POLICY_ROOT_RIGHTS) != 0)
 		return "rights on a range are letters of rwcda";
 	if (!parse_key(q, policy_take_until(&r->target, ' '), &r->keys.from) ||
 		!parse_key(q, policy_take_until(&r->target, ' '), &r->keys.to))

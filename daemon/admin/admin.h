@@ -39,6 +39,8 @@ enum word_reveals words_reveal(const struct word *word);
 
 /* Whether the command lists the connections, which needs a session unless the viewer sees all. */
 bool words_list_clients(const struct word *word);
+/* Whether a caller without the monitor right is still shown its own sessions. */
+bool words_list_own(const struct word *word);
 
 /* Whether the command changes something: it resets statistics. */
 bool words_reset(const struct word *word);

@@ -108,12 +108,14 @@ static void capture_path(void *arg, struct rt_slice path)
 static bool capture_session(void *arg, const struct state_session_info *info)
 {
 	struct capture *capture = arg;
+	if (!viewer_sees_session(capture->viewer, capture->state, info->id))
+		return true;
+	bool is_named = viewer_sees_account(capture->viewer, capture->state, info->id);
 	struct captured_session session = { .info = *info };
+	session.info.has_old_password &= is_named;
 	size_t session_at = capture->out->len;
 	rt_buf_put(capture->out, &session, sizeof session);
-	/* Unless roles are enforced, anybody may ask, and must not learn the names of accounts. */
-	bool is_monitor = policy_mode(state_policy(capture->state)) == POLICY_ENFORCE;
-	put_counted(capture->out, is_monitor ? info->account : rt_slice_str(""));
+	put_counted(capture->out, is_named ? info->account : rt_slice_str(""));
 	capture->paths_left = capture->paths_max;
 	state_each_own(capture->state, info->id, capture_path, capture);
 	session.listed = capture->paths_max - capture->paths_left;
@@ -221,10 +223,11 @@ void fill_dump(const struct command_input *in, json_t *reply)
 /* Takes over the paths. Ids are text, because JavaScript's numbers cannot hold them. */
 static json_t *session_json(const struct state_session_info *s, json_t *paths)
 {
-	return json_pack("{sosisIsoso*so*so*}", "id", hex_id(s->id), "timeout_ms", s->timeout_ms,
+	return json_pack("{sosisIsoso*so*so*so*}", "id", hex_id(s->id), "timeout_ms", s->timeout_ms,
 		"ephemeral_count", (json_int_t)s->ephemerals, "ephemerals", paths, "terminated",
 		s->terminated ? json_true() : NULL, "internal", s->is_carrier ? json_true() : NULL,
-		"account", s->account.len > 0 ? os_json_text(s->account) : NULL);
+		"account", s->account.len > 0 ? os_json_text(s->account) : NULL, "old_password",
+		s->has_old_password ? json_true() : NULL);
 }
 
 static json_t *session_item(struct rt_slice record)
@@ -258,6 +261,8 @@ void fill_sessions(const struct command_input *in, json_t *reply)
 	}
 
 	set_number(reply, "total", admin_tree_of(in->report).counts.sessions);
+	if (in->only_own)
+		os_json_set(reply, "only_own", json_true());
 	os_json_set(reply, "sessions", sessions);
 	os_json_set(reply, "next", next_session(&captured, &s) ? hex_id(s.info.id) : json_null());
 }

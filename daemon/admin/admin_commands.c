@@ -54,6 +54,8 @@ static void fill_dirs(const struct command_input *in, json_t *reply)
 {
 	set_number(reply, "datadir_size", data_dir_bytes(in->report));
 	set_number(reply, "logdir_size", in->report->counters.log_bytes);
+	if (in->report->counters.began_with_logins)
+		os_json_set(reply, "began_with_logins", json_true());
 }
 
 /* The KEY=VALUE lines of envi. */
@@ -214,6 +216,8 @@ const struct command *commands_find(const char *name)
 			return &commands[i];
 	return NULL;
 }
+
+bool commands_list_own(const struct command *command) { return command->fill == fill_sessions; }
 
 void commands_print_index(struct rt_buf *out)
 {

@@ -22,6 +22,7 @@ struct command_input {
 	struct rt_slice captured;
 	struct command_page page;
 	struct layout *layout; /* gets the long lists, for which the reply has placeholders */
+	bool only_own;         /* `captured` has only the caller's own sessions */
 };
 
 struct command {
@@ -38,6 +39,9 @@ struct command {
 
 /* The command of that name or alias (static), or NULL. */
 const struct command *commands_find(const char *name);
+
+/* Whether a caller without the monitor right is still shown its own sessions. */
+bool commands_list_own(const struct command *command);
 
 /* Appends the list of commands as HTML, as ZooKeeper has it at /commands. */
 void commands_print_index(struct rt_buf *out);

@@ -27,6 +27,7 @@ struct query {
 	const struct command *command;
 	struct command_page page;
 	bool without_clients;
+	bool only_own; /* known once its report is made */
 	/* Set if the reply depends on who asks. Its request owns it. */
 	const struct http_caller *caller;
 };
@@ -75,11 +76,14 @@ static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_s
 	disk_identity_encode(&writer, &identity);
 }
 
-/* The caller's identities are its address and certificate, as for a four-letter command. A password does not count,
- * because it cannot be checked on every port, or without a quorum. Initialises *ret_encoded. */
-static struct rt_vec identities_of(const struct http_caller *caller, struct rt_buf *ret_encoded)
+/* A password counts only if it has been checked, which cannot be done on every port, or without a quorum. Otherwise the
+ * caller has its address and certificate, as for a four-letter command. Initialises *ret_encoded. */
+static struct rt_vec identities_of(
+	const struct monitor *m, const struct http_caller *caller, struct rt_buf *ret_encoded)
 {
 	rt_buf_init(ret_encoded, TEXT_BYTES);
+	if (caller->login.count > 0)
+		return m->source.login_identities(m->source.arg, caller, ret_encoded);
 	put_identity(ret_encoded, rt_slice_str("ip"), rt_slice_str(caller->address));
 	for (size_t i = 0; i < caller->identity_count; i++)
 		put_identity(ret_encoded, caller->identities[i].scheme, caller->identities[i].id);
@@ -114,7 +118,8 @@ static struct shared_reply *render(const struct monitor *m, const struct query *
 		os_json_write(metrics_json(report), OS_JSON_UTF8, &layout.text);
 		rt_buf_char(&layout.text, '\n');
 	} else if (complete) {
-		struct command_input input = { report, captured, query->page, &layout };
+		struct command_input input = { report, captured, query->page, &layout,
+			query->only_own };
 		layout_print(&layout, command_run(query->command, &input));
 	}
 	if (query->command == NULL || (complete && layout_fits(&layout)))
@@ -194,11 +199,8 @@ static void find_hidden_roles(struct monitor *m, const struct admin_report *repo
 		struct waiter *waiter = rt_list_entry(link, struct waiter, link);
 		const struct http_caller *caller = http_caller(waiter->req);
 		struct rt_buf encoded;
-		rt_buf_init(&encoded, SIZE_MAX);
-		waiter->hidden_roles = viewer_hidden_roles(report,
-			caller->login.count > 0
-				? m->source.login_identities(m->source.arg, caller, &encoded)
-				: identities_of(caller, &encoded));
+		waiter->hidden_roles =
+			viewer_hidden_roles(report, identities_of(m, caller, &encoded));
 		rt_buf_done(&encoded);
 	}
 }
@@ -236,8 +238,9 @@ static void answer_served(struct monitor *m)
 	struct viewer viewer = { .lacks_login = true };
 	if (m->query.caller != NULL && !rt_list_empty(&m->served))
 		viewer = viewer_of(report.conf, report.state,
-			identities_of(m->query.caller, &identities), false);
+			identities_of(m, m->query.caller, &identities), false);
 	report.viewer = &viewer;
+	m->query.only_own = viewer.only_own;
 	if (command != NULL && command->capture != NULL)
 		command->capture(&report, m->query.page, &captured);
 	find_hidden_roles(m, &report);
@@ -294,7 +297,7 @@ static void audit_refusal(const struct monitor *m, const struct http_caller *cal
 		&(struct audit_event){ .kind = dry_run ? AUDIT_DRY_RUN : AUDIT_DENIED,
 			.operation = word->name,
 			.reason = reason,
-			.identities = identities_of(caller, &encoded),
+			.identities = identities_of(m, caller, &encoded),
 			.http = true });
 	rt_buf_done(&encoded);
 }
@@ -303,7 +306,7 @@ static bool has_monitor_right(
 	struct monitor *m, const struct http_caller *caller, const struct word *word)
 {
 	struct rt_buf encoded;
-	struct rt_vec identities = identities_of(caller, &encoded);
+	struct rt_vec identities = identities_of(m, caller, &encoded);
 	const struct state *tree = m->source.lock_tree(m->source.arg);
 	enum policy_verdict verdict = access_to_monitor(state_policy(tree), identities);
 	m->source.unlock_tree(m->source.arg);
@@ -319,14 +322,15 @@ static bool has_monitor_right(
 	return !refused;
 }
 
-/* Only a certificate can be a login here. */
 static bool needs_login(struct monitor *m, const struct http_caller *caller)
 {
 	const char *schemes = run_conf_required_schemes(m->source.conf);
-	if (schemes == NULL || (caller->identity_count > 0 && strstr(schemes, "x509") != NULL))
+	/* A login has passed the client port's own check. */
+	if (schemes == NULL || caller->login.count > 0 ||
+		(caller->identity_count > 0 && strstr(schemes, "x509") != NULL))
 		return false;
 	struct rt_buf encoded;
-	struct rt_vec identities = identities_of(caller, &encoded);
+	struct rt_vec identities = identities_of(m, caller, &encoded);
 	const struct state *tree = m->source.lock_tree(m->source.arg);
 	bool sees_all = viewer_of(m->source.conf, tree, identities, true).sees_all;
 	m->source.unlock_tree(m->source.arg);
@@ -334,9 +338,17 @@ static bool needs_login(struct monitor *m, const struct http_caller *caller)
 	return !sees_all;
 }
 
-/* Why the caller could not run that four-letter command; NULL if it could. */
-static const char *refusal(
-	struct monitor *m, const struct http_caller *caller, const struct word *word)
+static bool may_own_sessions(struct monitor *m, const struct http_caller *caller)
+{
+	struct rt_buf encoded;
+	bool is_named = caller_of(identities_of(m, caller, &encoded)).is_named;
+	rt_buf_done(&encoded);
+	return is_named;
+}
+
+/* Why the caller could not run the command's four-letter one; NULL if it could. */
+static const char *refusal(struct monitor *m, const struct http_caller *caller,
+	const struct command *command, const struct word *word)
 {
 	const struct run_conf *conf = m->source.conf;
 	if (!words_allowed(word, conf)) {
@@ -349,13 +361,13 @@ static const char *refusal(
 	}
 	/* before the start there is no policy, and no path or session to show */
 	if (m->started && words_reveal(word) != WORD_REVEALS_NOTHING &&
+		!(commands_list_own(command) && may_own_sessions(m, caller)) &&
 		!has_monitor_right(m, caller, word))
-		return "No role of this caller's address or certificate has the monitor right. "
-		       "Passwords do not count here, not even the super user's.";
+		return "No role of this caller has the monitor right.";
 	if (m->started && words_reveal(word) != WORD_REVEALS_NOTHING && needs_login(m, caller)) {
 		audit_refusal(m, caller, word, "login_required", false);
-		return "It needs a client certificate, because this server requires a login, or its "
-		       "four-letter command in 4lw.commands.whitelist. Passwords do not count here.";
+		return "It needs a login, because this server requires one, or its four-letter "
+		       "command in 4lw.commands.whitelist.";
 	}
 	return NULL;
 }
@@ -431,7 +443,7 @@ static void serve_command(struct http_request *req, void *m)
 	}
 	const struct word *word = query.command->word != NULL ? words_find(query.command->word)
 							      : NULL;
-	const char *why = word != NULL ? refusal(m, http_caller(req), word) : NULL;
+	const char *why = word != NULL ? refusal(m, http_caller(req), query.command, word) : NULL;
 	query.without_clients = why != NULL;
 	if (word != NULL && query.command->capture != NULL)
 		query.caller = http_caller(req);

@@ -31,6 +31,7 @@ struct admin_counters {
 	uint64_t fsyncs, fsync_us, fsync_us_max;
 	uint64_t log_bytes, log_spares;
 	uint64_t state_index, state_bytes, wal_bytes, fold_rows;
+	bool began_with_logins;
 	uint64_t disk_full, disk_free_bytes, disk_reserve_bytes;
 	uint64_t entry_bytes, entry_bytes_min, entry_bytes_max;
 	uint64_t connections_refused;
@@ -64,7 +65,7 @@ struct hidden_roles {
 };
 
 struct admin_report {
-	const struct viewer *viewer; /* for dump; valid as long as `state` */
+	const struct viewer *viewer; /* for cons and dump; valid as long as `state` */
 	const struct run_conf *conf;
 	int64_t now_ms; /* monotonic, like status.contact_ms */
 	uint64_t uptime_ms;

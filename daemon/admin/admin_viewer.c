@@ -4,12 +4,26 @@ struct viewer viewer_of(const struct run_conf *conf, const struct state *state,
 	struct rt_vec identities, bool lacks_login)
 {
 	const struct policy *policy = state_policy(state);
-	struct viewer viewer = { .lacks_login = lacks_login, .who = caller_of(identities) };
-	caller_assign_roles(&viewer.who, policy);
+	struct viewer viewer = { .lacks_login = lacks_login,
+		.who = caller_under(policy, identities) };
 	viewer.who.skips_acls = conf->skip_acl;
+	struct access monitor = access_begin(&viewer.who, POLICY_MONITOR, rt_slice_str("/"));
+	viewer.only_own = monitor.roles == POLICY_REFUSED;
+	/* Unless roles are enforced, anybody may ask, and must not learn the names of accounts. */
+	viewer.sees_accounts = viewer.who.is_super || monitor.grant != NULL;
 	viewer.sees_all = viewer.who.is_super || run_conf_has_whitelist(conf) ||
 			  policy_mode(policy) == POLICY_ENFORCE;
 	return viewer;
+}
+
+bool viewer_sees_session(const struct viewer *viewer, const struct state *state, int64_t id)
+{
+	return !viewer->only_own || state_session_is_owned(state, id, &viewer->who);
+}
+
+bool viewer_sees_account(const struct viewer *viewer, const struct state *state, int64_t id)
+{
+	return viewer->sees_accounts || state_session_is_owned(state, id, &viewer->who);
 }
 
 static bool may_list(const struct viewer *viewer, const struct state *state, struct rt_slice path)
@@ -53,8 +67,7 @@ struct hidden_roles viewer_hidden_roles(const struct admin_report *r, struct rt_
 	ASSERT(r->tenant_count <= POLICY_LIMITED_ROLES_MAX);
 	if (r->tenant_count == 0 || access_to_monitor(policy, identities) != POLICY_REFUSED)
 		return hidden;
-	struct access_caller who = caller_of(identities);
-	caller_assign_roles(&who, policy);
+	struct access_caller who = caller_under(policy, identities);
 	for (size_t i = 0; i < r->tenant_count; i++)
 		hidden.has[i] = !has_limited_role(&who, rt_slice_str(r->tenants[i].role));
 	return hidden;

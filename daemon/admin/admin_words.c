@@ -175,10 +175,33 @@ static void print_stat(const struct admin_report *r, struct rt_buf *out)
 	put_server(r, out);
 }
 
+/* A shard knows a connection, and the tree knows whose its session is. `line` lacks its line ending. */
+static void put_connection(const struct admin_report *r, struct rt_slice line, struct rt_buf *out)
+{
+	static const char key[] = ",sid=";
+	const char *at = memmem(line.p, line.len, key, strlen(key));
+	int64_t id = at != NULL ? (int64_t)strtoull(at + strlen(key), NULL, 16) : 0;
+	if (!viewer_sees_session(r->viewer, r->state, id))
+		return;
+	rt_buf_slice(out, line);
+	struct state_session_info info;
+	if (state_session_info(r->state, id, &info) && info.account.len > 0 &&
+		viewer_sees_account(r->viewer, r->state, id))
+		rt_buf_fmt(out, " account=%.*s%s", (int)info.account.len, (const char *)info.account.p,
+			info.has_old_password ? " old-password" : "");
+	rt_buf_char(out, '\n');
+}
+
 static void print_cons(const struct admin_report *r, struct rt_buf *out)
 {
-	for (uint32_t i = 0; i < r->shard_count; i++)
-		rt_buf_put(out, r->lines[i].p, r->lines[i].len);
+	for (uint32_t i = 0; i < r->shard_count; i++) {
+		struct rt_slice rest = rt_buf_view(&r->lines[i]);
+		for (const uint8_t *end; rest.len > 0 && (end = memchr(rest.p, '\n', rest.len)) != NULL;) {
+			size_t len = (size_t)(end - rest.p);
+			put_connection(r, rt_slice_of(rest.p, len), out);
+			rest = rt_slice_of(end + 1, rest.len - len - 1);
+		}
+	}
 	rt_buf_char(out, '\n');
 }
 
@@ -339,6 +362,24 @@ static void print_dump(const struct admin_report *r, struct rt_buf *out)
 	rt_buf_done(&dump.lines);
 }
 
+static bool put_old_password(void *arg, const struct state_session_info *info)
+{
+	if (info->has_old_password && !info->terminated)
+		rt_buf_fmt(arg, "0x%llx %.*s\n", (unsigned long long)info->id, (int)info->account.len,
+			(const char *)info->account.p);
+	return true;
+}
+
+static void print_oldp(const struct admin_report *r, struct rt_buf *out)
+{
+	if (!r->viewer->sees_accounts) {
+		rt_buf_str(out, "oldp is not executed because no role of this caller has the monitor right.\n");
+		return;
+	}
+	rt_buf_str(out, "Sessions with an old password:\n");
+	state_list_sessions(r->state, 0, put_old_password, out);
+}
+
 static void print_mntr(const struct admin_report *r, struct rt_buf *out) { metrics_print(r, out); }
 
 /* What srvr and mntr would print, also on a server that does not serve. */
@@ -379,6 +420,7 @@ static const struct word words[] = {
 	{ "wchc", WORD_GATHER, false, words_part_watches, print_wchc },
 	{ "wchp", WORD_GATHER, false, words_part_watches, print_wchp },
 	{ "dump", WORD_GATHER, false, NULL, print_dump },
+	{ "oldp", WORD_GATHER, false, NULL, print_oldp },
 	{ "hash", WORD_GATHER, false, NULL, print_hash },
 	{ "mntr", WORD_GATHER, false, NULL, print_mntr },
 	{ "diag", WORD_GATHER, true, NULL, print_diag },
@@ -396,14 +438,14 @@ const struct word *words_find(const char *name)
 
 bool words_allowed(const struct word *word, const struct run_conf *conf)
 {
-	/* A whitelist written for ZooKeeper cannot name diag, which shows no more than it allows. */
-	return run_conf_allows_word(conf, word->print == print_diag ? "srvr" : word->name);
+	/* A whitelist written for ZooKeeper cannot name diag or oldp, which show no more than it allows. */
+	return run_conf_allows_word(conf, word->print == print_diag ? "srvr" : word->print == print_oldp ? "cons" : word->name);
 }
 
 enum word_reveals words_reveal(const struct word *word)
 {
 	if (word->part == part_cons || word->part == words_part_watches ||
-		word->print == print_dump || word->print == print_hash)
+		word->print == print_dump || word->print == print_oldp || word->print == print_hash)
 		return WORD_REVEALS_ALL;
 	return word->part == part_stat ? WORD_REVEALS_CLIENTS : WORD_REVEALS_NOTHING;
 }
@@ -412,6 +454,8 @@ bool words_list_clients(const struct word *word)
 {
 	return word->part == part_cons || word->part == part_stat;
 }
+
+bool words_list_own(const struct word *word) { return word->part == part_cons; }
 
 bool words_reset(const struct word *word)
 {

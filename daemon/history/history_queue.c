@@ -20,6 +20,7 @@
 
 #include "common/text/command_record.h"
 #include "daemon/base/history_query.h"
+#include "daemon/base/session_logins.h"
 #include "daemon/core/state/keys/keyspace.h"
 #include "daemon/history/history_record.h"
 #include "schema/runtime/rt_mem.h"
@@ -318,6 +319,17 @@ static void describe_node(const struct change *ch, struct record *record)
 		(int32_t)past->parent_children };
 }
 
+/* A session's event has no ACL of its own, so its owner takes that place. No caller is shown it. */
+static struct rt_vec owner_of(const struct change_session *session)
+{
+	struct rt_slice owner = session_logins_of(rt_blob_slice(session->logins)).owner;
+	struct rt_reader r = rt_reader_of(owner.p, owner.len);
+	int32_t count = 0;
+	for (struct wire_acl a; rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0;)
+		count++;
+	return count > 0 ? (struct rt_vec){ owner.p, owner.len, count } : MISSING_VERSION.acl;
+}
+
 /* Fills in everything but the change's kind, index and op. */
 static void describe(const struct feed_entry *e, struct rt_vec identities, const struct change *ch,
 	struct record *record)
@@ -347,6 +359,8 @@ static void describe(const struct feed_entry *e, struct rt_vec identities, const
 	change->path = rt_slice_str("");
 	change->before = change->after = MISSING_VERSION;
 	change->before.acl = e->root_acl;
+	if (change->session_id == ch->session.id)
+		change->after.acl = owner_of(&ch->session);
 	record->parent = (struct disk_history_record){ 0 };
 }
 

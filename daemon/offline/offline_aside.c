@@ -174,7 +174,7 @@ int set_data_aside(const struct run_conf *conf)
 	static const char *const names[] = { "state.db", "state.db-wal", "state.db-journal",
 		HISTORY_FILE_NAME HISTORY_VALUES_SUFFIX, HISTORY_FILE_NAME "-wal",
 		HISTORY_FILE_NAME, "state.part", "state.next", RESTORE_COPY_NAME, FOLDER_ANEW_NAME,
-		FOLDER_CLAIMED_NAME, FOLDER_UNCONFIRMED_NAME, FOLDER_DIFFERS_NAME };
+		FOLDER_BEGAN_WITH_LOGINS_NAME, FOLDER_CLAIMED_NAME, FOLDER_UNCONFIRMED_NAME, FOLDER_DIFFERS_NAME };
 	int lock_fds[2] = { -1, -1 }, count = 0;
 	if (log_is_elsewhere(conf) || !take_folder(conf, lock_fds))
 		return 1;

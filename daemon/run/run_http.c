@@ -77,7 +77,8 @@ static bool checks_logins(void *run)
 	const struct state *state = node_state(r->data.node);
 	bool enforces = state != NULL && policy_mode(state_policy(state)) == POLICY_ENFORCE;
 	os_rwlock_unlock(&r->tree);
-	return enforces && atomic_load(&r->replica.serves) == SRV_ALL;
+	return (enforces || run_conf_required_schemes(r->conf) != NULL) &&
+	       atomic_load(&r->replica.serves) == SRV_ALL;
 }
 
 static bool has_templates(void *run)

@@ -17,6 +17,7 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.state_index = atomic_load(&r->data.gauges.state_index),
 		.state_bytes = atomic_load(&r->data.gauges.state_bytes),
 		.wal_bytes = atomic_load(&r->data.gauges.wal_bytes),
+		.began_with_logins = atomic_load(&r->data.gauges.began_with_logins),
 		.fold_rows = atomic_load(&r->data.gauges.fold_rows),
 		.disk_full = atomic_load(&r->data.gauges.disk_full),
 		.disk_free_bytes = atomic_load(&r->data.gauges.disk_free_bytes),
@@ -209,21 +210,22 @@ void words_finish(struct run_io *io, struct io_gather *g)
 	struct srv_word_caller caller = srv_word_caller(io->shard.srv, &g->word);
 	struct viewer viewer =
 		viewer_of(report.conf, report.state, caller.identities, caller.lacks_login);
-	bool lacks_session = words_list_clients(word) && !viewer.sees_all && !caller.has_session;
+	bool lacks_login = words_list_clients(word) && !viewer.sees_all && caller.lacks_login;
+	bool lists_own = hidden && words_list_own(word) && viewer.who.is_named;
 	report.viewer = &viewer;
 	report.hidden_roles = viewer_hidden_roles(&report, caller.identities);
-	if (hidden || lacks_session)
+	if ((hidden && !lists_own) || lacks_login)
 		report.shard_count = 0;
 	if (hidden && reveals == WORD_REVEALS_ALL)
 		rt_buf_fmt(&out,
-			"%s is not executed because no role of this caller has the monitor right.\n",
-			word->name);
-	else if (lacks_session && reveals == WORD_REVEALS_ALL)
+			"%s is not executed because no role of this caller has the monitor right.\n%s",
+			word->name, lists_own ? "Its own sessions:\n" : "");
+	else if (lacks_login && reveals == WORD_REVEALS_ALL)
 		rt_buf_fmt(&out,
-			"%s is not executed because it needs a session; use `pando sessions`, or add it "
+			"%s is not executed because it needs a login; use `pando sessions`, or add it "
 			"to 4lw.commands.whitelist.\n",
 			word->name);
-	else
+	if (out.len == 0 || lists_own)
 		words_print(word, &report, &out);
 	for (uint32_t i = 0; i < report.shard_count; i++)
 		out.overflow = out.overflow || g->lines[i].overflow;

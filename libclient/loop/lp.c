@@ -121,6 +121,7 @@ void lp_done(struct lp *lp)
 	for (uint32_t i = 0; i < lp->servers_count; i++)
 		lp_job_free(lp->servers[i].lookup);
 	lp_job_free(lp->probe);
+	lp_job_free(lp->rotation.proof);
 	lp_login_cancel(lp);
 	lp_credentials_free(lp->credentials);
 	lp_secret_free(lp->sasl_password);
@@ -373,11 +374,11 @@ static void probe_follow(struct lp *lp, struct cl *cl)
 		uint32_t address, server = lp_names_locate(lp, probe.server, &address);
 		const struct lp_server *s = &lp->servers[server];
 		(void)lp_names_refresh(lp, server);
-		lp->probe = s->addresses > 0 ? lp_job_new(lp, s, &s->address[address]) : NULL;
+		lp->probe = s->addresses > 0 ? lp_job_new(lp, s, &s->address[address], "") : NULL;
 		if (lp->probe == NULL)
 			cl_probed(cl, false, lp_now_ms());
 	} else if (lp->probe != NULL && lp_job_done(lp->probe)) {
-		bool can_write = lp->probe->can_write;
+		bool can_write = lp->probe->has_succeeded;
 		lp_job_free(lp->probe);
 		lp->probe = NULL;
 		cl_probed(cl, can_write, lp_now_ms());
@@ -457,6 +458,8 @@ void lp_turn(struct lp *lp, struct cl *cl)
 			cl_tick(cl, lp_now_ms());
 		if (!cl_over(cl))
 			probe_follow(lp, cl);
+		if (!cl_over(cl))
+			lp_rotation_follow(lp, cl);
 		if (cl_over(cl))
 			return;
 		if (links_are_current(lp, cl)) {
@@ -472,6 +475,8 @@ int lp_pause_ms(const struct lp *lp, const struct cl *cl)
 	if (!links_are_current(lp, cl))
 		return 0;
 	int64_t due = cl_due_ms(cl);
+	if (lp->rotation.look_ms != 0 && lp->rotation.look_ms < due)
+		due = lp->rotation.look_ms;
 	for (const struct lp_link *k = lp->links; k < lp->links + lp->links_used; k++) {
 		if (k->readable)
 			return 0;

@@ -80,6 +80,11 @@ struct lp {
 	struct lp_job *probe;
 	struct lp_credentials *credentials; /* owned; NULL without SASL */
 	struct lp_secret *sasl_password, *identity; /* owned; NULL unless they come from files */
+	struct lp_rotation {
+		struct lp_job *proof; /* of the identity in the file, or NULL */
+		int64_t look_ms;      /* when the file is read next; 0 while there is no session to move */
+		int64_t retry_ms, pause_ms;
+	} rotation;
 	struct lp_exchange *exchange;       /* of this connection's login */
 	bool login_starved;                 /* of memory or a thread */
 
@@ -154,6 +159,15 @@ const char *lp_identity_event(void *arg, int result);
 void lp_login_follow(struct lp *lp, struct cl *cl);
 void lp_login_cancel(struct lp *lp);
 
+/* --- a changed password (lp_rotation.c) */
+
+/* The identity for a login. It is the one that the session has, or else the file's. */
+const char *lp_rotation_identity(struct lp *lp);
+/* Lets the next login take the file's. */
+void lp_rotation_forget(struct lp *lp);
+/* Reads the file if that is due, and proves and adopts a change. */
+void lp_rotation_follow(struct lp *lp, struct cl *cl);
+
 /* --- what blocks, in a thread of its own (lp_job.c) */
 
 /* Starts a detached thread that takes no signals. */
@@ -163,8 +177,9 @@ struct lp_job {
 	int refs; /* the client's and the thread's: whoever is last frees it */
 	bool done;
 	int wake_fd; /* a copy, since the client may be gone */
-	bool probe;  /* ask whether the server can write, instead of looking up its name */
-	bool can_write;
+	bool probe;  /* ask the server, instead of looking up its name */
+	bool has_succeeded;
+	char *identity; /* SCHEME:ID, for a probe of whether it accepts that; empty for whether it can write */
 	struct tls_config *tls_config; /* a reference, for the probe */
 	int err; /* of getaddrinfo */
 	struct lp_address address[LP_ADDRESSES_MAX];
@@ -175,7 +190,9 @@ struct lp_job {
 
 /* A lookup, or a probe of that address. NULL without memory or a thread. */
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
-	const struct lp_address *probe);
+	const struct lp_address *probe, const char *identity);
+/* Runs a probe, and returns its answer. */
+bool lp_ask(const struct lp_job *job);
 bool lp_job_done(const struct lp_job *job);
 /* Also while it runs. NULL is fine. */
 void lp_job_free(struct lp_job *job);

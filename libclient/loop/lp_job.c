@@ -1,9 +1,7 @@
-/* What would block an event loop: looking up names, and asking a server whether it can write. Each has a
+/* What would block an event loop: looking up names, and asking a server (lp_ask.c). Each has a
  * thread for as long as it takes. The client may be closed meanwhile; then the thread ends when it is done,
  * and frees what it has. */
-#include <errno.h>
 #include <netdb.h>
-#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <string.h>
@@ -12,8 +10,6 @@
 
 #include "common/net/lookup.h"
 #include "libclient/loop/lp.h"
-
-enum { PROBE_MS = 5000 };
 
 int lp_look_up(const char *host, const char *port, bool numeric, struct lp_address *ret,
 	uint32_t *ret_count)
@@ -34,47 +30,11 @@ int lp_look_up(const char *host, const char *port, bool numeric, struct lp_addre
 	return 0;
 }
 
-static bool wait_for(int fd, short events)
-{
-	struct pollfd p = { fd, events, 0 };
-	return poll(&p, 1, PROBE_MS) == 1;
-}
-
-/* The four-letter word isro: a server answers rw or ro. */
-static bool ask_isro(int fd, struct tls_stream *tls)
-{
-	char answer[2] = "";
-	int64_t until_ms = lp_now_ms() + PROBE_MS;
-	if (tls_send(tls, fd, "isro", 4) != 4)
-		return false;
-	while (tls_recv(tls, fd, answer, sizeof answer) < 0 && errno == EAGAIN &&
-		lp_now_ms() < until_ms &&
-		wait_for(fd, tls_has_backlog(tls) ? POLLIN | POLLOUT : POLLIN))
-		;
-	return memcmp(answer, "rw", 2) == 0;
-}
-
-static bool answers_rw(const struct lp_job *job, const struct lp_address *a)
-{
-	int fd = lp_fd_adopt(socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-	struct tls_stream *tls = NULL;
-	struct tls_error ignored;
-	if (fd < 0)
-		return false;
-	(void)connect(fd, (const struct sockaddr *)&a->to, a->len);
-	bool rw = wait_for(fd, POLLOUT) &&
-		  tls_stream_open(job->tls_config, fd, job->host, &tls, &ignored) &&
-		  ask_isro(fd, tls);
-	tls_stream_free(tls);
-	close(fd);
-	return rw;
-}
-
 static void *job_main(void *arg)
 {
 	struct lp_job *job = arg;
 	if (job->probe)
-		job->can_write = answers_rw(job, &job->address[0]);
+		job->has_succeeded = lp_ask(job);
 	else
 		job->err = lp_look_up(job->host, job->port, false, job->address, &job->addresses);
 	__atomic_store_n(&job->done, true, __ATOMIC_RELEASE);
@@ -97,16 +57,17 @@ bool lp_thread_start(void *(*fn)(void *), void *arg)
 }
 
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
-	const struct lp_address *probe)
+	const struct lp_address *probe, const char *identity)
 {
 	size_t host = strlen(server->host) + 1;
 	size_t port = strlen(server->port) + 1;
-	struct lp_job *job = cl_alloc0(sizeof *job + host + port);
+	struct lp_job *job = cl_alloc0(sizeof *job + host + port + strlen(identity) + 1);
 	if (job == NULL)
 		return NULL;
 	memcpy(job->host, server->host, host);
 	job->port = job->host + host;
 	memcpy(job->port, server->port, port);
+	job->identity = memcpy(job->port + port, identity, strlen(identity) + 1);
 	job->refs = 2;
 	job->probe = probe != NULL;
 	if (job->probe)
@@ -130,5 +91,6 @@ void lp_job_free(struct lp_job *job)
 	if (job->wake_fd >= 0)
 		close(job->wake_fd);
 	tls_config_unref(job->tls_config);
+	explicit_bzero(job->identity, strlen(job->identity));
 	cl_release(job);
 }

@@ -25,7 +25,8 @@ const char *lp_identity_event(void *arg, int result)
 {
 	struct lp *lp = arg;
 	if (result == PANDO_OK)
-		return lp_secret_refresh(lp->identity);
+		return lp_rotation_identity(lp);
+	lp_rotation_forget(lp);
 	log_declined(lp, "authentication failed: the server refused the login from ",
 		lp->identity->path, lp->identity);
 	return NULL;

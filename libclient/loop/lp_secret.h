@@ -9,8 +9,9 @@ enum lp_secret_form { LP_PASSWORD, LP_IDENTITY /* as for pando_set_auth_file */ 
 struct lp_secret {
 	char *path;
 	enum lp_secret_form form;
-	char value[2 * TLS_PASSWORD_BYTES]; /* a password, or SCHEME:ID */
-	struct tls_error stale;             /* why the last read failed, or empty */
+	char value[2 * TLS_PASSWORD_BYTES];  /* a password, or SCHEME:ID */
+	char in_use[2 * TLS_PASSWORD_BYTES]; /* the SCHEME:ID that the session has; or empty */
+	struct tls_error stale;              /* why the last read failed, or empty */
 };
 
 /* Reads the file for the first time. 0, PANDO_NO_MEMORY, or PANDO_INVALID with *ret_error. */

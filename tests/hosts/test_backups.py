@@ -119,6 +119,15 @@ def restoring_and_rolling_back(t, s):
     t.ok("later" in s.must("pando ls /"), "the tree is as it was before the restore")
 
 
+def restoring_old_logins(t, s):
+    s.must("pando team add moved >/dev/null; pando team add gone >/dev/null; pando admin add gone")
+    saved = s.apps.mark()
+    s.must(TAKE + "pando user passwd -g moved; pando admin remove gone; pando team delete gone; pando admin add moved")
+    expect(t, s.run(RESTORE.strip() + " --yes"), 0, "pando user passwd --file PASSWORD_FILE moved", "pando user delete gone",
+           "pando admin remove user:gone", "pando admin add user:moved")
+    s.check("a restore", sessions_end=True, back_to=saved)
+
+
 def restoring_without_a_host(t, s):
     saved = s.apps.mark()
     s.must(TAKE)
@@ -176,7 +185,8 @@ def main():
     t, work = start(__doc__)
     with deployed(t, work, 4) as s:
         s.go_through(uploading_and_changing_the_key, recovering_a_subtree, refusing_to_restore,
-                     restoring_and_rolling_back, restoring_without_a_host, losing_a_site, losing_the_majority)
+                     restoring_and_rolling_back, restoring_old_logins, restoring_without_a_host, losing_a_site,
+                     losing_the_majority)
     t.finish()
 
 

@@ -199,6 +199,7 @@ if with_etcd
     'etcd-port': ['etcd/test_etcd_port.py', ['quick', 'threads', 'asan']],
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
     'callers': ['security/test_callers.py'],
+    'rights': ['security/test_rights.py'],
     'revocation': ['security/test_revocation.py', ['threads']],
     'access-changes': ['security/test_access_changes.py'],
     'teams': ['security/test_teams.py', ['quick']],

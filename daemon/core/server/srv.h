@@ -272,7 +272,7 @@ void srv_note_socket(struct srv *s, struct srv_conn *c, struct srv_socket socket
 void srv_heard(struct srv *s, struct srv_conn *c);
 
 /* Whether any of its logins has made the connection the super user. */
-bool srv_conn_is_super(const struct srv_conn *c);
+bool srv_conn_is_super(const struct srv *s, const struct srv_conn *c);
 
 /* The driver makes identities of a SRV_LOGIN and answers, in this turn or a later one; the connection waits. */
 /* Keeps the driver's state of a login with a connection that has not been released. If it is not NULL when the
@@ -305,7 +305,6 @@ bool srv_word_may_monitor(struct srv *s, const struct state *view, const struct 
 /* Who waits for the word. The identities are valid until the next call of the shard. */
 struct srv_word_caller {
 	struct rt_vec identities;
-	bool has_session;
 	bool lacks_login; /* that the server requires */
 };
 struct srv_word_caller srv_word_caller(struct srv *s, const struct srv_word *word);

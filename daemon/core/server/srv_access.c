@@ -198,7 +198,7 @@ struct access conn_access(struct srv *s, struct srv_conn *c, uint32_t rights, st
 
 static bool is_masked(const struct srv *s, const struct srv_conn *c, struct rt_slice path)
 {
-	if (s->accounts == NULL || !rt_slice_is(path, ACCOUNTS_PATH) || srv_conn_is_super(c))
+	if (s->accounts == NULL || !rt_slice_is(path, ACCOUNTS_PATH) || srv_conn_is_super(s, c))
 		return false;
 	uint32_t count;
 	(void)accounts_entries(s->accounts, &count);
@@ -228,6 +228,44 @@ bool conn_may(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slic
 {
 	struct access request = conn_access(s, c, rights, path);
 	return access_decide(&request, rights, acl);
+}
+
+int32_t access_put_rights(struct srv *s, struct srv_conn *c, struct rt_buf *out)
+{
+	int32_t count = 0;
+	for (uint32_t right = POLICY_ADMINISTRATOR; right <= POLICY_BACKUP; right *= 2) {
+		if ((conn_caller(s, c)->named_rights & right) == 0)
+			continue;
+		RT_PUT(out, wire_client_info, rt_slice_str(POLICY_OWN_RIGHT),
+			rt_slice_str(policy_right_name(right)));
+		count++;
+	}
+	return count;
+}
+
+int32_t access_put_limits(struct srv *s, struct srv_conn *c, struct rt_buf *out)
+{
+	const struct access_caller *who = conn_caller(s, c);
+	uint32_t role_count;
+	const struct policy_limits *all = policy_limits(s->policy, &role_count);
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	int32_t count = 0;
+	for (const struct policy_limits *l = all; !who->is_super && role_count-- > 0; l++) {
+		for (unsigned what = 0; what < POLICY_LIMITS && policy_limits_apply(l, &who->roles);
+			what++) {
+			if (l->most[what] == 0)
+				continue;
+			rt_buf_clear(&text);
+			rt_buf_fmt(&text, "%.*s %s %llu", (int)l->role.len, (const char *)l->role.p,
+				policy_limit_name(what), (unsigned long long)l->most[what]);
+			RT_PUT(out, wire_client_info, rt_slice_str(POLICY_OWN_LIMIT),
+				rt_buf_view(&text));
+			count++;
+		}
+	}
+	rt_buf_done(&text);
+	return count;
 }
 
 int32_t access_put_subtrees(

@@ -147,7 +147,8 @@ bool accounts_would_admit(const struct srv *s, const struct srv_conn *c)
 	if (s->accounts == NULL ||
 		(c->auth.logins != NULL && !conn_has_scheme_among(c, ACCOUNT_SCHEME)))
 		return false;
-	return srv_conn_is_super(c) ||
+	struct access_caller who = caller_under(s->policy, conn_identities(c));
+	return who.is_super || who.named_rights != 0 ||
 	       access_reaches(s->policy, conn_identities(c), rt_slice_str("/"));
 }
 
@@ -161,6 +162,19 @@ struct rt_vec accounts_plain_identities(const struct srv_conn *c, struct rt_buf 
 		if (caller_is_own_digest(who.scheme))
 			continue;
 		rt_buf_put(room, from, (size_t)(r.p - from));
+		count++;
+	}
+	return (struct rt_vec){ room->p, (uint32_t)room->len, count };
+}
+
+struct rt_vec accounts_owner_identities(const struct srv_conn *c, struct rt_buf *room)
+{
+	int32_t count = 0;
+	struct rt_reader r = rt_reader_of_vec(conn_identities(c));
+	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;) {
+		if (!caller_is_owner_scheme(who.scheme))
+			continue;
+		RT_APPEND(room, disk_identity, &who);
 		count++;
 	}
 	return (struct rt_vec){ room->p, (uint32_t)room->len, count };
@@ -204,6 +218,14 @@ static void propose_logins(struct srv *s, struct srv_conn *c, struct disk_entry_
 
 void accounts_record_logins(struct srv *s, struct srv_conn *c)
 {
+	struct rt_buf room;
+	rt_buf_init(&room, SIZE_MAX);
+	int32_t count = accounts_owner_identities(c, &room).count;
+	rt_buf_done(&room);
+	/* A session that has only the super user's password belongs to administrators without an entry. */
+	c->auth.has_new_login |= count != c->auth.owner_count &&
+				 (count > 1 || !conn_has_scheme_among(c, POLICY_SUPER));
+	c->auth.owner_count = count;
 	if (c->auth.has_new_login && can_propose_logins(s, c))
 		propose_logins(s, c, (struct disk_entry_logins){ 0 });
 }

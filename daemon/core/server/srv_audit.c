@@ -30,7 +30,7 @@ void srv_audit_certificate(const struct srv *s, const struct srv_conn *c)
 		return;
 	conn_audit(s, c,
 		(struct audit_event){
-			.kind = srv_conn_is_super(c) ? AUDIT_SUPER_LOGIN : AUDIT_LOGIN,
+			.kind = srv_conn_is_super(s, c) ? AUDIT_SUPER_LOGIN : AUDIT_LOGIN,
 			.operation = "login",
 			.scheme = "x509" });
 }

@@ -29,7 +29,10 @@ bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes)
 	return false;
 }
 
-bool srv_conn_is_super(const struct srv_conn *c) { return caller_of(conn_identities(c)).is_super; }
+bool srv_conn_is_super(const struct srv *s, const struct srv_conn *c)
+{
+	return caller_under(s->policy, conn_identities(c)).is_super;
+}
 
 /* Whether a port acts in the server's name. A caller who is the super user also has the login that made it so. */
 static bool is_server_itself(const struct srv_conn *c)
@@ -38,7 +41,7 @@ static bool is_server_itself(const struct srv_conn *c)
 	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;)
 		if (who.id.len > 0 && !rt_slice_is(who.scheme, "ip")) /* markers have no id */
 			return false;
-	return c->for_caller && srv_conn_is_super(c);
+	return c->for_caller && caller_of(conn_identities(c)).is_super;
 }
 
 bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
@@ -47,12 +50,12 @@ bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 	if (required == NULL || c->auth.logged_in || op_def(op)->route == OP_ROUTE_LOGIN)
 		return false;
 	/* An account's login is a digest login too, and the super user needs no account. */
-	c->auth.logged_in =
-		conn_has_scheme_among(c, required) || is_server_itself(c) ||
-		(list_contains(required, rt_slice_str("digest")) &&
-			conn_has_scheme_among(c, ACCOUNT_SCHEME)) ||
-		(list_contains(required, rt_slice_str(ACCOUNT_SCHEME)) && srv_conn_is_super(c));
-	return !c->auth.logged_in;
+	c->auth.logged_in = conn_has_scheme_among(c, required) || is_server_itself(c) ||
+			    (list_contains(required, rt_slice_str("digest")) &&
+				    conn_has_scheme_among(c, ACCOUNT_SCHEME));
+	/* An administrator may cease to be one, so this is not remembered. */
+	return !c->auth.logged_in && !(list_contains(required, rt_slice_str(ACCOUNT_SCHEME)) &&
+					     conn_caller(s, c)->is_super);
 }
 
 /* Despite the error's name, ZooKeeper closes only the connection and lets the session time out. */

@@ -2,11 +2,13 @@
  * connection's input until it is answered. */
 #include "daemon/core/server/srv_int.h"
 
-static bool may_back_up(const struct srv *s, const struct srv_conn *c)
+/* It is asked for each part, and again when that is ready, so a backup ends as soon as the right is taken away. */
+static bool may_back_up(const struct srv *s, struct srv_conn *c)
 {
 	if (s->config.backup_access == SRV_BACKUP_LOOPBACK && c->peer.loopback)
 		return true;
-	return srv_conn_is_super(c);
+	const struct access_caller *who = conn_caller(s, c);
+	return who->is_super || (who->named_rights & POLICY_BACKUP) != 0;
 }
 
 static void ask(struct srv *s, const struct srv_conn *c, int64_t part)
@@ -24,10 +26,14 @@ enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_re
 	int32_t err;
 	if (c->backup.waits)
 		return WAIT_ANSWER;
+	if (!s->policy_known)
+		return WAIT_VIEW;
 	if (!may_back_up(s, c)) {
+		backup_conn_closed(s, c);
+		c->backup.used = false;
 		conn_notice(s, c,
-			"backup refused: it takes the super user or, if none is configured, a "
-			"loopback connection and backupFromLoopback=true",
+			"backup refused: it takes an administrator, the right b or, if no super user is "
+			"configured, a loopback connection and backupFromLoopback=true",
 			0, NOTICE_WARN_BARE);
 		conn_audit_denied(s, c, "super_user_only", (struct rt_slice){ 0 }, false);
 		err = ZK_NO_AUTH;
@@ -64,6 +70,11 @@ void srv_backup_answer(struct srv *s, uint64_t conn, int32_t err, struct rt_slic
 	struct srv_conn *c = conn_by_token(s, conn);
 	if (c == NULL || !c->backup.waits || c->phase != CONN_OPEN)
 		return;
+	if (!may_back_up(s, c)) {
+		backup_conn_closed(s, c);
+		c->backup.used = false;
+		err = ZK_NO_AUTH;
+	}
 	struct wire_request_header h = { .xid = c->backup.xid, .op = WIRE_OP_PANDO_BACKUP };
 	struct wire_backup_response a = { part.len > 0 ? part : rt_slice_str("") }; /* never null */
 	struct rt_writer w = reply_begin(

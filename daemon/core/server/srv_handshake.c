@@ -120,21 +120,25 @@ static void take_random(struct srv *s, void *ret, size_t n)
 	s->config.random(s->config.random_arg, ret, n);
 }
 
-/* Returns room for the entry's own fields, which are followed by the client's address and by a caller's logins. */
+/* Returns room for the entry's own fields, which are followed by the client's address and by its logins. */
 static struct rt_writer propose_handshake(struct srv *s, struct srv_conn *c, uint8_t kind, size_t bytes)
 {
-	struct rt_buf hashes;
+	struct rt_buf hashes, identities, more;
 	rt_buf_init(&hashes, SIZE_MAX);
+	identities = more = hashes;
 	accounts_put_logins(c, &hashes);
-	struct disk_entry_client client = { rt_slice_str(c->peer.address) };
-	struct disk_entry_logins logins = { .hashes = rt_slice_of(hashes.p, hashes.len) };
-	size_t more = disk_entry_client_size(&client) + (hashes.len > 0 ? disk_entry_logins_size(&logins) : 0);
-	uint8_t *fields = propose_begin(s, conn_token(c), kind, bytes + more).p;
-	struct rt_writer w = rt_writer_of(fields + bytes, more);
-	disk_entry_client_encode(&w, &client);
-	if (hashes.len > 0)
-		disk_entry_logins_encode(&w, &logins);
+	struct rt_vec owner = accounts_owner_identities(c, &identities);
+	c->auth.owner_count = owner.count;
+	RT_PUT(&more, disk_entry_client, rt_slice_str(c->peer.address));
+	if (owner.count > 0) {
+		RT_PUT(&more, disk_entry_logins, .hashes = rt_slice_of(hashes.p, hashes.len), .has_lacks_watch = true);
+		RT_PUT(&more, disk_entry_identities, owner);
+	}
+	uint8_t *fields = propose_begin(s, conn_token(c), kind, bytes + more.len).p;
+	memcpy(fields + bytes, more.p, more.len);
 	rt_buf_done(&hashes);
+	rt_buf_done(&identities);
+	rt_buf_done(&more);
 	return rt_writer_of(fields, bytes);
 }
 
@@ -250,7 +254,11 @@ struct rt_list *handshake_frame(
 		conn_cut(s, c);
 		return NULL;
 	}
-	if (q.session_id == 0 && s->given.refuse_sessions && c != s->carrier.conn) {
+	c->limits.only_words = c->handshake.takes_notices && options.only_words && q.session_id == 0;
+	bool is_over = q.session_id == 0 && s->given.refuse_sessions && c != s->carrier.conn;
+	/* A session of this connection alone takes no place, and shows who has taken them all. */
+	read_only = read_only || (is_over && c->limits.only_words);
+	if (is_over && !c->limits.only_words) {
 		s->stats.sessions_over++;
 		conn_notice(s, c,
 			"handshake refused: maxSessions reached", 0,
@@ -258,7 +266,6 @@ struct rt_list *handshake_frame(
 		handshake_decline(s, c, WIRE_NOTICE_MAX_SESSIONS);
 		return NULL;
 	}
-	c->limits.only_words = c->handshake.takes_notices && options.only_words && q.session_id == 0;
 	limits_assign(s, c);
 	c->handshake.with_read_only = q.has_read_only;
 	c->extended = (uint32_t)q.protocol_version == WIRE_PANDO_PROTOCOL;

@@ -216,6 +216,7 @@ struct srv_conn {
 		uint64_t accounts_number; /* of the accounts that the driver was given */
 		bool is_beside_account; /* as the driver was told */
 		bool has_new_login; /* of an account, which is not in the log yet */
+		int32_t owner_count; /* of the identities that its session has been given as its owner */
 		uint8_t entries; /* that were proposed for its logins; writes.number counts them */
 		bool doubted; /* it has refused the request once */
 		bool logged_in; /* with one of the required schemes */
@@ -703,6 +704,9 @@ void access_change(struct srv *s, const struct change *ch); /* of a node */
 void access_result(struct srv *s, const struct srv_conn *c, const struct result *r);
 /* Appends a client_info for each topmost existing subtree to which roles confine its reads. Returns their number. */
 int32_t access_put_subtrees(struct srv *s, struct srv_conn *c, const struct state *view, struct rt_buf *out);
+/* Likewise for its POLICY_OWN_RIGHT and its POLICY_OWN_LIMIT entries. */
+int32_t access_put_rights(struct srv *s, struct srv_conn *c, struct rt_buf *out);
+int32_t access_put_limits(struct srv *s, struct srv_conn *c, struct rt_buf *out);
 void access_done(struct srv *s);
 
 /* srv_accounts.c */
@@ -713,6 +717,8 @@ void accounts_log_in_certificate(struct srv *s, struct srv_conn *c);
 void accounts_conn_done(struct srv_conn *c);
 /* Appends the hashes of the passwords and tokens with which it has logged in to accounts. */
 void accounts_put_logins(const struct srv_conn *c, struct rt_buf *out);
+/* The identities that the owner of its session must have, encoded in `room`. */
+struct rt_vec accounts_owner_identities(const struct srv_conn *c, struct rt_buf *room);
 /* Has new logins recorded with the connection's session, ahead of its next write. */
 void accounts_record_logins(struct srv *s, struct srv_conn *c);
 /* The connection's identities, in `room`, for an entry that no ACL judges: without the digests of its passwords. */

@@ -528,8 +528,11 @@ static void read_who_am_i(const struct reading *q)
 	struct wire_who_am_i_request request;
 	struct rt_buf subtrees;
 	rt_buf_init(&subtrees, SIZE_MAX);
-	if (wire_who_am_i_request_decode(q->body, &request) == 0 && request.with_subtrees)
+	count += access_put_rights(q->s, q->c, &subtrees);
+	if (wire_who_am_i_request_decode(q->body, &request) == 0 && request.with_subtrees) {
 		count += access_put_subtrees(q->s, q->c, q->source->view, &subtrees);
+		count += access_put_limits(q->s, q->c, &subtrees);
+	}
 	struct rt_writer w = answer(q, 4 + (size_t)(l.p - list) + subtrees.len);
 	rt_put_i32(&w, count);
 	rt_put_bytes(&w, list, (size_t)(l.p - list));

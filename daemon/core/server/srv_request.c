@@ -79,7 +79,7 @@ static int32_t inspection_error(const struct srv_conn *c, int32_t op)
 	enum op_route route = op_def(op)->route;
 	if (route == OP_ROUTE_LOGIN || route == OP_ROUTE_PING || op == WIRE_OP_CLOSE_SESSION)
 		return ZK_OK;
-	if (!srv_conn_is_super(c))
+	if (!caller_of(conn_identities(c)).is_configured_super)
 		return ZK_NO_AUTH;
 	return route == OP_ROUTE_WRITE || route == OP_ROUTE_RECONFIG ? ZK_NOT_READ_ONLY : ZK_OK;
 }

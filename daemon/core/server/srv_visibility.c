@@ -32,7 +32,7 @@ void visibility_add_acl(struct visibility *k, uint32_t len, struct rt_slice acl)
 void visibility_add_roles(struct visibility *k, const struct policy *policy)
 {
 	struct access_caller then = *k->access.caller;
-	caller_assign_roles(&then, policy);
+	caller_assign_past_roles(&then, policy);
 	if (access_begin(&then, WIRE_PERM_READ, k->path).roles == POLICY_REFUSED)
 		k->denied_len = k->path.len;
 }

@@ -83,6 +83,5 @@ struct srv_word_caller srv_word_caller(struct srv *s, const struct srv_word *wor
 	if (c == NULL)
 		return (struct srv_word_caller){ .lacks_login = true };
 	return (struct srv_word_caller){ .identities = conn_identities(c),
-		.has_session = c->phase == CONN_OPEN,
 		.lacks_login = auth_is_missing(s, c, WIRE_OP_PANDO_WORD) };
 }

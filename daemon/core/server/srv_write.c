@@ -12,7 +12,7 @@ struct write_request write_request_of(const struct srv *s, const struct srv_conn
 		.survey = state_write_survey(
 			h->op, body, conn_identities(c), s->config.frame_bytes, s->level) };
 	/* The policy's size is bounded, and whoever fills the tree must not prevent their own revocation. */
-	if (w.survey.names_policy && srv_conn_is_super(c))
+	if (w.survey.names_policy && srv_conn_is_super(s, c))
 		w.survey.grows = false;
 	return w;
 }

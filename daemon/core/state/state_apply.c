@@ -240,7 +240,8 @@ int op_terminate_session(const struct op_context *c, struct write *w)
 {
 	const struct wire_terminate_request *q = &w->q.terminate;
 	struct session *x = session_find(c->s, q->session_id);
-	if (!c->caller->is_super)
+	if (!c->caller->is_super && (c->level < DISK_SESSION_OWNER_LEVEL || x == NULL ||
+					    !logins_are_owned_by(c->s, x, c->caller)))
 		return ZK_NO_AUTH;
 	if (x == NULL)
 		return ZK_NO_NODE;

@@ -649,6 +649,10 @@ bool access_loaded(struct state *s);
 bool logins_are_well_formed(struct rt_slice logins);
 /* The name of the account with which the session logged in last, or an empty slice. */
 struct rt_slice logins_account(const struct state *s, const struct session *x);
+/* Whether one of them is a password that its account has replaced, but still accepts. */
+bool logins_have_old_password(const struct state *s, const struct session *x);
+/* As access_owns, for this session. */
+bool logins_are_owned_by(const struct state *s, const struct session *x, const struct access_caller *who);
 /* These two give the session the logins that follow a handshake's fields, or those of a delegated write. False if one
  * has been revoked meanwhile, which has terminated the session. */
 bool logins_of_handshake(const struct op_context *c, struct session *x, struct rt_reader rest);

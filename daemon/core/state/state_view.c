@@ -143,14 +143,33 @@ void state_each_session(const struct state *s, state_session_fn *visit, void *ar
 	rt_free(all);
 }
 
+static struct state_session_info info_of(const struct state *s, const struct session *x)
+{
+	return (struct state_session_info){ x->id, x->timeout_ms, x->ephemeral_count,
+		session_is_terminated(x), x->nonce >> 32 == STATE_CARRIER_NONCE >> 32,
+		logins_account(s, x), logins_have_old_password(s, x) };
+}
+
+bool state_session_info(const struct state *s, int64_t id, struct state_session_info *ret)
+{
+	const struct session *x = session_find(s, id);
+	if (x != NULL)
+		*ret = info_of(s, x);
+	return x != NULL;
+}
+
+bool state_session_is_owned(const struct state *s, int64_t id, const struct access_caller *who)
+{
+	const struct session *x = who->is_named ? session_find(s, id) : NULL;
+	return x != NULL && logins_are_owned_by(s, x, who);
+}
+
 void state_list_sessions(
 	const struct state *s, int64_t from, state_session_info_fn *visit, void *arg)
 {
 	struct session **all = sessions_sorted(s);
 	for (uint32_t i = 0; i < s->sessions.count; i++) {
-		struct state_session_info info = { all[i]->id, all[i]->timeout_ms,
-			all[i]->ephemeral_count, session_is_terminated(all[i]),
-			all[i]->nonce >> 32 == STATE_CARRIER_NONCE >> 32, logins_account(s, all[i]) };
+		struct state_session_info info = info_of(s, all[i]);
 		if (info.id >= from && !visit(arg, &info))
 			break;
 	}

@@ -234,14 +234,20 @@ bool state_has_session(const struct state *s, int64_t id, struct rt_slice passwd
 typedef void state_path_fn(void *arg, struct rt_slice path);
 void state_each_own(const struct state *s, int64_t session_id, state_path_fn *visit, void *arg);
 
+struct access_caller;
 struct state_session_info {
 	int64_t id;
 	int32_t timeout_ms;
 	uint32_t ephemerals;
-	bool terminated; /* by the super user: it waits for its expiry */
+	bool terminated; /* it waits for its expiry */
 	bool is_carrier;
-	struct rt_slice account; /* of its latest login, or empty; lives for the visit */
+	struct rt_slice account; /* of its latest login, or empty; lives as long as the view */
+	bool has_old_password;   /* so that dropping that password would end it */
 };
+/* False if there is no such session. */
+bool state_session_info(const struct state *s, int64_t id, struct state_session_info *ret);
+/* Whether the session exists, and the caller has every identity that it has. */
+bool state_session_is_owned(const struct state *s, int64_t id, const struct access_caller *who);
 /* Calls visit for each session with an id of at least `from`, in order of id, until it returns false. */
 typedef bool state_session_info_fn(void *arg, const struct state_session_info *info);
 void state_list_sessions(

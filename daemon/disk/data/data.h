@@ -109,6 +109,7 @@ struct data_gauges {
 	atomic_ullong wal_pending; /* written to the state file's WAL, not yet to the file */
 	atomic_ullong free_pages;  /* bytes in the state file for new rows */
 	atomic_ullong state_bytes, wal_bytes;
+	atomic_bool began_with_logins; /* as the marker in the data directory says */
 	atomic_llong backup_wall_ms; /* when the last completed backup began; 0: none is known */
 	atomic_ullong disk_free_bytes, disk_reserve_bytes;
 	atomic_ullong wanted_bytes; /* these two: see store_ask_for_room */

@@ -120,11 +120,23 @@ static void warn_of_zookeeper(const struct data *r)
 	free(path);
 }
 
+/* No client without a login has ever used such a tree, so the Helm chart may close it however late it gets to that. */
+static int record_origin(struct data *r, bool join, struct rt_err *ret_err)
+{
+	const char *dir = r->conf->data_dir, *name = FOLDER_BEGAN_WITH_LOGINS_NAME;
+	bool is_so = !join && !r->conf->db_autocreate && run_conf_required_schemes(r->conf) != NULL;
+	if (atomic_exchange(&r->gauges.began_with_logins, is_so) == is_so)
+		return 0;
+	return is_so ? folder_mark(r->fs, dir, name, 0, ret_err)
+		     : folder_unmark(r->fs, dir, name, ret_err);
+}
+
 int start_begin(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], bool join,
 	struct rt_err *ret_err)
 {
 	/* the initialize file may have appeared since the start */
-	int rc = join ? 0 : refuse_beside_zookeeper(r, ret_err);
+	int rc = (join ? 0 : refuse_beside_zookeeper(r, ret_err))
+			 ?: record_origin(r, join, ret_err);
 	if (rc != 0)
 		return rc;
 	r->needs_ensemble = false;
@@ -158,6 +170,8 @@ int start_settle(struct data *r, bool has_state_file, struct rt_err *ret_err)
 	if (rc != 0)
 		return rc;
 	warn_of_zookeeper(r);
+	atomic_store(&r->gauges.began_with_logins,
+		folder_has(r->fs, r->conf->data_dir, FOLDER_BEGAN_WITH_LOGINS_NAME));
 	r->join = tail->hard_state.mend_index != 0 ||
 		  (blank && r->log != NULL && has_joined(&tail->ids));
 	/* A joiner that has never heard of a term looks again: what it joined may be gone (B8 in node_meet.h). */

@@ -18,6 +18,8 @@ uint64_t folder_differs(const struct store_fs *fs, const char *dir);
 #define FOLDER_CLAIMED_NAME "state.claimed"
 /* The marker of a restored or imported tree that no majority has joined yet (node_claims.c). */
 #define FOLDER_UNCONFIRMED_NAME "state.unconfirmed"
+/* The marker of a server that began a tree, by the file below, while it required logins. */
+#define FOLDER_BEGAN_WITH_LOGINS_NAME "state.began-with-logins"
 /* ZooKeeper's file by which an administrator lets a server with db.autocreate=false begin a tree. */
 #define FOLDER_INITIALIZE_NAME "initialize"
 /* Whether there is such a file. */

@@ -182,7 +182,7 @@ static void refuse_caller(struct rpc *call)
 {
 	const char *remedy =
 		"pando: accounts reach every port, so only the super user of pando.conf(5) "
-		"manages users and roles; log in with its password or certificate";
+		"and administrators manage users and roles; log in as one of them";
 	struct etcd_status status = rpc_status_of_denial(call);
 	if (call->has_credential)
 		rpc_log_refusal(call, remedy);
@@ -198,7 +198,13 @@ static void on_identified(struct port_request *request, struct port_reply *reply
 	if (!rpc_expect_ok(call, reply))
 		return;
 	PORT_DECODE(&reply->body, wire_who_am_i_response, &who);
-	if (!caller_of(who.client_info).is_super) { /* which are encoded as identities are */
+	bool is_super = false;
+	struct rt_reader all = rt_reader_of_vec(who.client_info);
+	for (struct wire_client_info one;
+		rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0;)
+		is_super |= rt_slice_is(one.auth_scheme, POLICY_SUPER) ||
+			    policy_says_administrator(one.auth_scheme, one.user);
+	if (!is_super) {
 		refuse_caller(call);
 		return;
 	}

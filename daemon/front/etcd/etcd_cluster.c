@@ -75,7 +75,13 @@ static void on_members(struct rpc *call, struct arena *arena, struct port_reply 
 void handle_cluster_member_list(struct rpc *call, struct arena *arena, const void *request)
 {
 	call->needs_quorum = ((const Etcdserverpb__MemberListRequest *)request)->linearizable;
-	rpc_ask_revision(call, arena, on_members);
+	/* The shard would log a refusal, although the call succeeds. */
+	if (call->etcd->options.shard_checks_login && !call->has_credential &&
+		!port_client_has_certificate(call->client))
+		on_members(call, arena,
+			&(struct port_reply){ .err = ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH });
+	else
+		rpc_ask_revision(call, arena, on_members);
 }
 
 /* ---- Status, alarms, metrics and Defragment ---- */

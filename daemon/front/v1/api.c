@@ -26,13 +26,20 @@ static void on_identities(struct call *call, struct reply *reply)
 	struct rt_reader all = rt_reader_of_vec(answer.client_info);
 	struct wire_client_info one;
 	json_t *object = json_object(), *list = json_array(), *subtrees = json_array();
+	json_t *rights = json_array(), *limits = json_array();
 	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0)
 		if (rt_slice_is(one.auth_scheme, POLICY_SUBTREE))
 			os_json_append(subtrees, os_json_text(one.user));
+		else if (rt_slice_is(one.auth_scheme, POLICY_OWN_RIGHT))
+			os_json_append(rights, os_json_text(one.user));
+		else if (rt_slice_is(one.auth_scheme, POLICY_OWN_LIMIT))
+			os_json_append(limits, os_json_text(one.user));
 		else if (!rt_slice_is(one.auth_scheme, POLICY_MISSING_SUBTREE))
 			os_json_append(list, api_json_identity(one.auth_scheme, one.user));
 	os_json_set(object, "identities", list);
 	os_json_set(object, "subtrees", subtrees);
+	os_json_set(object, "rights", rights);
+	os_json_set(object, "limits", limits);
 	call_answer(call, 200, object);
 }
 

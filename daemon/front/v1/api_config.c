@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/policy/own_subtree.h"
 #include "common/secrets/wiped_text.h"
 #include "common/settings/settings_render.h"
 #include "common/settings/spring_keys.h"
@@ -25,6 +26,7 @@ struct config_call {
 	const char *root; /* NULL for the default */
 	struct layer_view view;
 	unsigned reads;
+	size_t denied; /* the layer that could not be read */
 	struct table table;
 	struct table_secrets secrets;
 	int64_t version;
@@ -334,6 +336,39 @@ static const struct http_error view_errors[] = {
 
 static void read_layers(struct call *call);
 
+static void on_own_subtrees(struct call *call, struct reply *reply)
+{
+	struct config_call *config = config_of(call);
+	struct own_subtree own = { .refused = rt_slice_str(root_of(config)) };
+	struct wire_who_am_i_response who;
+	if (!call_expect_ok(call, reply))
+		return;
+	API_DECODE(reply, who_am_i_response, &who);
+	struct rt_reader all = rt_reader_of_vec(who.client_info);
+	for (struct wire_client_info one;
+		rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0;)
+		own_subtree_consider(&own, one.auth_scheme, one.user);
+	struct rt_slice home = own_subtree_chosen(&own);
+	struct http_error error = call_error_of(call, ZK_NO_AUTH);
+	error.path = (const char *)layer_path(config, config->denied).p;
+	char remedy[2 * POLICY_TARGET_MAX + 64];
+	if (home.len > 0) {
+		(void)snprintf(remedy, sizeof remedy,
+			"your roles cover %.*s; add ?root=%.*s/config", (int)home.len,
+			(const char *)home.p, (int)home.len, (const char *)home.p);
+		error.remedy = remedy;
+	}
+	call_fail(call, error);
+}
+
+/* The default root lies outside of a team's subtree. */
+static void fail_denied(struct call *call)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, who_am_i_request, .with_subtrees = true);
+	call_read(call, WIRE_OP_WHO_AM_I, 0, on_own_subtrees);
+}
+
 /* An unreadable layer is an error, or farther ones would show through. */
 static void take_layers(struct config_call *config, const struct layers_read *read)
 {
@@ -342,6 +377,9 @@ static void take_layers(struct config_call *config, const struct layers_read *re
 	MUST(verdict != VIEW_NO_MEMORY);
 	if (verdict == VIEW_READ_AGAIN && ++config->reads < READS_MAX) {
 		read_layers(call);
+	} else if (verdict != VIEW_READ_AGAIN && read->err == ZK_NO_AUTH && config->root == NULL) {
+		config->denied = read->failed;
+		fail_denied(call);
 	} else if (verdict != VIEW_READ_AGAIN && read->err != ZK_OK) {
 		struct http_error error = call_error_of(call, read->err);
 		error.path = (const char *)layer_path(config, read->failed).p;

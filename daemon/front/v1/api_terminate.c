@@ -1,4 +1,4 @@
-/* DELETE /v1/sessions/ID: the super user ends another client's session. */
+/* DELETE /v1/sessions/ID: its owner or an administrator ends a client's session. */
 #include "daemon/front/v1/api_int.h"
 
 struct terminate_call {
@@ -15,8 +15,8 @@ static struct http_error error_of(const struct call *call, int32_t err)
 			.remedy = "check the id; if it has ended, /v1/history/sessions says how" };
 	struct http_error error = call_error_of(call, err);
 	if (err == ZK_NO_AUTH) {
-		error.message = "only the super user may end a session";
-		error.remedy = "log in as the super user";
+		error.message = "only its owner and administrators may end a session";
+		error.remedy = "log in with every account and certificate that its client has";
 	} else if (err == ZK_BAD_ARGUMENTS) {
 		error.message = "this member's HTTP writes travel in that session";
 		error.remedy = "leave it alone: it owns nothing, and closes when it is idle";

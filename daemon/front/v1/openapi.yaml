@@ -571,8 +571,8 @@ paths:
       operationId: terminateSession
       summary: End another client's session
       description: >-
-        For the super user. The client is disconnected and cannot come back. It trusts its locks for its whole
-        timeout, so the session expires only after that. Repeating the request does not postpone the expiry.
+        For its owner and administrators. The client is disconnected and cannot come back. It trusts its locks for its
+        whole timeout, so the session expires only after that. Repeating the request does not postpone the expiry.
       parameters:
         - name: now
           in: query
@@ -741,6 +741,14 @@ paths:
                 type: object
                 required: [identities]
                 properties:
+                  rights:
+                    description: The rights that are needed in every access mode.
+                    type: array
+                    items: {type: string, enum: [administrator, backup]}
+                  limits:
+                    description: The limits of the caller's roles, each as "ROLE WHAT N".
+                    type: array
+                    items: {type: string}
                   subtrees:
                     description: If roles keep the caller from reading the root, the existing subtrees that it may read.
                     type: array

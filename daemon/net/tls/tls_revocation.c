@@ -11,6 +11,7 @@
 struct revocations {
 	STACK_OF(X509_CRL) * crls;
 	STACK_OF(X509) * anchors; /* trusted certificates that are revoked, or whose CA is */
+	STACK_OF(X509) * trusted; /* all of them */
 };
 
 static CRYPTO_ONCE index_once = CRYPTO_ONCE_STATIC_INIT;
@@ -24,6 +25,7 @@ static void revocations_free(
 		return;
 	sk_X509_CRL_pop_free(revocations->crls, X509_CRL_free);
 	sk_X509_pop_free(revocations->anchors, X509_free);
+	sk_X509_pop_free(revocations->trusted, X509_free);
 	rt_free(revocations);
 }
 
@@ -225,9 +227,10 @@ bool tls_revocation_install(
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
 	struct revocations *r = rt_alloc(sizeof *r);
-	*r = (struct revocations){ sk_X509_CRL_new_null(), sk_X509_new_null() };
+	*r = (struct revocations){ sk_X509_CRL_new_null(), sk_X509_new_null(),
+		X509_chain_up_ref(trust_store->trusted) };
 	bool attached = X509_STORE_set_ex_data(store, revocations_index(), r) == 1;
-	ASSERT(attached && r->crls != NULL && r->anchors != NULL);
+	ASSERT(attached && r->crls != NULL && r->anchors != NULL && r->trusted != NULL);
 	return keep_crls(r, trust_store) &&
 	       (crl_file == NULL ||
 		       (keep_crls(r, crl_file) && require_crls(ctx, crl_file->crls))) &&
@@ -250,6 +253,17 @@ static enum status status_at(const X509_STORE *store, STACK_OF(X509) * chain, in
 	return GOOD;
 }
 
+/* A connection's chain ends at what was trusted when it opened. The store may have dropped that CA since, so that it is
+ * none of the revoked anchors. */
+static bool is_dropped_and_revoked(const X509_STORE *store, X509 *last)
+{
+	const struct revocations *r = X509_STORE_get_ex_data(store, revocations_index());
+	if (r == NULL || last == NULL || has_same_holder(last, r->trusted))
+		return false;
+	const X509 *issuer = issuer_among(last, r->trusted);
+	return status_of(r->crls, last, issuer) == REVOKED;
+}
+
 static enum status status_in_chain(X509_STORE_CTX *check, int depth)
 {
 	return status_at(X509_STORE_CTX_get0_store(check), X509_STORE_CTX_get0_chain(check), depth);
@@ -260,7 +274,7 @@ bool tls_chain_is_revoked(const X509_STORE *store, STACK_OF(X509) * chain)
 	for (int depth = 0; depth < sk_X509_num(chain); depth++)
 		if (status_at(store, chain, depth) == REVOKED)
 			return true;
-	return false;
+	return is_dropped_and_revoked(store, sk_X509_value(chain, sk_X509_num(chain) - 1));
 }
 
 /* Whether an error of OpenSSL's does not count. Only the CA that issued the other side's own

@@ -39,8 +39,9 @@ const char *pando_name(int result);
 /* Return the result with which the calling thread's last constructor failed, and the reason in words, such as "the path
  * must begin with / and not end with /". The constructors are pando_connect, pando_service_register, and the functions
  * of libpando and libpando-recipes(3) whose names end in `_new`. A secret that pando_settings_text cannot decrypt sets
- * them too. As with `errno`, the values are meaningful only directly after a failure. The text is valid until the
- * thread's next call of either library. */
+ * them too, and so does the failure that the `_wait` function of a cache, a member, services or settings returns. As
+ * with `errno`, the values are meaningful only directly after a failure. The text is valid until the thread's next
+ * call of either library. */
 int pando_last_error(void);
 const char *pando_last_error_text(void);
 /* Sets both, for libraries built on libpando. It copies up to 511 bytes of `text`; NULL stands for the description of
@@ -186,9 +187,10 @@ bool pando_tls_rejected(struct pando *c);
 
 /* Logs in with the identity in a regular file of one line, of up to 1023 bytes: `SCHEME:ID`, such as
  * `digest:ann:secret`, or just a password without a colon if the file is named `USER.password`. The file is read now,
- * and again for each connection, so a new password needs no restart. While it is unusable, its last contents count. The
- * call can fail with PANDO_NO_MEMORY, PANDO_WRONG_TIME after the start, or PANDO_INVALID if the file is unusable now,
- * in which case pando_trouble says why. */
+ * and then every second, so a new password needs no restart. The client tries a changed password on a spare connection,
+ * and only if pandod accepts it, reconnects to move its session. While the file is unusable, its last contents count.
+ * The call can fail with PANDO_NO_MEMORY, PANDO_WRONG_TIME after the start, or PANDO_INVALID if the file is unusable
+ * now, in which case pando_trouble says why. */
 int pando_set_auth_file(struct pando *c, const char *path);
 
 /* Tells whether the client has no valid login because servers refuse its credentials; see "Failed logins" in
@@ -550,12 +552,13 @@ int pando_add_auth(struct pando *c, const char *scheme, const void *credential,
 int pando_add_auth_async(struct pando *c, const char *scheme, const void *credential,
 	size_t credential_len, int timeout_ms, pando_done_fn *done, void *arg);
 
-/* Returns in `acl` the identities that the server holds for this client, without their secrets and with `perms` 0. */
+/* Returns in `acl` the identities that the server holds for this client, without their secrets and with `perms` 0.
+ * pandod adds the scheme "right" with the id "administrator" or "backup", if the client has that right. */
 int pando_who_am_i(struct pando *c, int timeout_ms, struct pando_reply **ret_reply);
 int pando_who_am_i_async(struct pando *c, int timeout_ms, pando_done_fn *done, void *arg);
 /* The same, but if roles keep the client from reading `/`, it adds an entry with the scheme "subtree" for each existing
  * subtree that it may read, and "missing-subtree" for each that does not exist. The id is its path, including any
- * chroot. */
+ * chroot. An entry with the scheme "limit" has "ROLE WHAT N" for each limit of its roles. */
 int pando_my_subtrees(struct pando *c, int timeout_ms, struct pando_reply **ret_reply);
 int pando_my_subtrees_async(struct pando *c, int timeout_ms, pando_done_fn *done, void *arg);
 
@@ -586,7 +589,7 @@ int pando_backup_part_async(
  * timeout. With `now` it ends at once, although its client may still trust its locks. The reply's `number` is that
  * session's timeout in milliseconds. The request is sent again after a lost connection, and may have been applied even
  * if it timed out. It can fail with:
- *   PANDO_NO_AUTH: The client is not the super user.
+ *   PANDO_NO_AUTH: The client is no administrator, and lacks an account, certificate or SASL identity of that session.
  *   PANDO_NO_NODE: There is no such session. After a lost connection, the first attempt may have ended it.
  *   PANDO_BAD_ARGUMENTS: It is the client's own session.
  *   PANDO_UNIMPLEMENTED: The server is ZooKeeper. */

@@ -30,7 +30,8 @@ acl get /shop; acl set /shop/note world:anyone:r; acl id a:b; whoami
 access grant billing all /shop; access bind billing ip:127.0.0.1; access limit billing sessions 1000; access list
 access test ip:127.0.0.1 /shop; access mode dry-run; top -n 1 -d 100ms; access unbind billing ip:127.0.0.1
 access revoke billing all /shop; access delete billing; access load /dev/null
-team add mail; team list; user add --generate bob; user passwd --generate bob; user map bob digest:x; user list
+team add mail; team list; admin add mail; admin list; admin remove mail
+user add --generate bob; user passwd --generate bob; user map bob digest:x; user list
 user unmap bob digest:x; user mode; token new bob ci; token import bob old; token revoke bob ci; user delete bob
 team delete mail; quota set -n 100 /shop; quota get; quota get /shop; quota delete /shop
 cert init pki; cert issue pki web; cert check pki/web.crt; cert revoke pki web

@@ -51,6 +51,8 @@ acl set -R /config/history world:anyone:cdrwa
 keyspace create /spare
 team add shop
 user add --generate spare
+user add --generate boss
+admin add boss
 user map shop digest:$(pando acl id old:secret)
 create /shop/cart v
 quota set -n 100 /shop

@@ -249,6 +249,17 @@ def revoked_while_connected(t, site):
         t.eq(kept[1].getresponse().status, 200, "also over HTTPS")
 
 
+def revoked_and_dropped(t, site):
+    issuing = pki.CA(site.folder, "dropped", site.ca)
+    settings = site.settings([issuing.cert]) | {"maxSessionTimeout": 600000}
+    with t.server(settings):
+        address = zkwire.TlsAddress((web.HOST, settings["secureClientPort"]),
+                                    site.ca.context(without_chain(issuing.client("below"))))
+        with zkwire.Client(address, timeout=600000) as client:
+            site.joined("trusted.pem", site.ca.cert, site.ca.crl(issuing))
+            t.ok(is_closed(client.sock), "its client is disconnected")
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with tempfile.TemporaryDirectory(prefix="pando-trust-") as folder:
@@ -257,6 +268,7 @@ def main():
         runner.run("a delta CRL needs its base", delta_alone, site)
         runner.run("no CRL in a file is overlooked", overlooked_crls, site)
         runner.run("a revoked CA vouches for nobody", revoked_cas, site)
+        runner.run("a CA that is revoked and dropped at once loses its clients", revoked_and_dropped, site)
         runner.run("a CRL among the CAs is enforced", crl_among_cas, site)
         runner.run("an expiring CA is reported", expiring_ca, site)
         runner.run("an expired CA is blamed, and not its certificates", expired_ca, site)

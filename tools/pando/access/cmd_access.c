@@ -194,7 +194,7 @@ static int read_grant(struct app *a, const struct call *c, uint32_t all, struct 
 				  : policy_parse_rights(rt_slice_str(letters)) };
 	if (ret->rights == 0)
 		return app_fail(
-			a, USAGE, "%s: expected rights: letters of rwcdam, or all", letters);
+			a, USAGE, "%s: expected rights: letters of rwcdamsb, or all", letters);
 	const char *wrong = policy_check_prefix(ret->target);
 	return wrong != NULL ? app_fail(a, USAGE, "%s: %s", prefix, wrong)
 			     : check_role(a, c->args[0]);
@@ -235,8 +235,8 @@ static int access_grant(struct app *a, const struct call *c)
 {
 	struct policy_rule grant;
 	int r = read_grant(a, c, POLICY_NODE_RIGHTS, &grant);
-	if (r == OK && (grant.rights & POLICY_MONITOR) != 0 && !rt_slice_is(grant.target, "/"))
-		r = app_fail(a, USAGE, "the right m can be granted only on /");
+	if (r == OK && (grant.rights & POLICY_ROOT_RIGHTS) != 0 && !rt_slice_is(grant.target, "/"))
+		r = app_fail(a, USAGE, "the rights m, s and b can be granted only on /");
 	if (r == OK)
 		r = change_and_warn(a, add_rule, &grant, &grant);
 	if (r == OK && (grant.rights & PANDO_CREATE) != 0)
@@ -284,7 +284,7 @@ static int remove_rights(struct app *a, struct policy_draft *roles, const void *
 static int access_revoke(struct app *a, const struct call *c)
 {
 	struct policy_rule grant;
-	int r = read_grant(a, c, POLICY_NODE_RIGHTS | POLICY_MONITOR, &grant);
+	int r = read_grant(a, c, POLICY_NODE_RIGHTS | POLICY_ROOT_RIGHTS, &grant);
 	return r == OK ? roles_change(a, remove_rights, &grant, NULL) : r;
 }
 

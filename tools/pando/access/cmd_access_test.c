@@ -76,6 +76,12 @@ static struct finding judge(const struct trial *t, const struct access_caller *w
 	struct access request = access_begin_read(
 		who, t->users.has_key || t->users.count > 0, right, rt_slice_str(t->path));
 	struct finding f = { .right = right, .grant = request.grant };
+	if (who->is_super || (right & POLICY_NAMED_RIGHTS) != 0) {
+		const struct policy_subject named = caller_named_roles(who);
+		f.grant = policy_find_grant(who->policy, &named,
+			who->is_super ? POLICY_ADMINISTRATOR : right, rt_slice_str("/"));
+		return f;
+	}
 	/* Pretend that a role grants the right, to show whether the ACL is a second obstacle. */
 	request.roles = POLICY_ALLOWED;
 	request.matches_any_role = true;
@@ -203,7 +209,7 @@ static bool show_verdicts(struct out *o, const struct trial *t, uint32_t rights)
 {
 	bool all = true;
 	show_heading(o, t);
-	for (uint32_t right = 1; right <= POLICY_LOOKUP; right *= 2) {
+	for (uint32_t right = 1; right <= POLICY_BACKUP; right *= 2) {
 		if ((rights & right) == 0)
 			continue;
 		struct finding f = find(t, right);
@@ -238,7 +244,7 @@ static int check_arguments(struct app *a, const struct call *c, uint32_t *ret_ri
 				      : POLICY_NODE_RIGHTS | POLICY_LOOKUP |
 						(strcmp(path, "/") == 0 ? POLICY_MONITOR : 0);
 	if (*ret_rights == 0)
-		return app_fail(a, USAGE, "--rights %s: expected letters of rwcdam", letters);
+		return app_fail(a, USAGE, "--rights %s: expected letters of rwcdamsb", letters);
 	if (path[0] != '/')
 		return app_fail(a, USAGE, "%s: expected an absolute path", path);
 	if (address != NULL &&

@@ -171,11 +171,13 @@ static int whoami(struct app *a, const struct call *c)
 {
 	struct out *o = &a->out;
 	struct ask *k = ask_new();
-	int r = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL);
+	int r = ask_wait(a, k, (link_is_pandod(&a->main) ? pando_my_subtrees_async : pando_who_am_i_async)(a->main.client, 0, ask_done, k), NULL);
 	if (r == OK && o->json)
 		js_open(o, '[');
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {
 		const struct pando_acl *one = &k->reply->acl[i];
+		if (strcmp(one->scheme, POLICY_SUBTREE) == 0 || strcmp(one->scheme, POLICY_MISSING_SUBTREE) == 0)
+			continue;
 		if (o->json) {
 			js_open(o, '{');
 			js_put_str(o, "scheme", one->scheme);

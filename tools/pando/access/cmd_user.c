@@ -3,6 +3,8 @@
 
 #include "common/accounts/credentials.h"
 #include "common/pki/secret_line.h"
+#include "tools/pando/access/cmd_admin.h"
+#include "tools/pando/access/old_password.h"
 #include "tools/pando/access/own_digests.h"
 #include "tools/pando/access/team.h"
 #include "tools/pando/cli/groups.h"
@@ -15,7 +17,14 @@
 	"%s is the super user, whose password stays valid until you change "                       \
 	"DigestAuthenticationProvider.superDigest on every member; pando acl id prints its value"
 
-enum { OPT_NO_PASSWORD = OPT_LONG, OPT_KEEP_OLD, OPT_DROP_OLD, OPT_GENERATION, OPT_FORCE };
+enum {
+	OPT_NO_PASSWORD = OPT_LONG,
+	OPT_KEEP_OLD,
+	OPT_DROP_OLD,
+	OPT_GENERATION,
+	OPT_FORCE,
+	OPT_WAIT
+};
 enum { TOKEN_BYTES_MIN = 20, GENERATION_MAX = 1000000 };
 
 /* A change of the account that the first argument names. */
@@ -484,13 +493,25 @@ static int user_passwd(struct app *a, const struct call *c)
 {
 	bool drops = call_has(c, OPT_DROP_OLD);
 	if (drops && (call_has(c, OPT_KEEP_OLD) || call_has(c, 'f') || call_has(c, 'g')))
-		return app_fail(a, USAGE, "--drop-old sets no password, and takes no other option");
+		return app_fail(
+			a, USAGE, "--drop-old sets no password, and takes no option but --wait");
+	int64_t wait_ms = 0;
+	if (call_has(c, OPT_WAIT) &&
+		(!drops || !duration_parse(call_value(c, OPT_WAIT), 1000, &wait_ms)))
+		return app_fail(
+			a, USAGE, "--wait goes with --drop-old, and takes a time such as 5m");
 	if (super_user_is_caller(a, c->args[0]))
 		return app_fail(a, FAILED, SUPER_PASSWORD_STAYS, c->args[0]);
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
-	r = edit_finish(
-		a, &edit, r == OK && !drops ? take_password(a, &edit) : r, change_passwords);
+	struct path_list ended = { 0 };
+	if (r == OK)
+		r = drops ? old_password_await(a, c->args[0], wait_ms, &ended)
+			  : take_password(a, &edit);
+	r = edit_finish(a, &edit, r, change_passwords);
+	if (r == OK)
+		old_password_show_ended(a, &ended);
+	path_list_done(&ended);
 	if (r == OK && call_has(c, 'g'))
 		print_result(&a->out, "password", edit.generated.text);
 	explicit_bzero(&edit.generated, sizeof edit.generated);
@@ -605,6 +626,7 @@ static const struct opt passwd_opts[] = {
 	{ 'g', "generate", NULL, "make a random password, and print it" },
 	{ OPT_KEEP_OLD, "keep-old", NULL, "keep the old password valid too" },
 	{ OPT_DROP_OLD, "drop-old", NULL, "only revoke the older of two passwords" },
+	{ OPT_WAIT, "wait", "TIME", "with --drop-old: first wait this long for clients to move" },
 	{ OPT_FORCE, "force", NULL, "do not look for ACLs with the old password's digest" },
 	{ 0 },
 };
@@ -622,6 +644,10 @@ static const struct cmd cmds[] = {
 		CMD_READS },
 	{ "team delete", "NAME", "delete a team's account and role, but not its data", NULL,
 		team_delete, 0 },
+	{ "admin add", "ID", "make an account or a certificate an administrator", NULL, admin_add,
+		0 },
+	{ "admin list", "", "print the administrators", NULL, admin_list, CMD_READS },
+	{ "admin remove", "ID", "take an administrator's rights away", NULL, admin_remove, 0 },
 	{ "user list", "", "print the accounts and their tokens' labels", NULL, user_list,
 		CMD_READS },
 	{ "user add", "NAME", "add an account, and print its identity", add_opts, user_add, 0 },

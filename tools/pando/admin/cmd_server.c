@@ -204,7 +204,7 @@ static int status(struct app *a, const struct call *c)
 
 /* ---- sessions ---- */
 
-static void session_row(struct out *o, const char *server, const struct cons_line *line)
+static void session_row(struct out *o, const char *server, const struct cons_line *line, bool has_accounts)
 {
 	char sid[24], when[32] = "";
 	snprintf(sid, sizeof sid, "0x%llx", (unsigned long long)line->session_id);
@@ -218,11 +218,20 @@ static void session_row(struct out *o, const char *server, const struct cons_lin
 		js_put_i64(o, "timeout", line->timeout_ms);
 		js_put_i64(o, "requests", line->received);
 		js_put_str(o, "last", line->last_op);
+		if (line->account[0] != '\0') {
+			js_put_str(o, "account", line->account);
+			js_put_bool(o, "oldPassword", line->has_old_password);
+		}
 		js_close(o, '}');
 		js_end(o);
 	} else {
-		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10lld\t  %-6s\t %s\n", sid, line->client, when,
-			(long long)line->timeout_ms, (long long)line->received, line->last_op, server);
+		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10lld\t  %-6s\t %-*s", sid, line->client, when,
+			(long long)line->timeout_ms, (long long)line->received, line->last_op, has_accounts ? 22 : 0, server);
+		if (has_accounts) {
+			out_str(o, "\t  ");
+			cons_show_account(o, line->account, line->has_old_password);
+		}
+		out_char(o, '\n');
 	}
 }
 
@@ -235,20 +244,27 @@ static int sessions(struct app *a, const struct call *c)
 	if (call_has(c, OPT_NOW))
 		return app_fail(a, USAGE, "--now goes with --end ID");
 	struct four *fs;
-	int n, r = four_ask(a, "cons", NULL, &fs, &n);
+	int n, r = four_ask_sessions(a, NULL, &fs, &n);
+	bool has_accounts = false, only_own = false;
+	for (int i = 0; i < n; i++) {
+		has_accounts |= fs[i].answer.len > 0 && strstr((const char *)fs[i].answer.p, " account=") != NULL;
+		only_own |= four_has_only_own(&fs[i]);
+	}
 	struct out table = layout_table_begin(&a->out);
 	if (r == OK && !a->out.json)
 		out_fmt(&table, "%-20s\t %-22s\t %-20s\t %8s\t %10s\t  %-6s\t %s\n", "SESSION", "CLIENT",
-			"SINCE", "TIMEOUT", "REQUESTS", "LAST", "SERVER");
+			"SINCE", "TIMEOUT", "REQUESTS", "LAST", has_accounts ? "SERVER                \t  ACCOUNT" : "SERVER");
 	for (int i = 0; i < n && r != INTERRUPTED; i++) {
 		if (fs[i].answer.len == 0)
 			r = app_fail(a, NO_SERVER, "%s: %s", fs[i].server, fs[i].trouble);
 		struct cons_line line;
 		for (size_t at = 0; cons_next(&fs[i], &at, &line);)
 			if (line.has_session)
-				session_row(&table, fs[i].server, &line);
+				session_row(&table, fs[i].server, &line, has_accounts);
 	}
-	layout_table_end(&a->out, &table, "l0 l0 l4 r3 r2 l1 l5", true);
+	layout_table_end(&a->out, &table, has_accounts ? "l0 l0 l4 r3 r2 l1 l5 l0" : "l0 l0 l4 r3 r2 l1 l5", true);
+	if (only_own)
+		app_warn(a, "these are only your own sessions; the others need the right m");
 	four_done(fs, n);
 	return r;
 }

@@ -7,7 +7,8 @@ static int explain(struct app *a, int result, const char *session)
 	switch (result) {
 	case PANDO_NO_AUTH:
 		return app_fail(a, NOT_ALLOWED,
-			"only the super user may end a session; log in with --auth digest:super:PASSWORD");
+			"only its owner and administrators may end a session; log in with every account and "
+			"certificate that its client has, or as the super user");
 	case PANDO_NO_NODE:
 		return app_fail(a, NO_NODE,
 			"there is no session %s; if it has ended, `why --session %s` says how",

@@ -40,7 +40,7 @@ static int look(struct app *a, struct look *ret)
 		hides_roles |= four_number(&ret->mntr[i], "zk_pando_access_mode") == POLICY_ENFORCE;
 	if (r == OK && hides_roles)
 		r = four_repeat_with_login(a, "mntr", ret->mntr);
-	return r == OK ? four_ask(a, "cons", ret->mntr, &ret->cons, &ret->cons_n) : r;
+	return r == OK ? four_ask_sessions(a, ret->mntr, &ret->cons, &ret->cons_n) : r;
 }
 
 static void look_done(struct look *l)
@@ -56,6 +56,8 @@ struct client {
 	const char *server;
 	double requests, rate;
 	char roles[CONS_ROLES_SIZE]; /* that have limits; empty for none */
+	char account[POLICY_NAME_MAX + 1];
+	bool has_old_password;
 	double delay_ms;
 	double held_percent; /* of the time, by those */
 };
@@ -72,10 +74,12 @@ static struct client client_of(const struct cons_line *line, const char *server)
 {
 	struct client x = { .session = "http",
 		.server = server,
+		.has_old_password = line->has_old_password,
 		.requests = (double)line->received,
 		.delay_ms = (double)line->delay_ms };
 	memcpy(x.address, line->client, sizeof x.address);
 	memcpy(x.roles, line->roles, sizeof x.roles);
+	memcpy(x.account, line->account, sizeof x.account);
 	char *port = strrchr(x.address, ':');
 	if (!line->is_http)
 		snprintf(x.session, sizeof x.session, "0x%llx", (unsigned long long)line->session_id);
@@ -193,7 +197,7 @@ static void server_row(
 		nodes, data);
 }
 
-static void client_row(struct out *o, const struct client *x, bool has_roles)
+static void client_row(struct out *o, const struct client *x, bool has_roles, bool has_accounts)
 {
 	out_fmt(o, "%-22s\t %-20s\t %9.0f\t %12.0f\t  %-*s", x->address, x->session, x->rate, x->requests,
 		x->roles[0] != '\0' ? 22 : 0, x->server);
@@ -202,6 +206,10 @@ static void client_row(struct out *o, const struct client *x, bool has_roles)
 		out_shown(o, x->roles, strlen(x->roles));
 	} else if (has_roles) {
 		out_str(o, "\t\t");
+	}
+	if (has_accounts) {
+		out_str(o, "\t  ");
+		cons_show_account(o, x->account, x->has_old_password);
 	}
 	out_char(o, '\n');
 }
@@ -226,12 +234,17 @@ static void show(struct app *a, const struct look *old, const struct look *now, 
 	out_char(o, '\n');
 	table = layout_table_begin(o);
 	out_colour(&table, BOLD);
-	out_fmt(&table, "%-22s\t %-20s\t %9s\t %12s\t  %s\n", "CLIENT", "SESSION", "IN/s", "REQUESTS",
-		role_lines > 0 ? "SERVER\t                  HELD\t  ROLES" : "SERVER");
+	bool has_accounts = false;
+	for (size_t i = 0; i < n; i++)
+		has_accounts |= all[i].account[0] != '\0';
+	out_fmt(&table, "%-22s\t %-20s\t %9s\t %12s\t  %s%s\n", "CLIENT", "SESSION", "IN/s", "REQUESTS",
+		role_lines > 0 ? "SERVER\t                  HELD\t  ROLES" : "SERVER", has_accounts ? "\t  ACCOUNT" : "");
 	out_colour(&table, PLAIN);
 	for (size_t i = 0; i < n && (int)i < rows; i++)
-		client_row(&table, &all[i], role_lines > 0);
-	layout_table_end(o, &table, role_lines > 0 ? "l0 l5 r0 r1 l2 r4 l3" : "l0 l5 r0 r1 l2", false);
+		client_row(&table, &all[i], role_lines > 0, has_accounts);
+	char columns[32];
+	(void)snprintf(columns, sizeof columns, "l0 l5 r0 r1 l2%s%s", role_lines > 0 ? " r4 l3" : "", has_accounts ? " l1" : "");
+	layout_table_end(o, &table, columns, false);
 	for (int i = 0; i < now->cons_n; i++)
 		if (now->cons[i].answer.len == 0 && now->mntr[i].answer.len > 0)
 			out_fmt(o, "%s: %s\n", now->cons[i].server, now->cons[i].trouble);

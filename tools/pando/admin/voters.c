@@ -123,6 +123,23 @@ static void put_client_address(const struct four *conf, long id, struct rt_buf *
 	}
 }
 
+/* Where the whitelist lacks conf, a session can read the same lines. */
+static int read_members(struct app *a, struct rt_buf *ret)
+{
+	int r = app_open(a, &a->main, a->servers);
+	if (r != OK)
+		return r;
+	struct ask *k = ask_new_quiet();
+	r = ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k), NULL);
+	if (r == OK) {
+		rt_buf_fmt(ret, "\n%s", (const char *)k->reply->data);
+		rt_buf_char(ret, '\0');
+		ret->len--;
+	}
+	ask_free(k);
+	return r;
+}
+
 /* Those that it has seen get their own addresses too, since a given one may be a load balancer's. */
 int voters_ask_all(struct app *a, struct health *ret)
 {
@@ -136,6 +153,8 @@ int voters_ask_all(struct app *a, struct health *ret)
 	struct rt_buf all;
 	rt_buf_init(&all, SIZE_MAX);
 	r = four_ask(a, "conf", ret->srvr, &conf, &count);
+	if (r == OK && conf->not_allowed && read_members(a, &conf->answer) == INTERRUPTED)
+		r = INTERRUPTED;
 	for (long id = 0; r == OK && id < SERVER_IDS; id++)
 		if (is_seen(ret, id) || is_unseen(ret, id))
 			put_client_address(conf, id, &all);

@@ -19,7 +19,7 @@ static void find_connection(
 {
 	struct cons_line line;
 	if (all->servers == NULL)
-		(void)four_ask(a, "cons", NULL, &all->servers, &all->count);
+		(void)four_ask_sessions(a, NULL, &all->servers, &all->count);
 	for (int i = 0; i < all->count; i++)
 		for (size_t at = 0; cons_next(&all->servers[i], &at, &line);)
 			if (line.has_session && line.session_id == id)

@@ -32,6 +32,7 @@ static bool parse(const char *line, struct cons_line *ret)
 		.delay_ms = number_of(fields, " delay="),
 		.watch_percent = number_of(fields, " watches="),
 		.has_session = *session != '\0',
+		.has_old_password = strstr(fields, " old-password") != NULL,
 		.is_http = strstr(fields, ") http") != NULL,
 		.is_admitted = strstr(fields, " admitted") != NULL };
 	(void)snprintf(ret->client, sizeof ret->client, "%.*s", (int)(end - slash - 1), slash + 1);
@@ -39,7 +40,16 @@ static bool parse(const char *line, struct cons_line *ret)
 	(void)snprintf(ret->roles, sizeof ret->roles, "%.*s", (int)strcspn(roles, " "), roles);
 	(void)snprintf(
 		ret->refused_by, sizeof ret->refused_by, "%.*s", (int)strcspn(limit, " "), limit);
+	const char *account = value_of(fields, " account=");
+	(void)snprintf(
+		ret->account, sizeof ret->account, "%.*s", (int)strcspn(account, " "), account);
 	return true;
+}
+
+void cons_show_account(struct out *o, const char *account, bool has_old_password)
+{
+	out_name(o, *account != '\0' ? account : "-");
+	out_str(o, has_old_password ? " (old password)" : "");
 }
 
 bool cons_next(const struct four *reply, size_t *inout_offset, struct cons_line *ret)

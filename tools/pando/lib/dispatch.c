@@ -7,6 +7,7 @@
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/lib/history/record.h"
 #include "tools/pando/lib/keyspace/spelling.h"
+#include "tools/pando/lib/tree/subtrees.h"
 
 enum { CONNECT_MIN_MS = 1000 };
 
@@ -19,6 +20,17 @@ static int64_t connect_limit(const struct call *c)
 			duration_parse(call_value(c, o->id), 1000, &ms) && ms > 0)
 			return ms > CONNECT_MIN_MS ? ms : CONNECT_MIN_MS;
 	return 0;
+}
+
+/* The configuration's default root, and the path that Spring Cloud has for services, are outside of a team's subtree. */
+static void explain_denial(struct app *a, const struct call *c)
+{
+	for (const struct opt *o = c->cmd->opts; o != NULL && o->name != NULL; o++)
+		if (strcmp(o->name, "root") == 0 && strstr(o->help, "(/config)") != NULL &&
+			!call_has(c, o->id))
+			subtrees_suggest_instead(a, "/config", "--root ");
+	if (c->n > 0 && strcmp(c->args[0], "/services") == 0)
+		subtrees_suggest_instead(a, "/services", "");
 }
 
 int app_run(struct app *a, struct call *c, char *const *words, int n)
@@ -51,6 +63,8 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 				r = spelling_resolve(a, c) ?: c->cmd->run(a, c);
 			if (r == OK)
 				record_show_id(a, c->cmd->name);
+			if (r == NOT_ALLOWED)
+				explain_denial(a, c);
 			app_close_lanes(&a->main); /* the shell goes on without them */
 			app_close(&a->other);
 			rt_free(a->main.keyspaces);

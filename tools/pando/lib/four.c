@@ -20,7 +20,8 @@
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
 #define NO_RIGHT "is not executed because no role"
-#define NO_SESSION "is not executed because it needs a session"
+#define NO_LOGIN "is not executed because it needs a " /* "session", from 0.12.0 */
+#define OWN_SESSIONS "\nIts own sessions:\n"
 #define GRANT_RIGHT "as the super user, run `pando access grant monitor m /` and `pando access bind monitor "
 #define TLS_ALERT "\x15\x03" /* how such a record begins */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
@@ -185,10 +186,12 @@ static void receive(struct four *f)
 		fail(f, tls_failure(f->tls, n < 0 ? strerror(errno) : closed));
 	else if (strncmp((char *)f->answer.p, TLS_ALERT, 2) == 0)
 		fail(f, "this is a secure port; use --tls");
+	else if (f->takes_own && strstr((char *)f->answer.p, OWN_SESSIONS) != NULL)
+		fail(f, "");
 	else if ((f->lacks_right = strstr((char *)f->answer.p, NO_RIGHT) != NULL))
 		fail(f, "this address or certificate needs the right m; log in, or " GRANT_RIGHT "ip:ADDRESS`");
-	else if ((f->lacks_session = strstr((char *)f->answer.p, NO_SESSION) != NULL))
-		fail(f, "the command needs a session");
+	else if ((f->lacks_login = strstr((char *)f->answer.p, NO_LOGIN) != NULL))
+		fail(f, "the command needs a login");
 	else if ((f->not_allowed = strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
 				   strstr((char *)f->answer.p, "is not executed because") != NULL))
 		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
@@ -274,18 +277,19 @@ static void end_session(struct four *f)
 	} else if (s->stage < WORD_CLOSING) {
 		fail(f, f->silent ? "no response to the login"
 				  : "it closed the connection during the login; see its log");
-	} else if (s->text.len == 0 && f->lacks_session) {
+	} else if (s->text.len == 0 && f->lacks_login) {
 		fail(f, "the server lists its clients only after a login; use --auth-file or --cert");
 	} else if (s->text.len == 0) {
 		fail(f, "this address needs the right m, since the server does not accept the login for that; "
 			GRANT_RIGHT "ip:ADDRESS`");
-	} else if (strstr((char *)s->text.p, NO_RIGHT) != NULL) {
+	} else if (strstr((char *)s->text.p, NO_RIGHT) != NULL &&
+		   !(f->takes_own && strstr((char *)s->text.p, OWN_SESSIONS) != NULL)) {
 		fail(f, "this login needs the right m; " GRANT_RIGHT "ID`, with an ID from `whoami`");
 	} else {
 		struct rt_buf empty = f->answer;
 		f->answer = s->text;
 		s->text = empty;
-		f->lacks_right = f->lacks_session = f->silent = false;
+		f->lacks_right = f->lacks_login = f->silent = false;
 		*f->trouble = 0;
 	}
 	word_session_done(s);
@@ -299,7 +303,7 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 	struct raw_credentials credentials = { 0 };
 	bool is_needed = false;
 	for (int i = 0; i < n; i++)
-		is_needed |= fs[i].lacks_right || fs[i].lacks_session;
+		is_needed |= fs[i].lacks_right || fs[i].lacks_login;
 	int r = is_needed ? raw_credentials_load(a, &credentials) : OK;
 	if (!is_needed || r != OK)
 		return r;
@@ -309,7 +313,7 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 		if ((r = app_turn(a, -1, -1)) != OK)
 			return r == INTERRUPTED ? r : app_stopped(a, r);
 	for (struct four *f = fs; f < fs + n; f++) {
-		if (!f->lacks_session && !(f->lacks_right && has_login))
+		if (!f->lacks_login && !(f->lacks_right && has_login))
 			continue;
 		f->session = rt_alloc(sizeof *f->session);
 		word_session_init(f->session, &credentials, f->to.host, word);
@@ -322,8 +326,8 @@ static int ask_with_login(struct app *a, struct four *fs, int n, struct tls_conf
 	return OK;
 }
 
-int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
-	int *ret_n)
+static int ask(struct app *a, const char *word, bool takes_own, const struct four *before,
+	struct four **ret_servers, int *ret_n)
 {
 	int n = before != NULL ? rows_like(before, ret_servers) : rows_of_list(a->servers, ret_servers);
 	struct four *fs = *ret_servers;
@@ -332,6 +336,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	app_catch();
 	for (int i = 0; i < n; i++) {
 		fs[i].fd = -1;
+		fs[i].takes_own = takes_own;
 		rt_buf_init(&fs[i].answer, ANSWER_MAX);
 		if (!fs[i].silent && r == OK)
 			begin(&fs[i]);
@@ -343,6 +348,22 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
 }
 
+int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
+	int *ret_n)
+{
+	return ask(a, word, false, before, ret_servers, ret_n);
+}
+
+int four_ask_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n)
+{
+	return ask(a, "cons", true, before, ret_servers, ret_n) ?: four_repeat_with_login(a, "cons", *ret_servers);
+}
+
+bool four_has_only_own(const struct four *f)
+{
+	return f->answer.len > 0 && strstr((const char *)f->answer.p, OWN_SESSIONS) != NULL;
+}
+
 int four_repeat_with_login(struct app *a, const char *word, struct four *servers)
 {
 	struct four *again;
@@ -350,7 +371,8 @@ int four_repeat_with_login(struct app *a, const char *word, struct four *servers
 	int n = rows_like(servers, &again), r = tls_options_load(a, &tls);
 	for (int i = 0; i < n; i++) {
 		again[i].fd = -1;
-		again[i].lacks_right = servers[i].answer.len > 0;
+		again[i].lacks_right = servers[i].answer.len > 0 && servers[i].session_id == 0;
+		again[i].takes_own = servers[i].takes_own;
 		rt_buf_init(&again[i].answer, ANSWER_MAX);
 	}
 	r = r ?: ask_with_login(a, again, n, tls, word);
@@ -359,6 +381,7 @@ int four_repeat_with_login(struct app *a, const char *word, struct four *servers
 			continue;
 		struct rt_buf first = servers[i].answer;
 		servers[i].answer = again[i].answer;
+		servers[i].session_id = again[i].session_id;
 		again[i].answer = first;
 	}
 	four_done(again, n);

@@ -14,7 +14,8 @@ struct four {
 	bool silent;      /* it was waited for in vain */
 	bool not_allowed; /* by its whitelist */
 	bool lacks_right; /* roles keep the answer from this caller */
-	bool lacks_session; /* the word is answered only in one */
+	bool lacks_login; /* the server requires one for the word */
+	bool takes_own;   /* the caller's own sessions will do for an answer */
 	struct word_session *session; /* while it is asked again with a login, or NULL */
 	int64_t session_id;           /* of that; 0: none */
 	int fd;
@@ -33,10 +34,14 @@ struct four {
 /* Asks each address of a->servers. before: the answers to another word, or NULL; then the same servers are asked, in
  * the same order, and who was silent is not waited for again.
  * A server whose roles refuse the word is asked again with the command's login, if there is one. So is a server
- * that answers the word only in a session.
+ * that requires a login.
  * OK, or a status after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);
+/* Like four_ask, for cons with what the user may see: with its login, if it has one, and without the right m only its
+ * own sessions, which four_has_only_own then says. */
+int four_ask_sessions(struct app *a, const struct four *before, struct four **ret_servers, int *ret_n);
+bool four_has_only_own(const struct four *f);
 /* The addresses that four_ask would ask, for four_done. It asks only if they are of both families. */
 int four_find(struct app *a, struct four **ret_servers, int *ret_n);
 /* Like four_ask, for srvr or mntr. A server that replies only that it is not serving is then asked diag,

@@ -155,7 +155,7 @@ bool limits_admit_login(struct srv *s, struct srv_conn *c)
 	limits_assign(s, c);
 	if (conn_by_session(s, c->session_id) != c)
 		return true;
-	if (srv_conn_is_super(c)) {
+	if (srv_conn_is_super(s, c)) {
 		c->limits.over = false;
 		limits_session_left(s, c->session_id, UINT32_MAX);
 	}

@@ -23,11 +23,17 @@ static int32_t check_path(
 	return ZK_NO_AUTH;
 }
 
-static int32_t check_session(struct srv *s, struct srv_conn *c, int64_t id)
+/* Only its history can say who owned a session that has ended. */
+static int32_t check_session(
+	struct srv *s, struct srv_conn *c, const struct state *view, int64_t id)
 {
 	if (id == 0)
 		return ZK_BAD_ARGUMENTS;
-	bool allowed = id == c->session_id ||
+	const struct access_caller *who = conn_caller(s, c);
+	struct state_session_info live;
+	bool may_own = state_session_info(view, id, &live) ? state_session_is_owned(view, id, who)
+							   : who->is_named;
+	bool allowed = id == c->session_id || may_own ||
 		       access_allows(s, c, POLICY_MONITOR, rt_slice_str("/"));
 	return allowed ? ZK_OK : ZK_NO_AUTH;
 }
@@ -63,7 +69,7 @@ static int32_t prepare_changes(
 		request.scope == WIRE_HISTORY_SCOPE_SESSION_ALL) {
 		if (request.session_id != c->session_id) /* a session knows its own paths */
 			q->top_len = 1;
-		return check_session(s, c, request.session_id);
+		return check_session(s, c, view, request.session_id);
 	}
 	q->top_len = request.path.len;
 	int32_t err = check_path(s, c, view, request.path);
@@ -181,7 +187,7 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 	struct viewer v = { .s = s, .c = c, .view = view, .then = *conn_caller(s, c), .query = q };
 	if (!q->is_recheck)
 		q->verdict_count = 0;
-	caller_assign_roles(&v.then, then);
+	caller_assign_past_roles(&v.then, then);
 	rt_buf_init(&v.masked[0], SIZE_MAX);
 	rt_buf_init(&v.masked[1], SIZE_MAX);
 	rt_buf_init(&v.identities, SIZE_MAX);

@@ -202,6 +202,29 @@ static void hide_unchecked_names(struct viewer *v, struct wire_history_change *c
 	c->identities.bytes = (uint32_t)v->identities.len;
 }
 
+/* A session has no owner yet when it opens. So once it has ended, the caller owns it if it owns its last event. */
+static int64_t owned_session(const struct viewer *v, struct rt_vec changes, int64_t id)
+{
+	const struct access_caller *who = conn_caller(v->s, v->c);
+	struct state_session_info live;
+	if (state_session_info(v->view, id, &live))
+		return state_session_is_owned(v->view, id, who) ? id : 0;
+	struct rt_reader r = rt_reader_of_vec(changes);
+	for (struct wire_history_change c;
+		rt_left(&r) > 0 && wire_history_change_decode(&r, &c) == 0;)
+		if (c.kind == WIRE_HISTORY_KIND_SESSION_ENDED && c.session_id == id &&
+			access_owns(who, recorded(c.after.acl).entries))
+			return id;
+	return 0;
+}
+
+static bool may_monitor(const struct viewer *v)
+{
+	struct rt_slice root = rt_slice_str("/");
+	return had_role(v, POLICY_MONITOR, root) &&
+	       conn_access(v->s, v->c, POLICY_MONITOR, root).roles != POLICY_REFUSED;
+}
+
 /* Removes what the caller may not see of a change. False if that is all of it. */
 static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *c)
 {
@@ -217,13 +240,11 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 			c->marks |= WIRE_HISTORY_MARK_UNKNOWN;
 		}
 	} else {
-		if (c->session_id != v->c->session_id &&
-			(!had_role(v, POLICY_MONITOR, root) ||
-				conn_access(v->s, v->c, POLICY_MONITOR, root).roles ==
-					POLICY_REFUSED))
+		bool is_own = c->session_id != 0 && c->session_id == v->owned_session;
+		if (c->session_id != v->c->session_id && !is_own && !may_monitor(v))
 			return false;
 		/* The recorder keeps the root's ACL here. */
-		is_admin = viewer_may(v, WIRE_PERM_ADMIN, root, c->before.acl);
+		is_admin = is_own || viewer_may(v, WIRE_PERM_ADMIN, root, c->before.acl);
 		flags = 0;
 	}
 	/* A standalone server's id would only puzzle the reader. */
@@ -266,6 +287,14 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	bool is_partial = (request.flags & WIRE_HISTORY_FLAG_PARTIAL) != 0;
 	if (is_partial && wire_history_folds_decode(&answered, &folds) != 0)
 		return ZK_SYSTEM_ERROR;
+	if (request.scope == WIRE_HISTORY_SCOPE_SESSION) {
+		v->owned_session = owned_session(v, a.changes, request.session_id);
+		if (v->owned_session == 0 && request.session_id != v->c->session_id &&
+			a.changes.count > 0 &&
+			conn_access(v->s, v->c, POLICY_MONITOR, rt_slice_str("/")).roles ==
+				POLICY_REFUSED)
+			return ZK_NO_AUTH;
+	}
 	struct rt_buf shown, shown_folds;
 	rt_buf_init(&shown, SIZE_MAX);
 	rt_buf_init(&shown_folds, SIZE_MAX);

@@ -8,6 +8,7 @@
 
 /* A caller, with its roles now and at the time of a page. */
 struct viewer {
+	int64_t owned_session; /* the one that the query is about, if the caller owns it; or 0 */
 	struct srv *s;
 	struct srv_conn *c;
 	const struct state *view;

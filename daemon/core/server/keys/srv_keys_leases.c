@@ -8,6 +8,7 @@ struct lease_read {
 	uint32_t restarts;
 	struct rt_buf items; /* encoded: leases, or the keys of one */
 	int32_t count;
+	bool has_begun; /* the list of leases, at next_lease */
 	struct state_place next_lease;
 	struct rt_buf last_key;
 	int64_t granted; /* the revision of the one lease, since its id can be used again */
@@ -38,6 +39,7 @@ static void restart(struct lease_read *read)
 {
 	read->restarts++;
 	read->count = 0;
+	read->has_begun = false;
 	rt_buf_clear(&read->items);
 	rt_buf_clear(&read->last_key);
 }
@@ -56,6 +58,11 @@ static bool may_read_node(struct key_pass *pass, const struct znode *n)
 		       pass_node_permits(pass, access, n, POLICY_WRITE_RIGHTS));
 }
 
+static bool admits(struct key_pass *pass, int64_t id)
+{
+	return keyspace_lease_admits(pass->ks, id, conn_caller(pass->s, pass->c));
+}
+
 static enum key_outcome list_leases(struct lease_read *read, struct key_pass *pass)
 {
 	const struct znode *directory = pass->ks != NULL ? keyspace_leases(pass->ks) : NULL;
@@ -63,23 +70,26 @@ static enum key_outcome list_leases(struct lease_read *read, struct key_pass *pa
 		return KEY_END;
 	if (!may_read_node(pass, directory))
 		return KEY_DENIED;
-	if (read->count > 0 && state_child_at(pass->view, read->next_lease) == NULL) {
+	if (read->has_begun && state_child_at(pass->view, read->next_lease) == NULL) {
 		if (read->restarts == KEY_RESTARTS)
 			return KEY_FORGOTTEN;
 		restart(read);
 	}
-	if (read->count == 0)
+	if (!read->has_begun)
 		read->next_lease = state_first_place(pass->view, directory);
 	while (read->next_lease.handle != 0) {
-		if (pass->steps <= 0 && read->count > 0)
+		if (pass->steps <= 0 && read->has_begun)
 			return KEY_PAUSED;
 		const struct znode *n = state_child_at(pass->view, read->next_lease);
 		if (!may_read_node(pass, n))
 			return KEY_DENIED;
 		struct keys_lease_state state =
 			keyspace_lease_state(pass->ks, n, pass->s->given.wall_ms);
-		RT_APPEND(&read->items, keys_lease_state, &state);
-		read->count++;
+		if (admits(pass, state.lease.id)) {
+			RT_APPEND(&read->items, keys_lease_state, &state);
+			read->count++;
+		}
+		read->has_begun = true;
 		read->next_lease = state_next_place(pass->view, n);
 		pass->steps -= 2 + state.lease.note.len / KEY_STEP_BYTES;
 	}
@@ -165,7 +175,7 @@ bool lease_read_would_succeed(struct key_pass *pass, struct rt_slice body)
 	const struct znode *lease = keys_leases_request_decode(&r, &q) == 0
 					    ? keyspace_lease_node(pass->ks, q.id)
 					    : NULL;
-	return lease != NULL && may_read_node(pass, lease);
+	return lease != NULL && may_read_node(pass, lease) && admits(pass, q.id);
 }
 
 static struct lease_read *lease_read_of(struct conn_keys *keys)
@@ -193,7 +203,7 @@ enum served lease_read_serve(
 	struct keys_lease_state state = { 0 };
 	enum key_outcome outcome = KEY_END;
 	if (!access_allows(pass->s, pass->c, needed_right(pass), q.space.root) ||
-		(lease != NULL && !may_read_node(pass, lease))) {
+		(lease != NULL && !(may_read_node(pass, lease) && admits(pass, q.id)))) {
 		outcome = KEY_DENIED;
 	} else if (q.id == 0) {
 		outcome = list_leases(read, pass);

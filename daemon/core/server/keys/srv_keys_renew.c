@@ -29,6 +29,8 @@ static bool may_read(struct key_pass *pass, const struct znode *lease)
 static bool may_renew(struct key_pass *pass, int64_t id, bool is_final)
 {
 	const struct znode *lease = keyspace_lease_node(pass->ks, id);
+	if (!keyspace_lease_admits(pass->ks, id, conn_caller(pass->s, pass->c)))
+		return false;
 	struct keyspace_scan scan;
 	keyspace_scan_lease(pass->ks, id, NULL, &scan);
 	const struct rt_blob *first = keyspace_scan_next(&scan);

@@ -129,6 +129,9 @@ struct rt_slice keyspace_scan_readers(const struct keyspace_scan *scan);
 const struct znode *keyspace_leases(const struct keyspace *ks);
 /* The znode of a lease, on which reading it needs READ; NULL if there is no such lease. ks may be NULL. */
 const struct znode *keyspace_lease_node(const struct keyspace *ks, int64_t id);
+/* False if the lease, which must exist, has no key and belongs to other roles than the caller's. */
+struct access_caller;
+bool keyspace_lease_admits(const struct keyspace *ks, int64_t id, const struct access_caller *who);
 /* The reference by which the leader knows a lease. The lease must exist. */
 struct lease_ref keyspace_lease_ref(const struct keyspace *ks, int64_t id);
 /* The id of the lease that this ephemeral owner stands for; 0 if there is none. */

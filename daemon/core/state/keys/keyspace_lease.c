@@ -2,7 +2,8 @@
  *
  * L1  an end never fails, so whatever it has to do was limited when the keys were attached
  * L2  only somebody who may write all of a lease's keys can add one, so nobody else can lock its holder out
- * L3  callers who may only read have a share of etcd's leases, and can neither use up nor revoke those of writers */
+ * L3  callers who may only read have a share of etcd's leases, and can neither use up nor revoke those of writers
+ * L4  until a lease has a key that says whose it is, it is for those who share a role with its creator */
 #include "daemon/core/state/keys/keyspace_int.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -57,12 +58,36 @@ static bool decode_stored(const struct znode *n, struct keys_stored_lease *ret)
 	return keys_stored_lease_decode(&r, ret) == 0;
 }
 
-static bool is_by_reader(const struct znode *n, const struct keys_stored_lease *stored)
+/* The roles' names are null if the lease has no such record. */
+static struct keys_lease_origin origin_of(const struct znode *n, struct keys_lease_roles *ret_roles)
 {
-	size_t at = keys_stored_lease_size(stored);
-	struct rt_reader r = rt_reader_of(znode_data(n).p + at, znode_data(n).len - at);
+	struct rt_reader r = rt_reader_of(znode_data(n).p, znode_data(n).len);
+	struct keys_stored_lease stored;
 	struct keys_lease_origin origin;
-	return keys_lease_origin_decode(&r, &origin) == 0 && origin.by_reader;
+	if (keys_stored_lease_decode(&r, &stored) != 0 ||
+		keys_lease_origin_decode(&r, &origin) != 0)
+		origin = (struct keys_lease_origin){ 0 };
+	if (r.bad || keys_lease_roles_decode(&r, ret_roles) != 0)
+		*ret_roles = (struct keys_lease_roles){ 0 };
+	return origin;
+}
+
+bool keyspace_lease_admits(const struct keyspace *ks, int64_t id, const struct access_caller *who)
+{
+	const struct lease *l = lease_find(ks, id);
+	if (l->keys > 0 || policy_mode(who->policy) != POLICY_ENFORCE)
+		return true;
+	struct keys_lease_roles roles;
+	(void)origin_of(tree_at(ks->state, l->node), &roles);
+	return roles.names.p == NULL || access_shares_role(who, ks->stored.root, roles.names);
+}
+
+static int permit_use(const struct op_context *c, const struct lease *l)
+{
+	if (keyspace_lease_admits(l->keyspace, l->id, c->caller)) /* L4 */
+		return ZK_OK;
+	provenance_failure(c, WIRE_OP_SET_DATA, keyspace_feed_path(c, l->node), ZK_NO_AUTH);
+	return ZK_NO_AUTH;
 }
 
 static struct rt_slice name_of(int64_t id, uint8_t room[NAME_BYTES])
@@ -84,6 +109,7 @@ struct lease *lease_add(struct state *s, struct keyspace *ks, uint32_t handle)
 		lease_find(ks, q->id) != NULL || lease_find_owner(ks, owner_of(n->czxid)) != NULL)
 		return NULL;
 	struct lease *l = rt_alloc(sizeof *l);
+	struct keys_lease_roles roles;
 	*l = (struct lease){ .keyspace = ks,
 		.id = q->id,
 		.owner = owner_of(n->czxid),
@@ -91,7 +117,7 @@ struct lease *lease_add(struct state *s, struct keyspace *ks, uint32_t handle)
 		.node = handle,
 		.lock_delay_ms = (int32_t)q->lock_delay_ms,
 		.releases = q->releases,
-		.by_reader = is_by_reader(n, &stored) };
+		.by_reader = origin_of(n, &roles).by_reader };
 	ks->reader_leases += l->by_reader;
 	rt_list_init(&l->renewed);
 	rt_set_add(&ks->leases_by_id, hash_of(ks, l->id), l);
@@ -265,7 +291,7 @@ static int permit_write_all(const struct op_context *c, const struct lease *l)
 int lease_permit_attach(const struct op_context *c, const struct lease *l, struct rt_slice path,
 	const struct znode *key)
 {
-	int err = lease_permit(c, l->keyspace, WIRE_OP_SET_DATA, l->node);
+	int err = lease_permit(c, l->keyspace, WIRE_OP_SET_DATA, l->node) ?: permit_use(c, l);
 	if (err == ZK_OK)
 		err = permit_write_all(c, l);
 	if (err != ZK_OK || key == NULL || l->releases)
@@ -442,8 +468,9 @@ static int revoke_lease(struct keys_call *call, const void *request)
 	struct lease *l = named_lease(call, request);
 	if (l == NULL)
 		return KEYS_STATUS_LEASE_NOT_FOUND;
-	int err = ZK_OK;
-	if (!l->by_reader || !may_only_read(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node))
+	int err = permit_use(&call->context, l);
+	if (err == ZK_OK && (!l->by_reader || !may_only_read(&call->context, l->keyspace,
+						      WIRE_OP_SET_DATA, l->node)))
 		err = lease_permit(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node); /* L3 */
 	if (err == ZK_OK && call->budget.is_small)
 		err = call_charge(call, l->keys, l->key_bytes + l->value_bytes);
@@ -486,7 +513,8 @@ static int renew_lease(struct keys_call *call, const void *request)
 	struct lease *l = named_lease(call, request);
 	if (l == NULL)
 		return KEYS_STATUS_LEASE_NOT_FOUND;
-	int err = lease_permit(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node);
+	int err = lease_permit(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node)
+			  ?: permit_use(&call->context, l);
 	/* A renewal bypasses every limit, so it looks at one key only. By L2 no stranger has added it. */
 	struct keyspace_scan scan;
 	keyspace_scan_lease(l->keyspace, l->id, NULL, &scan);
@@ -513,6 +541,17 @@ static int64_t choose_id(const struct op_context *c, const struct keyspace *ks)
 	return id;
 }
 
+static void put_roles(
+	const struct op_context *c, const struct keyspace *ks, bool by_reader, struct rt_buf *out)
+{
+	struct rt_buf names;
+	rt_buf_init(&names, SIZE_MAX);
+	access_put_roles_within(c->caller, by_reader ? POLICY_NODE_RIGHTS : POLICY_WRITE_RIGHTS,
+		ks->stored.root, &names);
+	RT_PUT(out, keys_lease_roles, names.len > 0 ? rt_buf_view(&names) : rt_slice_str(""));
+	rt_buf_done(&names);
+}
+
 static int add_lease(struct keys_call *call, const struct keys_stored_lease *stored, bool by_reader)
 {
 	const struct op_context *c = &call->context;
@@ -526,8 +565,12 @@ static int add_lease(struct keys_call *call, const struct keys_stored_lease *sto
 	rt_buf_slice(path, name);
 	rt_buf_init(&data, SIZE_MAX);
 	RT_APPEND(&data, keys_stored_lease, stored);
-	if (by_reader)
-		RT_PUT(&data, keys_lease_origin, .by_reader = true);
+	bool has_roles = c->level >= DISK_LEASE_ROLES_LEVEL &&
+			 policy_mode(c->caller->policy) == POLICY_ENFORCE;
+	if (by_reader || has_roles)
+		RT_PUT(&data, keys_lease_origin, .by_reader = by_reader);
+	if (has_roles)
+		put_roles(c, ks, by_reader, &data);
 	int err = quota_judge_create(c, ks->leases, rt_buf_view(path), (uint32_t)data.len);
 	if (err == ZK_OK) {
 		struct lease *l = lease_add(

@@ -51,9 +51,10 @@ export function lineTable({ path, holders, waiters, numWaiters, guess }) {
   guess && note(sentence(guess)));
 }
 
-/** Null if the server has left out nodes, which the login may be able to list. */
+/** Null if the server has left out sessions or nodes, which the login may be able to list. */
 async function scanSessions(signal) {
-  const { sessions, next } = await get('commands/sessions', { limit: SCAN_MAX }, signal);
+  const { sessions, next, only_own: onlyOwn } = await get('commands/sessions', { limit: SCAN_MAX }, signal);
+  if (onlyOwn) return null;
   const large = sessions.filter(session => session.ephemeral_count > session.ephemerals.length);
   for (const session of large.slice(0, LARGE_SESSIONS_MAX)) {
     const [whole] = (await get('commands/sessions', { from: session.id, limit: 1 }, signal)).sessions;
@@ -103,7 +104,7 @@ async function scanKeys(root, signal) {
 }
 
 /** No session names these, such as kazoo's with ephemeral=False. */
-const isPersistentContender = ({ path, stat }) => /lock(-|__)\d{10}$/.test(path) && stat && !isEphemeral(stat);
+const isPersistentContender = ({ path, stat }) => /__r?lock__\d{10}$/.test(path) && stat && !isEphemeral(stat);
 
 async function findLocks(scans, filter, signal) {
   const root = filter.startsWith('/') ? parentOf(filter) : '/';

@@ -19,40 +19,44 @@ const CHANGES_SHOWN = 50;
 const isSessionId = text => /^0x[\da-f]{1,16}$/i.test(text);
 
 /**
- * A function from {from, limit} to a page of sessions. A login that may not list them gets the owners of the ephemeral
- * nodes that it may read, without their timeouts, and with the reason as `refusal`.
+ * A function from {from, limit} to a page of sessions. A login that may not list them all gets its own, and the owners
+ * of the ephemeral nodes that it may read, without their timeouts. The page then has `isLimited`.
  */
 function lister(signal) {
   const scan = cached(WALK_PERIOD_MS, root => scanOwned(root, signal));
   let refusal; // the server logs and counts each one, so it is not asked again
   return async ({ from, limit }) => {
     const { value, failure } = refusal ? {} : await attempt(get('commands/sessions', { from, limit }, signal));
-    if (value) return value;
+    if (value && !value.only_own) return value;
     if (failure && failure.code !== 'not_monitor') throw failure;
     refusal ??= failure;
     const { owned, partial } = await scan('/');
     const known = owned.filter(node => node.owner === 'session' && node.ephemeralOwner);
-    const owners = Map.groupBy(known, node => node.ephemeralOwner);
-    const ids = [...owners.keys()].filter(id => id >= (from ?? '')).sort();
-    const sessions = ids.slice(0, limit)
-      .map(id => ({ id, ephemerals: owners.get(id).map(node => node.path), ephemeral_count: owners.get(id).length }));
-    return { sessions, total: owners.size, next: ids[limit], refusal, partial };
+    const all = new Map([...Map.groupBy(known, node => node.ephemeralOwner)]
+      .map(([id, nodes]) => [id, { id, ephemerals: nodes.map(node => node.path), ephemeral_count: nodes.length }]));
+    for (const session of value?.sessions ?? []) all.set(session.id, session);
+    const ids = [...new Set([...all.keys(), value?.next ?? []].flat())].filter(id => id >= (from ?? '')).sort();
+    const sessions = ids.slice(0, limit).map(id => all.get(id));
+    return { sessions, total: all.size, next: ids[limit], isLimited: true, refusal, partial };
   };
 }
 
-const scopeNote = ({ refusal, partial }) => refusal && note(
-  'You see only the sessions that own nodes which you may read',
-  partial && ', among the first 10,000 that were looked at', `. The full list was refused: ${refusal.message}`);
+const scopeNote = ({ isLimited, refusal, partial }) => isLimited && note(
+  `You see only ${refusal ? 'the sessions' : 'your own sessions, and those'} that own nodes which you may read`,
+  partial && ', among the first 10,000 that were looked at',
+  refusal ? `. The full list was refused: ${refusal.message}` : '. The full list needs the monitor right.');
 
 const unknown = () => h('span.dim', { title: 'Not in this member’s history, or not for your login to see' }, '–');
 
 const CLIENT_HEADINGS = ['Client', 'Login', 'Member', 'Timeout'];
 
-function clientCells({ client: { address, logins, member, connection }, internal, timeout_ms: timeout }) {
+function clientCells({ client: { address, member, connection, ...client }, internal, timeout_ms: timeout, ...session }) {
   const roles = connection?.limited_roles;
+  const logins = client.logins.length === 0 && session.account ? [session.account] : client.logins;
   return [[internal ? h('span.dim', 'a member’s HTTP writes') : address ? h('span.mono', address) : unknown(),
     roles && [' ', connection.held_back ? badge(`${roles}, held back`, 'warn') : badge(roles)]],
-  logins.length > 0 ? h('span.text', unmasked(logins.join(', '))) : unknown(),
+  [logins.length > 0 ? h('span.text', unmasked(logins.join(', '))) : unknown(),
+    session.old_password && [' ', badge('old password', 'warn')]],
   member ?? unknown(), timeout ? h('span.nowrap', duration(timeout)) : unknown()];
 }
 
@@ -81,7 +85,7 @@ function askToEnd(session, refresh) {
   };
   dialog(`End session ${session.id}?`, [
     h('p', `Its client is disconnected and cannot come back. The session expires after ${timeout}, `
-      + 'and then its ephemeral nodes are deleted and its locks pass on. Only the super user may do this.'),
+      + 'and then its ephemeral nodes are deleted and its locks pass on. Only its owner and administrators may do this.'),
     h('label', now, ' End it now, without waiting'),
     note(`Its client may trust its locks for all of ${timeout}, so without the wait each can have two holders.`)],
   { action: 'End session', kind: 'danger', submit });
@@ -92,11 +96,11 @@ async function oneSession(id, { list, clients, refresh }) {
   const page = await list({ from: hex(id), limit: 1 });
   const history = await historyCard(id, clients);
   const [session] = await clients.describe(page.sessions.filter(each => each.id === hex(id)));
-  if (!session) return [scopeNote(page) ?? note(`There is no session ${id}. It may have ended.`), history];
+  if (!session) return [scopeNote(page) || note(`There is no session ${id}. It may have ended.`), history];
   const heading = [h('h2.mono.grow', session.id), endingBadge(session),
     button('End session…', () => askToEnd(session, refresh))];
   return [card(heading, facts(clientCells(session).map((cell, i) => [CLIENT_HEADINGS[i], cell])),
-    session.terminated && note('The super user has ended this session. It expires after its timeout.')),
+    session.terminated && note('Somebody has ended this session. It expires after its timeout.')),
   card(h('h2', plural(session.ephemeral_count, 'ephemeral node')), pathList(session, PATHS_SHOWN)), history];
 }
 

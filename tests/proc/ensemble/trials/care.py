@@ -63,7 +63,7 @@ def rolling_upgrade(t):
             load.moves_on()
         e.wait_whole()
         load.judge(t)
-        wait_until(lambda: {server.metric("zk_pando_entry_level") for server in e} == {11}, "the new rules everywhere")
+        wait_until(lambda: {server.metric("zk_pando_entry_level") for server in e} == {12}, "the new rules everywhere")
 
 
 def flip_in_log(server, text):

@@ -354,6 +354,6 @@ def versions(t):
             roll(list(e)[:2], "10")
             t.eq({level(server) for server in e}, {10}, "and all the way back")
             roll(e, "11")
-            wait_until(lambda: {level(server) for server in e} == {11}, "the new rules everywhere")
+            wait_until(lambda: {level(server) for server in e} == {12}, "the new rules everywhere")
             load.moves_on()
         load.judge(t)

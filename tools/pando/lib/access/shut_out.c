@@ -37,6 +37,8 @@ static bool is_affected(const struct comparison *c, const struct policy_rule *gr
 
 static bool admits(const struct side *side, uint32_t right, const struct policy_rule *at)
 {
+	if ((right & POLICY_NAMED_RIGHTS) != 0)
+		return true; /* they are only ever taken away on purpose, and in every mode */
 	struct access request =
 		policy_is_range(at)
 			? access_begin_range(&side->caller, right, at->target, at->target, at->keys)

@@ -9,9 +9,13 @@ static int refused(struct app *a, const struct super_node_kind *kind, int result
 {
 	if (result == PANDO_NO_AUTH)
 		return app_fail(a, NOT_ALLOWED,
-			"only the super user may read or change %s; configure one on the servers and "
-			"log in as it (see %s)",
+			"only the super user and administrators may read or change %s; configure a super user "
+			"on the servers and log in as it (see %s)",
 			kind->what, kind->page);
+	if (result == PANDO_BAD_ARGUMENTS && strcmp(kind->path, POLICY_PATH) == 0)
+		return app_fail(a, FAILED,
+			"administrators and the right b need feature version 12; upgrade all members, and "
+			"remove entryLevel");
 	if (result == PANDO_INVALID_ACL)
 		return app_fail(a, FAILED, "%s need pandod as the server", kind->what);
 	return app_refused(a, result, kind->path);
@@ -107,6 +111,8 @@ bool super_user_is_caller(struct app *a, const char *name)
 		is_super |= strcmp(one->scheme, POLICY_SUPER) == 0 &&
 			    (name == NULL || (strcmp(login->scheme, "digest") == 0 &&
 						     strcmp(login->id, name) == 0));
+		is_super |= name == NULL && policy_says_administrator(rt_slice_str(one->scheme),
+						    rt_slice_str(one->id));
 	}
 	ask_free(k);
 	return is_super;

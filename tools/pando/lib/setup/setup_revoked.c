@@ -196,7 +196,7 @@ static void print_result(struct out *o, const struct setup_dir *dir, const char 
 	else
 		out_fmt(o,
 			"Install the list:\n  %s/install\n"
-			"A holder that is connected stays so until the members restart.\n",
+			"Each member then closes the connections that use the key.\n",
 			dir->path);
 }
 

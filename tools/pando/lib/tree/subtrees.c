@@ -1,6 +1,6 @@
 #include "tools/pando/lib/tree/subtrees.h"
 
-#include "common/policy/policy.h"
+#include "common/policy/own_subtree.h"
 #include "common/text/path.h"
 
 static struct path_list find(struct app *a, const char *path, bool with_missing)
@@ -37,4 +37,20 @@ void subtrees_suggest(struct app *a, const char *path)
 		app_warn(a, "your roles may read %.*s", (int)text.len, (const char *)text.p);
 	rt_buf_done(&text);
 	path_list_done(&own);
+}
+
+void subtrees_suggest_instead(struct app *a, const char *path, const char *option)
+{
+	if (app_open(a, &a->main, a->servers) != OK)
+		return;
+	struct path_list all = subtrees_below(a, "/");
+	struct own_subtree own = { .refused = rt_slice_str(path) };
+	for (size_t i = 0; i < all.count; i++)
+		own_subtree_consider(
+			&own, rt_slice_str(POLICY_SUBTREE), rt_slice_str(all.paths[i]));
+	struct rt_slice home = own_subtree_chosen(&own);
+	if (home.len > 0)
+		app_warn(a, "your roles cover %.*s; use %s%.*s%s", (int)home.len,
+			(const char *)home.p, option, (int)home.len, (const char *)home.p, path);
+	path_list_done(&all);
 }

@@ -12,5 +12,7 @@ struct path_list subtrees_below(struct app *a, const char *path);
 struct path_list subtrees_of_history(struct app *a);
 /* After access to the path has been refused, names the subtrees that the caller may read. */
 void subtrees_suggest(struct app *a, const char *path);
+/* After a refusal at a customary path, suggests the same path below the caller's subtree. `option` precedes it. */
+void subtrees_suggest_instead(struct app *a, const char *path, const char *option);
 
 #endif

@@ -11,7 +11,8 @@ void word_session_init(struct word_session *s, const struct raw_credentials *cre
 	struct wire_connect_request request = { .protocol_version = (int32_t)WIRE_PANDO_PROTOCOL,
 		.timeout_ms = SESSION_MS,
 		.passwd = rt_slice_of(no_password, sizeof no_password),
-		.has_read_only = true };
+		.has_read_only = true,
+		.read_only = true };
 	struct wire_connect_options options = { .has_only_words = true, .only_words = true };
 	*s = (struct word_session){ .credentials = credentials, .host = host, .word = word };
 	rt_buf_init(&s->out, SIZE_MAX);

@@ -12,6 +12,7 @@ set -eu
 . tools/pando/setup/scripts/outdated.sh
 . tools/pando/setup/scripts/look.sh
 . tools/pando/setup/scripts/act.sh
+. tools/pando/setup/scripts/restore_logins.sh
 . tools/pando/setup/scripts/restore_member.sh
 if [ "${1-}" = --on-member ]; then
 	shift
@@ -175,6 +176,7 @@ step_try() {
 }
 
 step_stop() {
+	[ $goal != restore ] || note_logins $1
 	on $1 stop
 	{ echo "host $1" && sed -nE '/^(tree|term|index|aside) /p' "$work/result"; } >>"$work/positions"
 }
@@ -215,6 +217,7 @@ restore_all() {
 	! $dry_run || return 0
 	[ ! -e "$dir/admin.key" ] || via "$(recorded first)" pando access mode 2>&1 | grep -qw enforce ||
 		say "The restored tree does not enforce roles. If it should, run: pando access close"
+	compare_logins "$(recorded first)"
 	[ -z "$left_out" ] || say "Keep clients away from $(commas $left_out). To take lost hosts back, run:" \
 		"$(shown "$0") --rejoin"
 }

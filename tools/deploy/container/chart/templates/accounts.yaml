@@ -29,16 +29,22 @@ spec:
               declare -A applied
               pando() { command pando --linearizable --timeout 1h "$@"; }
               {{- if $closes }}
-              # A tree with data or accounts may have clients that roles would shut out. But a new tree's first clients
-              # can be quicker than this pod. Its whole history is then recent, and has no import.
-              is_new() {
-                [ "$(pando ls --at 10m / 2>/dev/null)" = zookeeper ] &&
-                  older=$(pando log -r -n 1 --to 10m / 2>/dev/null) && [ -z "$older" ] &&
-                  ! pando -o json log -r --from 0 / | grep -qE '"verb":"(import|load)"'
+              # A tree with data or accounts may have clients that roles would shut out, unless it has required logins
+              # from its creation. A majority of the members began it, and so one that is up knows.
+              began_with_logins() {
+                for host in {{ range include "pando.servers" . | int | until }} {{- printf (include "pando.host" $) . }} {{ end }}; do
+                  timeout 10 bash -c 'exec 3<>/dev/tcp/$0/8080 &&
+                    printf "GET /commands/dirs HTTP/1.0\r\nHost: $0\r\n\r\n" >&3 && cat <&3' "$host" |
+                    grep -q began_with_logins && return
+                done
               }
+              # Once there are roles, the mode is the administrators' to choose.
+              internal=$(pando ls /zookeeper)
               accounts=$(pando user list)
               contents=$(pando ls /)
-              if [ -z "$accounts" ] && { [ "$contents" = zookeeper ] || is_new; }; then pando access close --force; fi
+              if ! grep -qx access <<<"$internal" && { [ "$accounts$contents" = zookeeper ] || began_with_logins; }; then
+                pando access close --force
+              fi
               {{- end }}
               # Status 4: it exists. Status 2: the name is not one for a role.
               add() {
