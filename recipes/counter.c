@@ -8,12 +8,14 @@
 #include <string.h>
 
 #define TEXT_BYTES 24u
-/* An attempt is cheap, and an unlucky client waits for about ten pauses in a row. */
-#define PAUSE_MAX_MS 10
+/* The longest pause, as a multiple of an attempt's time and within bounds. An unlucky client waits for about ten pauses
+ * in a row, so they must be short. But at a slow server, short ones would only add to its load. */
+enum { PAUSE_ATTEMPTS = 10, PAUSE_LEAST_MS = 10, PAUSE_MOST_MS = 50 };
 
 /* One change of a node's data. */
 struct update {
 	struct rc_op op;
+	int64_t looked_ms; /* when the latest attempt began */
 	char *path;
 	bool creates; /* its latest write did */
 	/* What to write instead of old, which is NULL when there is no node; it has to stay valid until
@@ -30,7 +32,11 @@ static void update_written(struct pando *c, const struct pando_reply *reply, voi
 		rc_op_make_dir(&u->op, u->path, (size_t)(strrchr(u->path, '/') - u->path), true);
 	} else if (reply->result == PANDO_BAD_VERSION || reply->result == PANDO_NO_NODE ||
 		   reply->result == PANDO_NODE_EXISTS) {
-		rc_op_lose_race(&u->op, PAUSE_MAX_MS);
+		int64_t ms = PAUSE_ATTEMPTS * (rc_wall_ms() - u->looked_ms);
+		ms = ms < PAUSE_LEAST_MS ? PAUSE_LEAST_MS : ms < PAUSE_MOST_MS ? ms : PAUSE_MOST_MS;
+		if (u->op.retry.ceiling_ms < ms / PAUSE_ATTEMPTS)
+			u->op.retry.ceiling_ms = ms / PAUSE_ATTEMPTS;
+		rc_op_lose_race(&u->op, ms);
 	} else {
 		rc_op_finish(&u->op, reply->result);
 	}
@@ -60,6 +66,7 @@ static void update_seen(struct pando *c, const struct pando_reply *reply, void *
 static void update_look(struct rc_op *op)
 {
 	struct update *u = (struct update *)op;
+	u->looked_ms = rc_wall_ms();
 	if (rc_op_take_turn(op, u->path))
 		rc_op_sent(op,
 			pando_get_async(op->client, u->path, NULL, rc_op_left(op), update_seen, u));

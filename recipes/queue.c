@@ -76,6 +76,8 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 		.refs = { 1, queue_destroy } };
 	bool good = q->path != NULL && q->entries != NULL && q->taken != NULL && q->takers != NULL &&
 		    q->later != NULL && q->id != NULL;
+	if (good)
+		queue_create_if_new(q);
 	int rc = good ? queue_prepare_dirs(q) : PANDO_NO_MEMORY;
 	if (rc == PANDO_OK)
 		return q;

@@ -1,4 +1,5 @@
 /* Creating a queue's directories: Q7 and Q8 of queue.c. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "recipes/queue_int.h"
@@ -81,6 +82,23 @@ static void path_seen(struct pando *c, const struct pando_reply *reply, void *ar
 		queue_prepare_dirs(q);
 	queue_resume_taking(q);
 	rc_unref(&q->refs);
+}
+
+void queue_create_if_new(struct pando_queue *q)
+{
+	PANDO_GUARD(q->client);
+	const char *const nodes[] = { q->path, q->entries, q->taken, q->takers, q->later };
+	char *parent = strndup(q->path, (size_t)(strrchr(q->path, '/') - q->path));
+	struct pando_multi *m = guard.result == PANDO_OK ? pando_multi_new(q->client) : NULL;
+	int rc = m != NULL && parent != NULL ? PANDO_OK : PANDO_NO_MEMORY;
+	if (rc == PANDO_OK && *parent != '\0')
+		rc = rc_make_dir(q->client, parent, NULL, true, NULL, NULL);
+	for (size_t i = 0; rc == PANDO_OK && i < sizeof nodes / sizeof *nodes; i++)
+		rc = pando_multi_create(m, nodes[i], NULL);
+	if (rc == PANDO_OK)
+		(void)pando_multi_run_async(q->client, m, PANDO_FOREVER, NULL, NULL);
+	pando_multi_free(m);
+	free(parent);
 }
 
 int queue_prepare_dirs(struct pando_queue *q)

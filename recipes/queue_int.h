@@ -28,5 +28,8 @@ int queue_prepare_dirs(struct pando_queue *q);
 void queue_create_dirs_unseen(struct pando_queue *q);
 /* Lets a taking go on that has waited for that look. It may call the program back. */
 void queue_resume_taking(struct pando_queue *q);
+/* Creates the path with its directories in one step, which fails harmlessly if it exists. So a new queue is there for
+ * the client's next request, although the look of Q8 has not been answered. */
+void queue_create_if_new(struct pando_queue *q);
 
 #endif

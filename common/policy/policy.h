@@ -173,7 +173,7 @@ void policy_show_rights(uint32_t rights, char ret[POLICY_RIGHTS + 1]);
 const char *policy_right_name(uint32_t rights);
 
 /* Whether an entry of the reply to whoAmI is the news that the caller is an administrator. */
-static inline bool policy_says_administrator(struct rt_slice scheme, struct rt_slice id)
+static inline bool policy_entry_is_administrator(struct rt_slice scheme, struct rt_slice id)
 {
 	return rt_slice_is(scheme, POLICY_OWN_RIGHT) &&
 	       rt_slice_is(id, policy_right_name(POLICY_ADMINISTRATOR));

@@ -439,7 +439,8 @@ const struct word *words_find(const char *name)
 bool words_allowed(const struct word *word, const struct run_conf *conf)
 {
 	/* A whitelist written for ZooKeeper cannot name diag or oldp, which show no more than it allows. */
-	return run_conf_allows_word(conf, word->print == print_diag ? "srvr" : word->print == print_oldp ? "cons" : word->name);
+	const char *name = word->print == print_oldp ? "cons" : word->name;
+	return run_conf_allows_word(conf, word->print == print_diag ? "srvr" : name);
 }
 
 enum word_reveals words_reveal(const struct word *word)

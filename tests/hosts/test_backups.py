@@ -123,8 +123,8 @@ def restoring_old_logins(t, s):
     s.must("pando team add moved >/dev/null; pando team add gone >/dev/null; pando admin add gone")
     saved = s.apps.mark()
     s.must(TAKE + "pando user passwd -g moved; pando admin remove gone; pando team delete gone; pando admin add moved")
-    expect(t, s.run(RESTORE.strip() + " --yes"), 0, "pando user passwd --file PASSWORD_FILE moved", "pando user delete gone",
-           "pando admin remove user:gone", "pando admin add user:moved")
+    expect(t, s.run(RESTORE.strip() + " --yes"), 0, "pando user passwd --file PASSWORD_FILE moved",
+           "pando user delete gone", "pando admin remove user:gone", "pando admin add user:moved")
     s.check("a restore", sessions_end=True, back_to=saved)
 
 

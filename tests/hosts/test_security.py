@@ -54,6 +54,27 @@ def changing_a_password(t, s):
     s.check("new passwords for another team")
 
 
+def administrators(t, s):
+    add_ann, add_host = blocks("security", "Administrators and backup hosts")
+    as_ann = "env -u PANDO_CERT -u PANDO_KEY pando --auth-file ann.password "
+    as_host = "pando --cert prod/vault.crt --key prod/vault.key "
+    s.must(add_ann + add_host + as_ann + "user list\n" + as_host + "backup vault.backup")
+    expect(t, s.run(as_host + "ls /shop"), 7)
+    expect(t, s.run("pando admin remove ann; " + as_ann + "user list"), 7)
+    s.must("pando user delete ann; pando access delete backup; pando cert revoke prod vault && prod/install")
+
+
+def patronis_keys(t, s):
+    """tests/apps runs Patroni itself. Here its settings are held against a team's rights."""
+    (text,) = blocks("security", "Patroni", "yaml")
+    given = dict(re.findall(r"(\w+): (\S+)", text))
+    s.must(f"pando team add {given['username']} >db.password")
+    put = (f"etcdctl --cacert prod/{given['cacert']} --user {given['username']}:$(cat db.password) "
+           f"--endpoints {given['protocol']}://{given['hosts'].split(',')[0]} put ")
+    expect(t, s.run(put + given["namespace"] + "main/leader x"), 0)
+    expect(t, s.run(put + "/service/main/leader x"), 1, "permission denied")
+
+
 def the_proxy(t, s):
     def writes():
         return subprocess.run([*AT_ADMIN, "etcdctl", "--endpoints", "127.0.0.1:23790", "put", "/shop/proxied", "v"],
@@ -215,7 +236,8 @@ def main():
     machines.need("etcd")
     with deployed(t, work) as s:
         s.must(KAFKA)
-        s.go_through(changing_a_password, the_proxy, sasl_passwords, kerberos, losing_the_super_users_key, renewing,
+        s.go_through(changing_a_password, administrators, patronis_keys, the_proxy, sasl_passwords, kerberos,
+                     losing_the_super_users_key, renewing,
                      revoking, an_outdated_copy, losing_the_directory, moving_to_a_volume)
     t.finish()
 

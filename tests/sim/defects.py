@@ -410,7 +410,7 @@ SERVER_DEFECTS = [
      "o->path, m->watch,", "o->path, NULL,"),
     ("recipes: settings miss a change", "recipes/settings/settings.c", "s->paths[i], s->watches[i],",
      "s->paths[i], NULL,"),
-    ("recipes: a disabled instance is offered", "recipes/service.c", " && !s.disabled", ""),
+    ("recipes: a disabled instance is offered", "recipes/service.c", " && !record->disabled", ""),
 ]
 
 

@@ -332,7 +332,7 @@ INVARIANTS = {
         (BACKUPS, "backup is not its state", "backup: checkpoints overwrite it", "daemon/disk/store/db/store_copy.c",
          "if (c->places[page] == 0)", "if (false)"),
         (BACKUPS, "who may take a backup", "backup: anybody may take one", "daemon/core/server/srv_backup.c",
-         "if (!may_back_up(s, c))", "if (false)"),
+         "if (s->config.backup_access == SRV_BACKUP_LOOPBACK && c->peer.loopback)", "if (true)"),
     ],
     "Nobody founds a second ensemble": [
         (scenario("wiped-founder"), "founds a second", "a wiped server founds a tree without waiting to be called"),

@@ -130,7 +130,7 @@ LAYERS = {
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
     "libclient/core/": (FLOOR + ["pando/pando.h", "pando/history.h", WIRE, KEYS], PURE_HEADERS_AND_STDLIB),
     "libclient/tls/": (["common/", "pando/pando.h"], ANY_SYSTEM),
-    "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
+    "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/", WIRE], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["common/", "pando/", "libclient/sync/sy_guard.h"], ANY_SYSTEM),
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),

@@ -9,8 +9,8 @@
 
 #include "daemon/base/session_logins.h"
 
-#define OWNER_BYTES_MAX                                                                            \
-	1280u /* enough for any identity that a role can be bound to, and an account */
+/* Enough for any identity that a role can be bound to, and an account. */
+#define OWNER_BYTES_MAX 1280u
 #define LOGINS_BYTES_MAX (DISK_SESSION_LOGINS * ACCOUNT_HASH_CHARS)
 
 static struct session_logins logins_of(const struct session *x)

@@ -203,7 +203,7 @@ static void on_identified(struct port_request *request, struct port_reply *reply
 	for (struct wire_client_info one;
 		rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0;)
 		is_super |= rt_slice_is(one.auth_scheme, POLICY_SUPER) ||
-			    policy_says_administrator(one.auth_scheme, one.user);
+			    policy_entry_is_administrator(one.auth_scheme, one.user);
 	if (!is_super) {
 		refuse_caller(call);
 		return;

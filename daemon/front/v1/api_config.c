@@ -351,14 +351,15 @@ static void on_own_subtrees(struct call *call, struct reply *reply)
 	struct rt_slice home = own_subtree_chosen(&own);
 	struct http_error error = call_error_of(call, ZK_NO_AUTH);
 	error.path = (const char *)layer_path(config, config->denied).p;
-	char remedy[2 * POLICY_TARGET_MAX + 64];
+	struct rt_buf remedy;
+	rt_buf_init(&remedy, SIZE_MAX);
 	if (home.len > 0) {
-		(void)snprintf(remedy, sizeof remedy,
-			"your roles cover %.*s; add ?root=%.*s/config", (int)home.len,
-			(const char *)home.p, (int)home.len, (const char *)home.p);
-		error.remedy = remedy;
+		rt_buf_fmt(&remedy, "your roles cover %.*s; add ?root=%.*s/config%c", (int)home.len,
+			(const char *)home.p, (int)home.len, (const char *)home.p, 0);
+		error.remedy = (const char *)remedy.p;
 	}
 	call_fail(call, error);
+	rt_buf_done(&remedy);
 }
 
 /* The default root lies outside of a team's subtree. */

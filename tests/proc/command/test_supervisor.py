@@ -130,7 +130,7 @@ def helpers_do_not_look_like_pando(t, server):
         pids = supervisors(holder, *holder.pids())
         for role, name in itertools.product(("witness", "watchdog"), ("comm", "cmdline")):
             with open(f"/proc/{pids[role]}/{name}", encoding="ascii") as file:
-                t.eq(file.read().rstrip("\0\n"), "job-" + role, name)
+                t.eq(file.read().rstrip("\0\n").removesuffix(" -d"), "job-" + role, name)
         for role in "witness", "watchdog":
             os.kill(pids[role], signal.SIGSTOP)
         os.kill(pids["watchdog"], signal.SIGTERM)

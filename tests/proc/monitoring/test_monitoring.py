@@ -113,8 +113,8 @@ def digest(t):
         t.eq(given(), (True, True), "in the whitelist")
         access("mode", "enforce")
         t.eq(given(), (False, False), "under roles")
-        refused = port.get("/commands/sessions", {"Authorization": "Basic cm9vdDpzZWNyZXQ="})  # root:secret
-        t.eq((refused.status, "Passwords" in refused.json["error"]), (403, True), "the super user is told why")
+        reply = port.get("/commands/sessions", {"Authorization": "Basic cm9vdDpzZWNyZXQ="})  # root:secret
+        t.eq(reply.status, 200, "the super user's password counts")
         access("grant", "monitoring", "m", "/")
         access("bind", "monitoring", "ip:127.0.0.1")
         t.eq(given(), (True, True), "with the monitor right")

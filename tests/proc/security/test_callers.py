@@ -210,7 +210,7 @@ ZOOKEEPER_WRITES = [("create", "/app/a"), ("create2", "/app/b"), ("set", "/app/a
 JSON = {"Content-Type": "application/json"}
 V1 = [("PUT", "nodes/app/a", "403 201"), ("GET", "nodes/app/a", "200 200"), ("POST", "txn", "403 200"),
       ("DELETE", "nodes/app/a", "403 204"), ("GET", "events/app", "200 200"), ("GET", "history", "200 200"),
-      ("GET", "history/changes/app", "200 200"), ("GET", "history/sessions/0x1", "403 403"),
+      ("GET", "history/changes/app", "200 200"), ("GET", "history/sessions/0x1", "200 200"),
       ("GET", "history/nodes/app?at=now", "200 200"), ("GET", "history/diff/app?from=now", "200 200"),
       ("GET", "history/locks/app", "200 200"), ("GET", "history/events/app", "200 200"),
       ("POST", "history/restore/app?at=now", "200 200"), ("POST", "session", "201 201"),

@@ -21,6 +21,7 @@ from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
 from command_lines import SUPER_USER, TEAM  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from grpc_wire import Connection, decode, framed  # noqa: E402
+from roles import SETTINGS  # noqa: E402
 from teams import TeamServer  # noqa: E402
 
 # Those who are refused come first, so that they meet what the admitted then change.
@@ -37,7 +38,8 @@ def ensemble(t, more=None):
         store(s.server, *(line for number, login in enumerate(filter(None, CALLERS.values())) for line in
                           (f"user {login[:-3]} 1", password("pw", salt=f"{number:032}"))))
         policy = ["mode off", "grant monitor m /", "grant backup b /"]
-        policy += [f"grant {team} rwcda {root}/{team}" for team in ("app", "other") for root in ("", "/etcd", "/consul")]
+        policy += [f"grant {team} rwcda {root}/{team}" for team in ("app", "other")
+                   for root in ("", "/etcd", "/consul")]
         policy += [f"bind {name} user:{name}" for name in ("app", "other", "monitor", "backup")]
         path = pathlib.Path(s.server.folder, "policy")
         path.write_text("\n".join(policy))
@@ -69,7 +71,8 @@ def shell(s, line, login, **more):
 
 
 # The first pattern that a command's line matches gives its row. The team's other lines are TA, and the rest A.
-COMMANDS = [(r"pando (whoami|status|key new|history status)\b|id=", ALL), (r"pando sync ", ALL), (r"pando config protect", "TA"),
+COMMANDS = [(r"pando (whoami|status|key new|history status)\b|id=", ALL), (r"pando sync ", ALL),
+            (r"pando config protect", "TA"),
             (r"pando (members|keyspace list)", "OTA"), (r"pando backup", "BA"), (r"pando quota get$", "A")]
 # These serve anybody with what he may see, which other tests check; or they are no single request.
 PARTIAL = r"pando (doctor|top|audit|sessions|bench|shell|config watch)|^for |^done|^kill|^read|^mkfifo|^echo c="
@@ -114,8 +117,9 @@ V1 = [("PUT", "nodes/app/a", "TA"), ("GET", "nodes/app/a", "TA"), ("POST", "txn"
       ("GET", "limits", ALL), ("DELETE", "sessions/SID", "TA"), ("DELETE", "nodes/app/a", "TA")]
 MONITORS = {"connections": "MA", "dump": "MA", "hash": "MA", "watches": "MA", "watches_by_path": "MA",
             "sessions": NAMED}
-PUBLIC = ("configuration dirs environment get_trace_mask initial_configuration is_read_only last_snapshot leader members "
-          "monitor observers ruok server_stats stats system_properties voting_view watch_summary zabstate").split()
+PUBLIC = ("configuration dirs environment get_trace_mask initial_configuration is_read_only last_snapshot leader "
+          "members monitor observers ruok server_stats stats system_properties voting_view watch_summary "
+          "zabstate").split()
 
 
 def status_of(port, method, path, headers, body=None):
@@ -215,7 +219,8 @@ def etcd(t):
                                              None)[1][2][0].decode() for login in CALLERS.values()}
         for lease in 7, 8:
             etcd_call(c, "Lease/LeaseGrant", [(1, 600), (2, lease)], tokens[CALLERS["T"]])
-        listed = {login: {decode(one)[1][0] for one in etcd_call(c, "Lease/LeaseLeases", [], tokens[login])[1].get(2, [])}
+        listed = {login: {decode(one)[1][0]
+                          for one in etcd_call(c, "Lease/LeaseLeases", [], tokens[login])[1].get(2, [])}
                   for login in ("app:pw", "other:pw")}
         t.eq(listed, {"app:pw": {7, 8}, "other:pw": set()}, "the leases without keys")
         for method, request, row in ETCD:
@@ -304,7 +309,8 @@ def gradual_change(t):
                 client(s.server, old) as laggard:
             t.eq(leader.stdout.readline(), "leads\n", "at first")
             file.write_text("mistyped")
-            t.eventually(lambda: s.http.get("/commands/server_stats").json["server_stats"]["auth_failed_count"] > 0, "a try of the wrong one")
+            t.eventually(lambda: s.http.get("/commands/server_stats").json["server_stats"]["auth_failed_count"] > 0,
+                         "a try of the wrong one")
             s.server.restart()
             t.eventually(lambda: " app\n" in s.run("sessions"), "it is back with the old one")
             file.write_text(s.run("user passwd -g --keep-old app"))
@@ -335,11 +341,12 @@ def a_tree_that_began_with_logins(t):
     """What the chart's pod for accounts asks."""
     for began, now in ("true", "false"), ("false", "true"):
         port = web.Port()
-        with t.server({"db.autocreate": "false", "httpAddress": port.address, "enforce.auth.schemes": "user",
+        with t.server({**SETTINGS, "db.autocreate": "false", "httpAddress": port.address, "enforce.auth.schemes": "user",
                        "enforce.auth.enabled": began}, start=False) as server:
             pathlib.Path(server.data).mkdir()
             pathlib.Path(server.data, "initialize").touch()
             server.start()
+            expect(t, pando(server, "--auth", "digest:root:secret", "create", "/used"), 0)
             server.settings["enforce.auth.enabled"] = now
             server.restart()
             t.eq("began_with_logins" in port.get("/commands/dirs").json, began == "true", "after a restart")

@@ -37,12 +37,11 @@ def dump_follows_acls(t):
                  shown, "the page's sessions")
 
 
-def clients_need_a_session(t):
+def clients_of_an_open_server(t):
     with t.server() as server, server.client() as client:
         session = "0x%x" % client.session.id
-        t.ok("needs a session" in server.word("cons"), "cons is refused")
-        stat = server.word("stat")
-        t.ok("Mode: standalone" in stat and "127.0.0.1" not in stat, "stat lists nobody: " + stat)
+        t.ok(session in server.word("cons"), "cons lists it")
+        t.ok(":%d[" % client.sock.getsockname()[1] in server.word("stat"), "and so does stat")
         expect(t, pando("-s", server.hosts, "sessions"), 0, session)
 
 
@@ -77,7 +76,7 @@ def plain_http_is_no_way_around_certificates(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     runner.run("dump names only what its caller may list", dump_follows_acls)
-    runner.run("clients are listed only within a session", clients_need_a_session)
+    runner.run("clients are listed for whoever could open a session", clients_of_an_open_server)
     runner.run("and only after a login that is required", clients_need_a_required_login)
     runner.run("plain HTTP is no way around client certificates", plain_http_is_no_way_around_certificates)
     runner.finish()

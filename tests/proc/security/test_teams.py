@@ -116,9 +116,9 @@ def words_in_a_session(t):
                 root.send_frame(i32(7) + i32(1091) + i32(len(word)) + word)
                 reply = root.recv_frame()
                 t.ok(reply[12:16] == i32(err) and text in reply, f"{word}: {reply}")
-        for line in re.findall("`pando (.*?)`", s.run("sessions", "this login needs", status=8, who=a)):
-            s.run(line.replace("ID", "user:a"))
-        s.run("sessions", who=a)
+        s.run("sessions", "only your own", "the right m", who=a)
+        s.run("access grant a m /")
+        t.ok("only your own" not in s.run("sessions", who=a), "with that right")
         s.run("sessions", "authentication failed", status=8, who="a:wrong")
 
 

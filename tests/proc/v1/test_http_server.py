@@ -334,9 +334,11 @@ def https(t):
                 for name, caller, status in (("root", port(root), 200), ("ops", port(ops), 200),
                                              ("app", port(app), 403), ("anybody", plain, 403)):
                     for what in ("dump", "connections", "sessions"):
-                        t.eq(caller.get("/commands/" + what).status, status, "%s for %s" % (what, name))
+                        t.eq(caller.get("/commands/" + what).status,
+                             200 if (name, what) == ("app", "sessions") else status, "%s for %s" % (what, name))
                     t.eq(bool(caller.command("stats")["connections"]), status == 200, "stats' clients for " + name)
-            t.eq(plain.metrics()["pando_access_refused_total"], 8, "refusals")
+                t.eq(port(app).command("sessions")["sessions"], [], "app has none of its own")
+            t.eq(plain.metrics()["pando_access_refused_total"], 7, "refusals")
             t.eq(server.terminate(), 0, "the exit status")
             server.settings["httpsClientAuth"] = "want"
             server.start()

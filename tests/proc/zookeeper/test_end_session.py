@@ -81,7 +81,7 @@ def refusals(t, server):
     with owner(server, "/kept", LONG_MS) as client:
         for login in (), ("--auth", "digest:super:wrong"), ("--auth", "digest:ann:secret"):
             expect(t, pando(server, *login, "sessions", "--end", hex(client.session.id), "--now"), NOT_ALLOWED,
-                   "only the super user")
+                   "only its owner and administrators")
         t.eq(client.err("exists", "/kept"), 0, "the session is unharmed")
         t.eq(audit_lines(server, operation="terminateSession", event="denied")[0]["reason"], "super_user_only", "why")
         client.must("auth", "digest", b"super:test")

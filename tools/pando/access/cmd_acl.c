@@ -171,7 +171,9 @@ static int whoami(struct app *a, const struct call *c)
 {
 	struct out *o = &a->out;
 	struct ask *k = ask_new();
-	int r = ask_wait(a, k, (link_is_pandod(&a->main) ? pando_my_subtrees_async : pando_who_am_i_async)(a->main.client, 0, ask_done, k), NULL);
+	int accepted = link_is_pandod(&a->main) ? pando_my_subtrees_async(a->main.client, 0, ask_done, k)
+						: pando_who_am_i_async(a->main.client, 0, ask_done, k);
+	int r = ask_wait(a, k, accepted, NULL);
 	if (r == OK && o->json)
 		js_open(o, '[');
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {

@@ -118,7 +118,8 @@ static int refused(struct app *a, int result)
 	case PANDO_NO_AUTH:
 		return app_fail(a, NOT_ALLOWED,
 			"permission denied: authenticate as the super user, or as somebody with the right b (see "
-			"pando-backup(1)); if the server has no super user, set backupFromLoopback=true there and connect to its loopback address");
+			"pando-backup(1)); if the server has no super user, set backupFromLoopback=true "
+			"there and connect to its loopback address");
 	case PANDO_UNIMPLEMENTED:
 		return app_fail(a, FAILED,
 			"this server cannot make backups: it is a ZooKeeper; "

@@ -226,7 +226,8 @@ static void session_row(struct out *o, const char *server, const struct cons_lin
 		js_end(o);
 	} else {
 		out_fmt(o, "%-20s\t %-22s\t %-20s\t %8lld\t %10lld\t  %-6s\t %-*s", sid, line->client, when,
-			(long long)line->timeout_ms, (long long)line->received, line->last_op, has_accounts ? 22 : 0, server);
+			(long long)line->timeout_ms, (long long)line->received, line->last_op,
+			has_accounts ? 22 : 0, server);
 		if (has_accounts) {
 			out_str(o, "\t  ");
 			cons_show_account(o, line->account, line->has_old_password);
@@ -253,7 +254,8 @@ static int sessions(struct app *a, const struct call *c)
 	struct out table = layout_table_begin(&a->out);
 	if (r == OK && !a->out.json)
 		out_fmt(&table, "%-20s\t %-22s\t %-20s\t %8s\t %10s\t  %-6s\t %s\n", "SESSION", "CLIENT",
-			"SINCE", "TIMEOUT", "REQUESTS", "LAST", has_accounts ? "SERVER                \t  ACCOUNT" : "SERVER");
+			"SINCE", "TIMEOUT", "REQUESTS", "LAST",
+			has_accounts ? "SERVER                \t  ACCOUNT" : "SERVER");
 	for (int i = 0; i < n && r != INTERRUPTED; i++) {
 		if (fs[i].answer.len == 0)
 			r = app_fail(a, NO_SERVER, "%s: %s", fs[i].server, fs[i].trouble);

@@ -238,12 +238,14 @@ static void show(struct app *a, const struct look *old, const struct look *now, 
 	for (size_t i = 0; i < n; i++)
 		has_accounts |= all[i].account[0] != '\0';
 	out_fmt(&table, "%-22s\t %-20s\t %9s\t %12s\t  %s%s\n", "CLIENT", "SESSION", "IN/s", "REQUESTS",
-		role_lines > 0 ? "SERVER\t                  HELD\t  ROLES" : "SERVER", has_accounts ? "\t  ACCOUNT" : "");
+		role_lines > 0 ? "SERVER\t                  HELD\t  ROLES" : "SERVER",
+		has_accounts ? "\t  ACCOUNT" : "");
 	out_colour(&table, PLAIN);
 	for (size_t i = 0; i < n && (int)i < rows; i++)
 		client_row(&table, &all[i], role_lines > 0, has_accounts);
 	char columns[32];
-	(void)snprintf(columns, sizeof columns, "l0 l5 r0 r1 l2%s%s", role_lines > 0 ? " r4 l3" : "", has_accounts ? " l1" : "");
+	(void)snprintf(columns, sizeof columns, "l0 l5 r0 r1 l2%s%s", role_lines > 0 ? " r4 l3" : "",
+		has_accounts ? " l1" : "");
 	layout_table_end(o, &table, columns, false);
 	for (int i = 0; i < now->cons_n; i++)
 		if (now->cons[i].answer.len == 0 && now->mntr[i].answer.len > 0)

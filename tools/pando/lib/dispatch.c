@@ -22,7 +22,7 @@ static int64_t connect_limit(const struct call *c)
 	return 0;
 }
 
-/* The configuration's default root, and the path that Spring Cloud has for services, are outside of a team's subtree. */
+/* The default root of configurations, and Spring Cloud's path for services, are outside of a team's subtree. */
 static void explain_denial(struct app *a, const struct call *c)
 {
 	for (const struct opt *o = c->cmd->opts; o != NULL && o->name != NULL; o++)

@@ -349,11 +349,11 @@ def versions(t):
                 e.wait_whole()
                 load.moves_on()
         with Load(e) as load:
-            roll(list(e)[:2], "11")
+            roll(list(e)[:2], "12")
             t.eq({level(server) for server in e}, {10}, "one does not know the new rules")
             roll(list(e)[:2], "10")
             t.eq({level(server) for server in e}, {10}, "and all the way back")
-            roll(e, "11")
+            roll(e, "12")
             wait_until(lambda: {level(server) for server in e} == {12}, "the new rules everywhere")
             load.moves_on()
         load.judge(t)

@@ -111,7 +111,7 @@ bool super_user_is_caller(struct app *a, const char *name)
 		is_super |= strcmp(one->scheme, POLICY_SUPER) == 0 &&
 			    (name == NULL || (strcmp(login->scheme, "digest") == 0 &&
 						     strcmp(login->id, name) == 0));
-		is_super |= name == NULL && policy_says_administrator(rt_slice_str(one->scheme),
+		is_super |= name == NULL && policy_entry_is_administrator(rt_slice_str(one->scheme),
 						    rt_slice_str(one->id));
 	}
 	ask_free(k);
