@@ -208,6 +208,8 @@
 /* Batches of the feed that a shard may be behind before apply waits for it, and their feed_bytes. */
 #define LIMIT_FEED_BATCHES 32u
 #define LIMIT_FEED_BYTES (16u << 20)
+/* The events that those batches could become at one shard, some 50 ms of work. */
+#define LIMIT_FEED_EVENTS (1u << 19)
 
 /* Between the servers of an ensemble. How often a leader is heard, and how long the others wait for it, up to twice
  * that at random: a few lost heartbeats are no reason for an election, and a client hardly notices one. */

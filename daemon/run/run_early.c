@@ -30,10 +30,9 @@ struct run_early {
 static void hook_begin(void *arg) { shard_begin(arg); }
 static void hook_conditions(struct replica_shard *shard, struct srv_conditions *inout) {}
 
-static bool hook_flush(struct replica_shard *shard, bool is_inline)
+static bool hook_flush(struct replica_shard *shard, bool is_inline, uint32_t watchers)
 {
-	tr_flush(((struct run_early *)shard)->loop);
-	return true;
+	return tr_flush(((struct run_early *)shard)->loop, watchers);
 }
 
 /* Drops notices: the log says once why nobody is served. */

@@ -190,14 +190,11 @@ static void hook_conditions(struct replica_shard *shard, struct srv_conditions *
 	inout->tree_bytes = atomic_load(&r->data.gauges.tree_bytes);
 }
 
-static bool hook_flush(struct replica_shard *shard, bool is_inline)
+static bool hook_flush(struct replica_shard *shard, bool is_inline, uint32_t watchers)
 {
 	struct run_io *io = (struct run_io *)shard;
 	channel_flush(io->channel);
-	if (is_inline)
-		return tr_flush_inline(io->loop);
-	tr_flush(io->loop);
-	return true;
+	return is_inline ? tr_flush_inline(io->loop) : tr_flush(io->loop, watchers);
 }
 
 static void hook_read_lock(struct replica_shard *shard, bool locked)

@@ -8,23 +8,18 @@
  * clickhouse  A unit is a table of 1,540 small nodes. An insert is four writes that add a part, a block and a log
  *             entry, and every eighth also removes the oldest.
  * pulsar      A unit is a topic of four nodes. A rollover is six writes that replace its ledger and update it. */
-#include <arpa/inet.h>
 #include <err.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_rand.h"
-#include "schema/wire_gen.h"
+#include "tests/bench/session.h"
 
 #define WRITERS 64u
-#define FRAME_BYTES 1000000u
 #define FILL_BYTES 50000
-#define PATIENCE_MS 300000
 #define BUCKET_US 100
 #define BUCKETS 100000u
 #define KEPT_ITEMS 512u /* of each of a table's directories */
@@ -43,56 +38,13 @@ struct shape {
 	bool (*change)(uint32_t unit, uint32_t generation, uint32_t step);
 };
 
-static uint8_t frame[FRAME_BYTES], noise[1 << 16];
-static struct rt_writer out;
+static uint8_t noise[1 << 16];
 static struct rt_rand generator;
 static char path[100];
-
-static int64_t now_us(void)
-{
-	struct timespec now;
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
-}
 
 /* ---- Requests ---- */
 
 #define PATH(...) rt_slice_of(path, (size_t)snprintf(path, sizeof path, __VA_ARGS__))
-
-static void begin_frame(void) { out = rt_writer_of(frame + 4, sizeof frame - 4); }
-
-static void send_frame(int fd)
-{
-	ssize_t bytes = out.p - frame;
-	rt_store32(frame, (uint32_t)bytes - 4);
-	if (out.full || write(fd, frame, (size_t)bytes) != bytes)
-		err(1, "cannot send a request");
-}
-
-static struct rt_reader receive_frame(int fd)
-{
-	if (recv(fd, frame, 4, MSG_WAITALL) != 4 || rt_load32(frame) > sizeof frame)
-		errx(1, "the connection has ended");
-	ssize_t bytes = recv(fd, frame, rt_load32(frame), MSG_WAITALL);
-	return rt_reader_of(frame, bytes > 0 ? (size_t)bytes : 0);
-}
-
-static int open_session(uint16_t port)
-{
-	struct sockaddr_in to = { .sin_family = AF_INET,
-		.sin_port = htons(port),
-		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
-	int fd = socket(AF_INET, SOCK_STREAM, 0);
-	if (connect(fd, (struct sockaddr *)&to, sizeof to) != 0)
-		err(1, "cannot connect");
-	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
-	begin_frame();
-	wire_connect_request_encode(&out, &(struct wire_connect_request){ .timeout_ms = PATIENCE_MS,
-						  .passwd = rt_slice_of(noise, 16) });
-	send_frame(fd);
-	(void)receive_frame(fd);
-	return fd;
-}
 
 static void begin_multi(void)
 {
@@ -123,10 +75,9 @@ static struct rt_slice value_of(size_t bytes)
 
 static void add_create(struct rt_slice node, size_t bytes)
 {
-	static const uint8_t open_acl[] = "\0\0\0\37\0\0\0\5world\0\0\0\6anyone";
 	wire_multi_header_encode(&out, &(struct wire_multi_header){ WIRE_OP_CREATE, false, -1 });
-	wire_create_request_encode(&out, &(struct wire_create_request){ node, value_of(bytes),
-						 { open_acl, sizeof open_acl - 1, 1 }, 0 });
+	wire_create_request_encode(
+		&out, &(struct wire_create_request){ node, value_of(bytes), OPEN_ACL, 0 });
 }
 
 static void add_set(struct rt_slice node, size_t bytes)

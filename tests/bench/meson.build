@@ -22,6 +22,9 @@ executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directori
 # A load of cloud_volume.py.
 executable('churn', 'churn.c', dependencies: [rt_dep], include_directories: root_inc)
 
+# The load of crowd.py.
+executable('crowd', 'crowd.c', dependencies: [rt_dep, threads_dep], include_directories: root_inc)
+
 # The delays of the links and disks in surroundings.py.
 delay_line_exe = executable('delay_line', 'delay_line.c')
 executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)

@@ -11,7 +11,9 @@
  * R4  A shard may wait for the read lock throughout a mass deletion, and cannot disconnect anybody meanwhile. So apply
  *     waits before such an entry until the pool has freed the memory for it.
  * R5  By R1, every read waits until its shard has answered the captured reads in the feed (srv_defer.c). So apply waits
- *     while those exceed one turn's replies, and other readers get a turn in between. It waits for no client. */
+ *     while those exceed one turn's replies, and other readers get a turn in between. It waits for no client.
+ * R6  Likewise, every read and ping waits until its shard has turned the feed into events. So apply waits while that
+ *     could be many more than a batch's. */
 #ifndef PANDO_REPLICA_H
 #define PANDO_REPLICA_H
 
@@ -30,7 +32,10 @@ struct replica_shard {
 	atomic_ullong fed; /* batches seen; the driver sets UINT64_MAX when the shard has stopped */
 	atomic_bool watching;
 	atomic_llong quiet_until_ms;
-	atomic_llong ran_us; /* when its own thread last began an iteration */
+	atomic_llong ran_us; /* when its own thread last made progress */
+	atomic_ullong lasting_watches;
+	uint32_t
+		idle_watchers; /* for the last flush, if that iteration had no other work; else 0 */
 	struct {
 		int64_t ran_us;
 		uint32_t misses;
@@ -61,8 +66,9 @@ struct replica_hooks {
 	void (*to_driver)(struct replica_shard *sh, struct srv_message *m); /* only borrows it */
 	void (*read_lock)(struct replica_shard *sh, bool locked);
 	struct srv_socket (*probe_socket)(const struct srv_conn *c);
-	/* Sends output and closes finished connections. Inline it may do only part, and returns false then. */
-	bool (*flush)(struct replica_shard *sh, bool is_inline);
+	/* Sends output and closes finished connections, as srv_next_due gives them for that many watchers. Inline it may do
+	 * less. Returns false if something is left. */
+	bool (*flush)(struct replica_shard *sh, bool is_inline, uint32_t watchers);
 };
 
 struct replica {

@@ -19,6 +19,21 @@ static bool has_many_captures(const struct replica *r)
 	return r->captured_bytes > LIMIT_TURN_REPLY_BYTES;
 }
 
+/* R6. A shard with such watches is woken for every batch. */
+static bool has_many_events(const struct replica *r, uint64_t tail)
+{
+	for (uint32_t i = 0; i < r->shard_count; i++) {
+		const struct replica_shard *sh = r->shards[i];
+		uint64_t watches = atomic_load_explicit(&sh->lasting_watches, memory_order_relaxed),
+			 changes = 0;
+		for (uint64_t at = watches > 0 ? atomic_load(&sh->fed) : tail; at < tail; at++)
+			changes += r->batches[at % LIMIT_FEED_BATCHES].change_count;
+		if (changes * watches > LIMIT_FEED_EVENTS)
+			return true;
+	}
+	return false;
+}
+
 /* Clears the batches that all shards have seen, which hold on to old values. Returns whether the feed has space. */
 static bool reclaim_batches(struct replica *r)
 {
@@ -34,7 +49,7 @@ static bool reclaim_batches(struct replica *r)
 		r->spares[r->spare_count++] = *b;
 	}
 	return tail - seen < LIMIT_FEED_BATCHES && atomic_load(&r->feed_bytes) < LIMIT_FEED_BYTES &&
-	       !has_many_captures(r);
+	       !has_many_captures(r) && !has_many_events(r, tail);
 }
 
 /* R3. The other shards see the batch when they next run, but none may sleep until the feed is full. */

@@ -3,6 +3,9 @@
 #include "daemon/core/replica/replica.h"
 
 #define STOP_ALONE_ELECTIONS 4 /* election timeouts without a leader: nobody will answer */
+#define BUSY_WATCHERS 32u
+#define IDLE_WATCHERS 128u
+#define IDLE_WATCHERS_MAX 256u
 
 void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_config config)
 {
@@ -54,6 +57,13 @@ void shard_begin(struct replica_shard *sh)
 	srv_shed(sh->srv);
 }
 
+/* However long an iteration takes, a thread that gets on with it is not hung. */
+static void note_progress(struct replica_shard *sh)
+{
+	const struct replica *r = sh->replica;
+	atomic_store_explicit(&sh->ran_us, r->hooks.now_us(r->arg), memory_order_relaxed);
+}
+
 static void drain_feed(struct replica_shard *sh)
 {
 	const struct replica *r = sh->replica;
@@ -63,10 +73,14 @@ static void drain_feed(struct replica_shard *sh)
 	for (; fed < tail; fed++) {
 		/* Thousands may watch one change, so output is sent in the middle of it. */
 		while (!srv_feed(sh->srv, &r->batches[fed % LIMIT_FEED_BATCHES])) {
-			(void)r->hooks.flush(sh, false);
+			note_progress(sh);
+			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
 			srv_shed(sh->srv);
-			(void)r->hooks.flush(sh, false); /* closes those, and frees their memory */
+			(void)r->hooks.flush(sh, false,
+				SRV_ALL_WATCHERS); /* closes those, and frees their memory */
 		}
+		if (fed + 1 < tail)
+			note_progress(sh);
 	}
 	atomic_store(&sh->fed, tail);
 	if (atomic_load(&r->is_full))
@@ -89,10 +103,24 @@ static void answer_probes(struct replica_shard *sh)
 	sh->probes = NULL;
 }
 
-static bool finish(struct replica_shard *sh, bool is_inline)
+/* While other work comes, a flush writes to few watchers. Otherwise it takes enough to share them with
+ * another thread, and then looks for requests again. */
+static uint32_t watchers_for_flush(struct replica_shard *sh, bool was_fed)
+{
+	bool is_busy = was_fed || srv_has_replies(sh->srv) || srv_has_work(sh->srv) ||
+		       atomic_load(&sh->fed) != atomic_load(&sh->replica->tail);
+	sh->idle_watchers = is_busy                  ? 0
+			    : sh->idle_watchers == 0 ? IDLE_WATCHERS
+						     : IDLE_WATCHERS_MAX;
+	return srv_watchers_due(sh->srv, sh->idle_watchers ?: BUSY_WATCHERS);
+}
+
+static bool finish(struct replica_shard *sh, bool is_inline, uint32_t watchers)
 {
 	const struct replica *r = sh->replica;
-	bool is_flushed = r->hooks.flush(sh, is_inline);
+	bool is_flushed = r->hooks.flush(sh, is_inline, watchers);
+	atomic_store_explicit(
+		&sh->lasting_watches, srv_lasting_watches(sh->srv), memory_order_relaxed);
 	route_from_shard(sh);
 	srv_clock_us(sh->srv, r->hooks.now_us(r->arg));
 	/* R3: stored before `tail` is loaded */
@@ -109,13 +137,14 @@ bool shard_run(struct replica_shard *sh)
 		srv_date_input(sh->srv, now_us, atomic_load(&r->contact_ms));
 	}
 	atomic_store_explicit(&sh->ran_us, sh->given.now_us, memory_order_relaxed);
+	uint64_t fed = atomic_load(&sh->fed);
 	drain_feed(sh); /* first: an attach that was applied before a probe must be known */
 	answer_probes(sh);
 	srv_work(sh->srv, NULL);
 	if (srv_wants_view(sh->srv)) {
 		/* R4. The pool counts evicted connections as freed, but only a flush closes them. */
 		if (pool_surge_bytes(&r->pool, sh->given.now_us / 1000) > 0)
-			(void)r->hooks.flush(sh, false);
+			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
 		r->hooks.read_lock(sh, true);
 		drain_feed(sh); /* R1: only then has it seen every change */
 		srv_work(sh->srv, node_state(r->node));
@@ -124,7 +153,7 @@ bool shard_run(struct replica_shard *sh)
 	atomic_store_explicit(
 		&sh->quiet_until_ms, srv_quiet_until_ms(sh->srv), memory_order_relaxed);
 	route_from_shard(sh); /* the log can work while replies are sent */
-	return finish(sh, false);
+	return finish(sh, false, watchers_for_flush(sh, fed != atomic_load(&sh->fed)));
 }
 
 bool shard_run_inline(struct replica_shard *sh)
@@ -138,7 +167,7 @@ bool shard_run_inline(struct replica_shard *sh)
 	while (!srv_feed(sh->srv, b))
 		continue;
 	atomic_store(&sh->fed, fed + 1);
-	return finish(sh, true) || srv_wake_at_ms(sh->srv) < wake_at_ms;
+	return finish(sh, true, SRV_ALL_WATCHERS) || srv_wake_at_ms(sh->srv) < wake_at_ms;
 }
 
 bool shard_may_stop(const struct replica_shard *sh)
@@ -151,5 +180,5 @@ bool shard_may_stop(const struct replica_shard *sh)
 void shard_stop(struct replica_shard *sh)
 {
 	srv_release_sessions(sh->srv);
-	(void)finish(sh, false);
+	(void)finish(sh, false, SRV_ALL_WATCHERS);
 }

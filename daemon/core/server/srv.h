@@ -245,6 +245,15 @@ int64_t srv_quiet_until_ms(const struct srv *s);
 struct srv_conn *srv_next_dirty(struct srv *s);
 /* The one that srv_next_dirty would return, without taking it. */
 struct srv_conn *srv_first_dirty(const struct srv *s);
+/* Whether any of those has more than events. They come first. */
+bool srv_has_replies(const struct srv *s);
+/* How many connections with only events a flush has to write to: at least `least`, and all if memory is short. */
+#define SRV_ALL_WATCHERS UINT32_MAX
+uint32_t srv_watchers_due(const struct srv *s, uint32_t least);
+/* As srv_next_dirty, but counts those down in *inout_watchers, and then leaves them unless much has gathered. */
+struct srv_conn *srv_next_due(struct srv *s, uint32_t *inout_watchers);
+/* The watches that may report every change of a batch. */
+uint64_t srv_lasting_watches(const struct srv *s);
 /* Its output, in at most `room` pieces, of which none is empty; returns their number. A caller's is one piece. */
 size_t srv_output_pieces(const struct srv_conn *c, struct rt_slice *ret, size_t room);
 /* The first of them, or nothing. */

@@ -44,6 +44,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->deferred.paused);
 	rt_list_init(&s->deferred.syncing);
 	rt_list_init(&s->dirty);
+	rt_list_init(&s->gathered.conns);
 	rt_list_init(&s->dirty_internal);
 	fair_init(s);
 	memory_shard_init(s);
@@ -59,7 +60,7 @@ struct srv *srv_new(const struct srv_config *config)
 static void conn_free(struct srv *s, struct srv_conn *c)
 {
 	rt_list_remove(&c->ready);
-	rt_list_remove(&c->dirty);
+	conn_unmark_dirty(s, c);
 	rt_list_remove(&c->undated);
 	if (c->auth.state != NULL)
 		s->config.auth.release(c->auth.state);
@@ -379,16 +380,6 @@ void srv_asked(struct srv *s, int64_t session_id, uint32_t generation)
 	touch(s, t);
 }
 
-void conn_mark_dirty(struct srv *s, struct srv_conn *c)
-{
-	if (!rt_list_empty(&c->dirty))
-		return;
-	if (!c->internal)
-		rt_list_append(&s->dirty, &c->dirty);
-	else
-		rt_list_append(c == s->carrier.conn ? &s->carrier.dirty : &s->dirty_internal, &c->dirty);
-}
-
 void conn_mark_ready(struct srv *s, struct srv_conn *c)
 {
 	if (rt_list_empty(&c->ready)) /* S1 */
@@ -424,19 +415,6 @@ void conn_notice(struct srv *s, const struct srv_conn *c, const char *what, int6
 		rt_buf_fmt(&m->buf, " 0x%llx", (unsigned long long)value);
 	else if (kind != NOTICE_WARN_BARE)
 		rt_buf_fmt(&m->buf, " %lld", (long long)value);
-}
-
-struct srv_conn *srv_first_dirty(const struct srv *s)
-{
-	return rt_list_empty(&s->dirty) ? NULL : rt_list_entry(s->dirty.next, struct srv_conn, dirty);
-}
-
-struct srv_conn *srv_next_dirty(struct srv *s)
-{
-	struct srv_conn *c = srv_first_dirty(s);
-	if (c != NULL)
-		rt_list_remove(&c->dirty);
-	return c;
 }
 
 void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
@@ -781,6 +759,8 @@ void srv_reset_conns(struct srv *s)
 		c->stats.latency_min_ms = c->stats.latency_max_ms = 0;
 	}
 }
+
+uint64_t srv_lasting_watches(const struct srv *s) { return s->recursive_count; }
 
 bool srv_has_watches(const struct srv *s) { return s->watch_count > 0 || s->key_watch_count > 0; }
 

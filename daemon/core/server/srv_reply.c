@@ -84,7 +84,10 @@ struct rt_writer reply_begin(
 		c->memory.event_bytes += 4 + frame;
 	if (c->out.cap != old_cap)
 		conn_weigh(s, c);
-	conn_mark_dirty(s, c);
+	if (xid == WIRE_XID_NOTIFICATION)
+		conn_mark_event(s, c, 4 + frame);
+	else
+		conn_mark_dirty(s, c);
 	return w;
 }
 

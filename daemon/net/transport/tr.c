@@ -318,10 +318,10 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 	conn_sent(&w);
 }
 
-static size_t take_dirty(struct tr_loop *l)
+static size_t take_dirty(struct tr_loop *l, uint32_t *inout_watchers)
 {
 	size_t count = 0;
-	for (struct srv_conn *sc; count < FLUSH_CONNS && (sc = srv_next_dirty(l->shard)) != NULL;) {
+	for (struct srv_conn *sc; count < FLUSH_CONNS && (sc = srv_next_due(l->shard, inout_watchers)) != NULL;) {
 		struct tr_conn *c = srv_conn_user(sc);
 		l->sendings[count++] = (struct sending){ .conn = c };
 	}
@@ -335,9 +335,9 @@ static void set_alarm(struct tr_loop *l, int64_t at_ms)
 	event_add(&l->alarm, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
 }
 
-void tr_flush(struct tr_loop *l)
+bool tr_flush(struct tr_loop *l, uint32_t watchers)
 {
-	for (size_t count; (count = take_dirty(l)) > 0;) {
+	for (size_t count; (count = take_dirty(l, &watchers)) > 0;) {
 		if (count >= SHARE_CONNS)
 			l->hooks.share(l->hooks.arg, transmit, l->sendings, count);
 		else
@@ -349,6 +349,7 @@ void tr_flush(struct tr_loop *l)
 	if (srv_wake_at_ms(l->shard) != INT64_MAX)
 		set_alarm(l, srv_wake_at_ms(l->shard));
 	l->begun = false;
+	return srv_first_dirty(l->shard) == NULL;
 }
 
 bool tr_flush_inline(struct tr_loop *l)

@@ -7,7 +7,7 @@
  *     for (;;) {
  *             tr_wait(loop, block)      reads what has arrived, accepts; the hooks' `begin` comes first
  *             ... the shard's work ...
- *             tr_flush(loop)            writes, closes
+ *             tr_flush(loop, watchers)  writes, closes
  *     } */
 #ifndef PANDO_TR_H
 #define PANDO_TR_H
@@ -81,8 +81,9 @@ void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer);
 void tr_wait(struct tr_loop *l, bool block);
 /* Ends a tr_wait from any thread. */
 void tr_wake(struct tr_loop *l);
-/* Writes what the shard has for its clients, closes what is finished. */
-void tr_flush(struct tr_loop *l);
+/* Writes what the shard has for its clients, closes what is finished. Of the connections that have only events, it may
+ * stop after `watchers`, and returns false if any are left. */
+bool tr_flush(struct tr_loop *l, uint32_t watchers);
 /* The same for a few connections, from another thread, while the loop's is in tr_wait and `begin` would not return.
  * False if something is left for tr_flush. */
 bool tr_flush_inline(struct tr_loop *l);

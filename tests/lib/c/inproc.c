@@ -448,7 +448,7 @@ static bool client_flush(struct inproc *p, struct inproc_client *c)
 	return did || (c->want_write && socket_room(c) > 0);
 }
 
-static bool hook_flush(struct replica_shard *sh, bool is_inline)
+static bool hook_flush(struct replica_shard *sh, bool is_inline, uint32_t watchers)
 {
 	struct inproc *p = sh->replica->arg;
 	bool is_all = true;
@@ -457,15 +457,17 @@ static bool hook_flush(struct replica_shard *sh, bool is_inline)
 		p->client_bytes_peak = srv_client_bytes(sh->srv);
 	/* Each part of a batch is followed by two flushes, of which the first has its output. */
 	p->feed_parts += sh->fed < p->replica.tail && srv_first_dirty(sh->srv) != NULL;
+	if (watchers != SRV_ALL_WATCHERS)
+		watchers = (watchers + 31) / 32; /* so that a few clients are a crowd */
 	struct srv_conn *dirty;
-	while ((dirty = srv_next_dirty(sh->srv)) != NULL ||
+	while ((dirty = srv_next_due(sh->srv, &watchers)) != NULL ||
 		(dirty = srv_next_dirty_internal(sh->srv)) != NULL) {
 		struct inproc_client *c = srv_conn_user(dirty);
 		bool was_reading = c->want_read;
 		p->did |= client_flush(p, c);
 		is_all = is_all && !c->want_write && c->want_read == was_reading;
 	}
-	return is_all || !is_inline;
+	return (is_all || !is_inline) && srv_first_dirty(sh->srv) == NULL;
 }
 
 static struct srv_socket hook_probe_socket(const struct srv_conn *conn)

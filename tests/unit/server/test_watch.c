@@ -633,6 +633,69 @@ static char *end_of_a_session(int clients, uint64_t client_bytes, bool reads)
 	return (char *)all.p;
 }
 
+TEST_CASE("crowds");
+
+static void commit(void)
+{
+	while (inproc_core(p) | inproc_sync(p))
+		continue;
+}
+
+TEST(test_a_reply_does_not_wait_for_a_crowd_and_no_watcher_starves)
+{
+	enum { CROWD = 40 };
+	begin_with(&(struct inproc_config){ .seed = 1 });
+	struct zk_client *crowd[CROWD], *w = zk_session(p, 0);
+	for (int i = 0; i < CROWD; i++) {
+		add_watch(crowd[i] = zk_session(p, 0), "/", 1);
+		inproc_settle(p);
+		zk_told(crowd[i]);
+	}
+	zk_create(w, "/a", "", 0);
+	inproc_io(p, 0);
+	commit();
+	inproc_io(p, 0);
+	ck_assert_str_ne(zk_told(w), "");
+	ck_assert_uint_gt(inproc_unsent_bytes(crowd[CROWD / 2]->link), 0);
+	for (int i = 0; i < CROWD; i++) {
+		zk_exists(w, "/a", false);
+		inproc_io(p, 0);
+		ck_assert_str_ne(zk_told(w), "");
+	}
+	for (int i = 0; i < CROWD; i++) {
+		ck_assert_ptr_nonnull(strstr(zk_told(crowd[i]), "/a"));
+		zk_free(crowd[i]);
+	}
+	zk_free(w);
+	end();
+}
+
+TEST(test_apply_waits_while_the_feed_could_become_many_events)
+{
+	enum { WATCHES = 4096, WRITES = 900 };
+	begin_with(&(struct inproc_config){ .seed = 1 });
+	struct zk_client *c = zk_session(p, 0), *w = zk_session(p, 0);
+	char path[20];
+	for (int i = 0; i < WATCHES; i++) {
+		(void)snprintf(path, sizeof path, "/%d", i);
+		add_watch(c, path, 1);
+	}
+	inproc_settle(p);
+	int64_t before = now();
+	for (int i = 0; i < WRITES; i++)
+		zk_create(w, "/n", "", WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
+	while (inproc_io(p, 0))
+		continue;
+	commit();
+	ck_assert_int_gt(now(), before);
+	ck_assert_int_le(now() - before, LIMIT_APPLY_ENTRIES);
+	inproc_settle(p);
+	ck_assert_int_eq(now() - before, WRITES);
+	zk_free(c);
+	zk_free(w);
+	end();
+}
+
 TEST_CASE("memory");
 
 TEST(test_what_many_are_told_at_once_is_sent_in_parts)
