@@ -203,6 +203,7 @@ pando_sources = files(
   'pando/tree/ls.c',
   'pando/tree/mirror.c',
   'pando/tree/new_parents.c',
+  'pando/tree/rewind.c',
   'pando/tree/snapshot.c',
   'pando/tree/surplus.c',
   'pando/tree/upsert.c',

@@ -3,6 +3,7 @@
 
 import json
 import pathlib
+import random
 import subprocess
 import sys
 
@@ -14,7 +15,7 @@ from command import TOOL, Tool, environment  # noqa: E402
 from zkwire import EPHEMERAL  # noqa: E402
 
 CONFLICT, DENIED = 5, 7
-ITEMS = 3000  # more than a pipe and a page of the history hold
+ITEMS = 20000  # more than a pipe holds, and than a dump reads ahead
 SUBJECT = "x509:CN=app,OU=Shop,O=Example:cdrwa"
 
 
@@ -65,9 +66,9 @@ def new_parents_are_closed(t, tool):
         t.eq(Tool(t, server).must("acl", "get", "/apps").split(), readable.split(","), "import")
 
 
-def dump_around(tool, meanwhile):
+def dump_around(tool, meanwhile, options=("-p",)):
     """Runs a dump that cannot end before `meanwhile` has run, since nobody reads its output."""
-    with subprocess.Popen([TOOL, "dump", "-p", "/work"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+    with subprocess.Popen([TOOL, "dump", *options, "/work"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
                           env=environment(tool.server)) as dump:
         first = dump.stdout.readline()
         meanwhile()
@@ -78,8 +79,8 @@ def a_dump_is_of_one_moment(t, _):
     for settings, status in ({}, 0), ({"history.enable": "false"}, CONFLICT):
         with t.server(settings) as server, server.client() as client:
             tool = Tool(t, server)
-            paths = ["/work", "/work/done", "/work/new", *(f"/work/new/{i:04}" for i in range(ITEMS)), "/work/workers"]
-            tool.must("load", data="".join(json.dumps({"path": path, "data": "x" * 4000}) + "\n"
+            paths = ["/work", "/work/done", "/work/new", *(f"/work/new/{i:05}" for i in range(ITEMS)), "/work/workers"]
+            tool.must("load", data="".join(json.dumps({"path": path, "data": "x" * 200}) + "\n"
                                            for path in paths).encode())
             nodes, got = dump_around(tool, lambda: client.must("create", "/work/workers/a", b"", flags=EPHEMERAL))
             t.eq(([node["path"] for node in nodes], got), (paths, 0), "ephemeral nodes do not matter")
@@ -87,13 +88,35 @@ def a_dump_is_of_one_moment(t, _):
                                                     tool.must("set", "/work/workers", "later")])
             t.eq(got, status, f"the status with {settings}")
             t.ok(got != 0 or [node["path"] for node in nodes] == paths, "the item is where it was")
+            t.eq(dump_around(tool, lambda: tool.must("set", "/work/workers", "again"), ["--allow-changes"])[1], 0,
+                 "the status when changes are allowed")
+
+
+def a_dump_is_the_same_beside_any_writes(t, tool):
+    """Each dump, with its Stats, must equal one that was taken just before."""
+    draw = random.Random(1)
+    paths = ["/work"] + [f"/work/{i:02}" + leaf for i in range(60) for leaf in ("", *(f"/{k}" for k in range(ITEMS // 60)))]
+    tool.must("load", data="".join(json.dumps({"path": path, "data": "x" * 200}) + "\n" for path in paths).encode())
+    with tool.server.client() as client:
+        def write():
+            for _ in range(1000):
+                path = draw.choice(paths[1:])
+                client.err(*draw.choice([("set", path, b"new"), ("delete", path), ("create", path, b"again"),
+                                         ("create", path + "/below"), ("create", path + "0"),
+                                         ("set_acl", path, [(31, "world", "anyone"), (1, "ip", "10.0.0.1")])]))
+            client.err("remove_recursive", f"/work/{draw.randrange(30, 60)}")
+        for _ in range(3):
+            before = lines(tool.run("dump", "/work")[1])
+            nodes, status = dump_around(tool, write, ())
+            t.eq((status, len(nodes), [pair for pair in zip(nodes, before) if pair[0] != pair[1]][:1]),
+                 (0, len(before), []), "the status, the count, and the first difference")
 
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server() as server:
         for test in (a_written_container_stays, acls_are_read_as_printed, new_parents_are_closed,
-                     a_dump_is_of_one_moment):
+                     a_dump_is_of_one_moment, a_dump_is_the_same_beside_any_writes):
             runner.run(test.__name__.replace("_", " "), test, Tool(runner, server))
     runner.finish()
 

@@ -21,6 +21,8 @@
 
 /* ---- dump ---- */
 
+enum { OPT_ALLOW_CHANGES = OPT_LONG + 50 };
+
 static int dump_line(struct app *a, const struct walk_node *n, bool plain)
 {
 	struct out *o = &a->out;
@@ -97,10 +99,10 @@ static int dump(struct app *a, const struct call *c)
 	progress_end(&p);
 	a->hint = NULL;
 	r = r ?: hidden;
-	if (r == OK && snapshot_changed_path(snapshot) != NULL)
+	if (r == OK && snapshot_changed_path(snapshot) != NULL && !call_has(c, OPT_ALLOW_CHANGES))
 		r = app_fail(a, BAD_VERSION,
 			"%s was written during the dump, which may therefore lack or repeat nodes that moved; "
-			"stop the writers, and dump again",
+			"stop the writers and dump again, or add --allow-changes",
 			snapshot_changed_path(snapshot));
 	snapshot_free(snapshot);
 	return r;
@@ -365,6 +367,7 @@ static int load(struct app *a, const struct call *c)
 static const struct opt dump_opts[] = {
 	{ 'e', "ephemerals", NULL, "include ephemeral nodes; load skips them" },
 	{ 'p', "plain", NULL, "omit the Stat, so that equal trees give identical output" },
+	{ OPT_ALLOW_CHANGES, "allow-changes", NULL, "succeed even if the dump is not of one moment" },
 	{ 0 },
 };
 static const struct opt load_opts[] = {

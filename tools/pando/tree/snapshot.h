@@ -1,7 +1,7 @@
 /* The nodes of a subtree as they were at one zxid, in the order of a walk.
  *
- * They come from the history, a page at a time. Where that cannot give them, as on ZooKeeper, they come from the live
- * tree, which shows the same unless it has been written meanwhile. The caller learns at the end whether it was. */
+ * They come from the live tree, and those that have changed meanwhile from the history. Where that cannot give them, as
+ * on ZooKeeper, the caller learns at the end that the tree was written. */
 #ifndef PANDO_TOOL_SNAPSHOT_H
 #define PANDO_TOOL_SNAPSHOT_H
 

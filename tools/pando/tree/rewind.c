@@ -1,0 +1,262 @@
+#include "tools/pando/tree/rewind.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/history/past_undo.h"
+#include "common/policy/accounts.h"
+#include "common/policy/acl_list.h"
+#include "common/text/path.h"
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/lib/history/history_query.h"
+#include "tools/pando/lib/tree/path_set.h"
+#include "tools/pando/lib/tree/tree.h"
+
+struct rewind {
+	struct app *app;
+	const char *root;
+	int64_t zxid, seen_zxid;
+	bool is_lost; /* the history has failed, so later changes are not known to be the first */
+	char *passed; /* the last path that was given out, or NULL */
+	struct path_set changed;  /* of the paths after that one */
+	struct held_nodes ahead;  /* their old states, in no order */
+	struct path_set accounts; /* that are known to exist */
+};
+
+/* ---- Copies ---- */
+
+static void append(struct held_nodes *list, struct held_node *held)
+{
+	RT_MAKE_ROOM(list->all, list->count, list->cap, 64);
+	list->all[list->count++] = held;
+}
+
+void held_nodes_add(struct held_nodes *list, const struct walk_node *n)
+{
+	size_t path_size = strlen(n->path) + 1, data_size = n->data != NULL ? n->data_len + 1 : 0;
+	struct held_node *held = rt_alloc(sizeof *held + path_size + data_size);
+	*held = (struct held_node){ .node = *n, .acl = past_copy_acl(n->acl) };
+	held->node.path = memcpy(held->bytes, n->path, path_size);
+	held->node.name = NULL;
+	held->node.acl = held->acl;
+	if (n->data != NULL)
+		held->node.data = memcpy(held->bytes + path_size, n->data, data_size);
+	if (n->stat != NULL) {
+		held->stat = *n->stat;
+		held->node.stat = &held->stat;
+	}
+	append(list, held);
+}
+
+static void held_node_free(struct held_node *held)
+{
+	rt_free(held->acl);
+	rt_free(held);
+}
+
+void held_nodes_done(struct held_nodes *list)
+{
+	for (size_t i = 0; i < list->count; i++)
+		held_node_free(list->all[i]);
+	rt_free(list->all);
+	*list = (struct held_nodes){ 0 };
+}
+
+struct rewind *rewind_new(struct app *a, const char *path, int64_t zxid)
+{
+	struct rewind *r = rt_alloc(sizeof *r);
+	*r = (struct rewind){ .app = a, .root = path, .zxid = zxid, .seen_zxid = zxid };
+	rt_set_init(&r->changed.set);
+	rt_set_init(&r->accounts.set);
+	return r;
+}
+
+void rewind_free(struct rewind *r)
+{
+	if (r == NULL)
+		return;
+	path_set_clear(&r->changed);
+	path_set_clear(&r->accounts);
+	held_nodes_done(&r->ahead);
+	rt_free(r->passed);
+	rt_free(r);
+}
+
+/* ---- Following the history ---- */
+
+/* Whether the live node shows that the account of this entry still exists. */
+static bool has_live_account(struct app *a, const char *path, const struct pando_acl *entry)
+{
+	struct ask *k = ask_new_quiet();
+	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	bool is_live = r == OK && acl_perms_of(k->reply->acl, entry) != 0;
+	ask_free(k);
+	return is_live;
+}
+
+/* The history shows a deleted account's permissions as they were, and elsewhere its namesake would get them. */
+static bool has_only_live_accounts(struct rewind *r, const struct pando_past_node *n)
+{
+	for (const struct pando_acl *one = n->acl; one != NULL && one->scheme != NULL; one++) {
+		if (one->perms == 0 || strcmp(one->scheme, ACCOUNT_SCHEME) != 0 ||
+			path_set_has(&r->accounts, one->id))
+			continue;
+		if (!has_live_account(r->app, n->path, one))
+			return false;
+		path_set_add(&r->accounts, one->id);
+	}
+	return true;
+}
+
+static void hold(struct rewind *r, const struct pando_past_node *n)
+{
+	if (n->unreadable || n->unknown != 0 || !has_only_live_accounts(r, n))
+		return;
+	struct walk_node node = walk_node_of_past(n);
+	if (tree_is_own(n->path))
+		node.class = NODE_OWN;
+	held_nodes_add(&r->ahead, &node);
+}
+
+/* Whether this is the first change of a node that is still to come. */
+static bool is_news(struct rewind *r, const char *path)
+{
+	if ((r->passed != NULL && path_order(path, r->passed) <= 0) ||
+		path_set_has(&r->changed, path))
+		return false;
+	path_set_add(&r->changed, path);
+	return true;
+}
+
+/* A child that comes or goes changes its parent's Stat, and the change does not have the old one. */
+static void take_change(
+	struct rewind *r, const struct pando_change *change, struct path_set *parents)
+{
+	if (change->path == NULL)
+		return;
+	bool is_first = is_news(r, change->path);
+	if (is_first && change->before != NULL)
+		hold(r, change->before);
+	else if (is_first)
+		held_nodes_add(&r->ahead, &(struct walk_node){ .path = change->path });
+	if ((change->before != NULL && change->after != NULL) || strcmp(change->path, r->root) == 0)
+		return;
+	char *parent = rt_strdup(change->path);
+	parent[path_parent(rt_slice_str(change->path)).len] = '\0';
+	if (is_news(r, parent))
+		path_set_add(parents, parent);
+	rt_free(parent);
+}
+
+static struct pando_history_query query_for(const struct rewind *r, const char *path)
+{
+	return (struct pando_history_query){ .path = path,
+		.scope = PANDO_SCOPE_NODE,
+		.flags = PANDO_WITH_DATA | PANDO_WITH_ACL,
+		.zxid = r->zxid };
+}
+
+static void hold_parents(struct rewind *r, struct path_set *parents)
+{
+	struct path_list list = path_set_take(parents);
+	for (size_t i = 0; i < list.count && !app_interrupted(); i++) {
+		for (size_t k = i; i % HISTORY_PREFETCH_MAX == 0 && k < list.count &&
+				   k < i + HISTORY_PREFETCH_MAX;
+			k++)
+			history_prefetch(r->app, query_for(r, list.paths[k]), true);
+		struct history_state old;
+		if (history_state(r->app, query_for(r, list.paths[i]), &old) == OK &&
+			old.state.count > 0)
+			hold(r, old.state.nodes[0]);
+		history_state_done(&old);
+	}
+	history_prefetch_done(r->app);
+	path_list_done(&list);
+}
+
+/* A failure is not reported. It leaves live nodes in the result, whose Stats show that they are too new. */
+static void follow_history(struct rewind *r, int64_t to_zxid)
+{
+	struct history_scan scan = { .query = { .path = r->root,
+					     .scope = PANDO_SCOPE_SUBTREE,
+					     .flags = PANDO_WITH_DATA | PANDO_WITH_ACL,
+					     .from = position_after(r->seen_zxid),
+					     .to = position_after(to_zxid) },
+		.strict = true };
+	struct path_set parents;
+	rt_set_init(&parents.set);
+	out_flush(&r->app->err);
+	int status, fd = app_mute(r->app);
+	const struct pando_change *change;
+	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL)
+		take_change(r, change, &parents);
+	history_scan_done(&scan);
+	hold_parents(r, &parents);
+	app_unmute(r->app, fd);
+	r->is_lost = status != OK;
+	r->seen_zxid = to_zxid;
+}
+
+/* ---- Merging ---- */
+
+static int by_path(const void *a, const void *b)
+{
+	return path_order((*(struct held_node *const *)a)->node.path,
+		(*(struct held_node *const *)b)->node.path);
+}
+
+/* Moves the old nodes up to a path, or with NULL all, into a sorted list. */
+static struct held_nodes take_due(struct rewind *r, const char *last)
+{
+	struct held_nodes due = { 0 };
+	size_t kept = 0;
+	for (size_t i = 0; i < r->ahead.count; i++) {
+		struct held_node *held = r->ahead.all[i];
+		if (last == NULL || path_order(held->node.path, last) <= 0)
+			append(&due, held);
+		else
+			r->ahead.all[kept++] = held;
+	}
+	r->ahead.count = kept;
+	if (due.count > 0)
+		qsort(due.all, due.count, sizeof(struct held_node *), by_path);
+	return due;
+}
+
+/* Takes over both lists. */
+static struct held_nodes merge(struct held_nodes live, struct held_nodes old)
+{
+	struct held_nodes all = { 0 };
+	for (size_t i = 0, k = 0; i < live.count || k < old.count;) {
+		int order = i == live.count  ? 1
+			    : k == old.count ? -1
+					     : by_path(&live.all[i], &old.all[k]);
+		if (order == 0)
+			held_node_free(live.all[i++]);
+		struct held_node *next = order < 0 ? live.all[i++] : old.all[k++];
+		if (next->node.stat != NULL)
+			append(&all, next);
+		else
+			held_node_free(next);
+	}
+	rt_free(live.all);
+	rt_free(old.all);
+	return all;
+}
+
+int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
+{
+	ASSERT(is_last || inout->count > 0);
+	int64_t zxid = r->seen_zxid;
+	int status = r->is_lost ? OK : tree_zxid(r->app, &r->app->main, &zxid);
+	if (status != OK)
+		return status;
+	if (zxid != r->seen_zxid)
+		follow_history(r, zxid);
+	if (app_interrupted())
+		return app_stopped(r->app, INTERRUPTED);
+	rt_free(r->passed);
+	r->passed = is_last ? NULL : rt_strdup(inout->all[inout->count - 1]->node.path);
+	*inout = merge(*inout, take_due(r, r->passed));
+	return OK;
+}
