@@ -150,6 +150,7 @@ static const struct pando_change *put_change(
 		.member = w->member,
 		.timeout_ms = w->timeout_ms,
 		.silence_ms = w->silence_ms,
+		.child_count = w->before.exists ? 0 : w->before.stat.num_children,
 	};
 	c.path = w->path.len > 0 ? put_text(b, w->path) : NULL;
 	c.before = w->before.exists ? put_node(b, c.path, w->marks, &w->before) : NULL;

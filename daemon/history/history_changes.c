@@ -142,6 +142,10 @@ static bool collect(void *arg, const struct record *record)
 	}
 	if ((p->request->flags & WIRE_HISTORY_FLAG_COMMANDS) == 0)
 		(void)command_take(&c.identities, &(struct wire_command){ 0 });
+	if (c.kind == WIRE_HISTORY_KIND_CREATED &&
+		p->request->scope == WIRE_HISTORY_SCOPE_CHILDREN && !is_fold &&
+		c.path.len > p->request->path.len)
+		c.before.stat.num_children = record->parent.parent_children + 1;
 	if (!is_fold)
 		c.marks &= (uint8_t)~WIRE_HISTORY_MARK_FOLDED;
 	bool has_data = (p->request->flags & WIRE_HISTORY_FLAG_DATA) != 0;

@@ -108,6 +108,8 @@ struct pando_change {
 	int64_t silence_ms;                  /* before a session expired; or -1 */
 	const struct pando_fold *fold;       /* NULL for none; only with PANDO_PARTIAL */
 	const struct pando_command *command; /* NULL for none; only with PANDO_WITH_COMMANDS */
+	/* For a child's creation, with PANDO_SCOPE_CHILDREN: its parent's children afterwards. 0 if unknown. */
+	int child_count;
 };
 
 /* The place just before one change; {Z + 1, 0} is just after everything of zxid Z. */

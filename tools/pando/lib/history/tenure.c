@@ -7,7 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/history_query.h"
 
-enum { CHANGES_MAX = 10000 };
+enum { CHANGES_MAX = 10000, FIRST_PAGE = 4 };
 
 static bool has_history(struct app *a) { return pando_features(a->main.client) & PANDO_HISTORY; }
 
@@ -28,9 +28,10 @@ static char *queue_of(struct tenure t)
 
 static struct pando_history_query changes_since_joining(struct tenure t, const char *queue)
 {
-	return (struct pando_history_query){
-		.path = queue, .scope = PANDO_SCOPE_CHILDREN, .from = { t.czxid, 0 }
-	};
+	return (struct pando_history_query){ .path = queue,
+		.scope = PANDO_SCOPE_CHILDREN,
+		.from = { t.czxid, 0 },
+		.limit = FIRST_PAGE };
 }
 
 void tenure_prefetch_began(struct app *a, struct tenure t)
@@ -63,6 +64,8 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 	const struct pando_change *change = NULL;
 	int64_t began_ms = t.joined_ms;
 	bool is_known = false;
+	int older =
+		-1; /* of the nodes that it found there, those that are left; negative while unknown */
 	int fd = app_mute(a);
 	for (int i = 0; i < CHANGES_MAX && !is_known && history_next(a, &scan, &change) == OK;
 		i++) {
@@ -74,6 +77,13 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 			began_ms = change->time_ms;
 			is_known = is_lease(t);
 		}
+		if (change->kind == PANDO_CHANGE_CREATED && strcmp(change->path, t.node) == 0)
+			older = change->child_count - 1;
+		else if (change->kind == PANDO_CHANGE_DELETED &&
+			 change->before->stat->czxid < t.czxid)
+			older--;
+		is_known |= older == 0;
+		scan.query.limit = FIRST_PAGE + i; /* so that pages double */
 	}
 	app_unmute(a, fd);
 	is_known = is_known && scan.hidden == 0;
