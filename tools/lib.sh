@@ -88,6 +88,23 @@ check_packages() {
 	((${#unknown[@]} == 0)) || say "Assuming that the equivalents of these packages are installed: ${unknown[*]}"
 }
 
+# apt_when_free COMMAND...: runs apt-get, and waits while another holds its locks, as on a machine that has just
+# started. Its own option for that does not cover the lock on the package lists.
+apt_when_free() {
+	local errors status began=$SECONDS has_told=
+	while true; do
+		status=0
+		errors=$("$@" 2>&1 >/dev/null) || status=$?
+		if ((status == 0 || SECONDS - began > 1800)) || [[ $errors != *"Could not get lock"* ]]; then
+			[[ -z $errors ]] || printf '%s\n' "$errors" >&2
+			return $status
+		fi
+		[[ -n $has_told ]] || say "Another program is using apt; waiting until it has finished."
+		has_told=yes
+		sleep 2
+	done
+}
+
 # Installs those of the packages that are not there. Nothing is asked and nothing else is upgraded. A service that
 # comes with one is stopped and disabled; that of a package which was there is left alone.
 need_packages() {
@@ -107,10 +124,10 @@ need_packages() {
 		as_root=(sudo)
 	fi
 	say "Installing ${missing[*]}"
-	"${as_root[@]}" apt-get -qq update ||
+	apt_when_free "${as_root[@]}" env LC_ALL=C apt-get -qq update ||
 		say "apt-get update failed; using the existing package lists."
-	"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends \
-		install "${missing[@]}" >/dev/null ||
+	apt_when_free "${as_root[@]}" env LC_ALL=C DEBIAN_FRONTEND=noninteractive apt-get -qq -y \
+		--no-install-recommends install "${missing[@]}" ||
 		die "apt-get could not install ${missing[*]}; fix the error above, or install them by hand"
 	for package in "${missing[@]}"; do
 		local service=${SERVICES[$package]:-}
