@@ -3,7 +3,8 @@ project('pando', 'c',
   license: 'Apache-2.0',
   meson_version: '>=1.0.0',
   default_options: [
-    'c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized',
+    # C23, under the name that Debian 12's meson and compilers know.
+    'c_std=gnu2x', 'warning_level=2', 'buildtype=debugoptimized',
     'b_ndebug=false', 'b_pie=true', 'prefix=/usr/local',
   ])
 
@@ -27,7 +28,7 @@ add_project_arguments(cc.get_supported_arguments([
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
 if meson.is_subproject()
   # c_std is then the parent's.
-  add_project_arguments('-std=gnu11', language: 'c')
+  add_project_arguments('-std=gnu2x', language: 'c')
 endif
 subdir('tools/hardening')
 

@@ -135,7 +135,7 @@ struct wire_connect_request peer_handshake(const struct peer *p)
 
 void peer_answer_handshake(struct peer *p, int64_t session_id, int64_t last_number)
 {
-	static const uint8_t passwd[16] = "a password of 16";
+	static const uint8_t passwd[] = "a password of 16";
 	peer_run(p);
 	ASSERT(p->open);
 	p->extended = last_number >= 0;

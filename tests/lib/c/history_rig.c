@@ -123,7 +123,7 @@ int64_t rig_open_session(struct rig *r)
 	struct rt_buf b;
 	rt_buf_init(&b, SIZE_MAX);
 	struct disk_entry_session_open open = {
-		.timeout_ms = 9000, .passwd = "session password", .has_numbered = true
+		.timeout_ms = 9000, .passwd = "session secret", .has_numbered = true
 	};
 	make_open(&b, ++r->wall_ms, &open);
 	MAKE(&b, disk_entry_client, { rt_slice_str("10.0.0.9") });

@@ -130,7 +130,7 @@ static void on_trouble(void *arg, uint32_t peer, const char *text)
 
 static void say_hello(struct node *n, bool again)
 {
-	uint8_t hello[8] = "....pado";
+	uint8_t hello[8] = { 0, 0, 0, 0, 'p', 'a', 'd', 'o' };
 	rt_store32(hello, n->id);
 	pr_hello(n->pr, rt_slice_of(hello, sizeof hello), again);
 }
@@ -753,7 +753,7 @@ TEST(test_damaged_stream, .to = 30)
 	size_t hello = b.len, ends[200];
 	static uint8_t filler[300000];
 	for (unsigned i = 0; i < 200; i++) {
-		char text[12] = "message ....";
+		char text[12] = "message ";
 		memset(text + 8, 'a' + (int)(i % 26), 4);
 		if (rt_rand_below(&rnd, 20) == 0) {
 			uint32_t n = 100 + (uint32_t)rt_rand_below(&rnd, sizeof filler - 100);
