@@ -235,10 +235,9 @@ def refusals(t, root):
 
 
 def blanks_in_lists(t, root):
-    for layer, key, value in ("shop", "db", "development"), ("shop,prod", "db", "live"), ("mail", "port", "25"):
-        root.must("set", layer, f"{key}={value}")
+    expect(t, root.load({"shop.yml": "db: development", "shop-prod.yml": "db: live", "mail.yml": "port: 25"}), 0)
     want = {"db": "live", "port": "25"}
-    t.eq(root.render("-a", "shop", "-p", "eu, prod"), root.get("/shop/eu,prod?format=json").json, "render")
+    t.eq(root.render("-a", "shop, mail", "-p", "eu, prod"), root.get("/shop,mail/eu,prod?format=json").json, "render")
     got = root.get("/shop,%20mail/eu,%20prod?format=json").json
     t.eq({key: str(value) for key, value in got.items()}, want, "over HTTP")
 
