@@ -183,6 +183,20 @@ static void print_over_limit(const struct zk_census *census)
 	}
 }
 
+static void print_closed_parents(const struct zk_census *census)
+{
+	for (uint32_t i = 0; i < census->closed_parents; i++) {
+		struct rt_buf path;
+		rt_buf_init(&path, SIZE_MAX);
+		rt_buf_quoted(&path, rt_slice_str(census->closed_paths[i]));
+		printf("note: %.*s is closed to some who may read a child of it; as in ZooKeeper 3.9, their "
+		       "exists on it is refused, which stops Curator; let them read it, or set existsNeedsRead=no%s\n",
+			(int)path.len, (const char *)path.p,
+			i + 1 == ZK_CENSUS_CLOSED ? "; any further ones are not named" : "");
+		rt_buf_done(&path);
+	}
+}
+
 static void print_contents(const struct run_conf *conf, const struct import *im)
 {
 	struct zk_census census;
@@ -202,6 +216,8 @@ static void print_contents(const struct run_conf *conf, const struct import *im)
 		printf("note: a node has %u bytes; set jute.maxbuffer above that, or clients cannot "
 		       "write such data again\n",
 			census.largest_data);
+	if (conf->exists_needs_read)
+		print_closed_parents(&census);
 	print_over_limit(&census);
 	print_schemes(&census, "such entries let nobody in until pandod authenticates that scheme");
 }

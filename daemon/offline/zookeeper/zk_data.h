@@ -55,6 +55,7 @@ int zk_write_snapshot(const struct state *s, zk_write_fn *write, void *arg);
 
 /* What a tree holds, as far as it matters when it changes systems. */
 #define ZK_CENSUS_SCHEMES 8u
+#define ZK_CENSUS_CLOSED 10u
 struct zk_census {
 	uint64_t nodes;
 	uint64_t ephemerals;
@@ -72,6 +73,9 @@ struct zk_census {
 		uint64_t nodes;
 		char path[200]; /* of the first, cut off at that length */
 	} over_limit[COST_LIMITS];
+	/* Parents that are closed to somebody who may read a child, so that exists is refused on the way to it. */
+	uint32_t closed_parents;                  /* at most ZK_CENSUS_CLOSED */
+	char closed_paths[ZK_CENSUS_CLOSED][200]; /* of the first, cut off at that length */
 	uint32_t largest_data;
 	bool has_policy; /* of roles; its node is not counted */
 	bool has_keyspaces;

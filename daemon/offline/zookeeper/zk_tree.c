@@ -144,6 +144,47 @@ static void count_quota(const struct counting *counting, struct rt_slice limits)
 	c->reached_quotas += reached;
 }
 
+enum { PERM_READ = 1 };
+
+static bool may_read(struct rt_vec acl, const struct zookeeper_acl *who)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct zookeeper_acl a;
+	while (rt_left(&r) > 0 && zookeeper_acl_decode(&r, &a) == 0)
+		if (a.perms & PERM_READ &&
+			(rt_slice_is(a.scheme, "world") ||
+				(rt_slice_eq(a.scheme, who->scheme) && rt_slice_eq(a.id, who->id))))
+			return true;
+	return false;
+}
+
+static bool readers_within(struct rt_vec acl, struct rt_vec other)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct zookeeper_acl a;
+	while (acl.p != other.p && rt_left(&r) > 0 && zookeeper_acl_decode(&r, &a) == 0)
+		if (a.perms & PERM_READ && !may_read(other, &a))
+			return false;
+	return true;
+}
+
+static void count_closed_parent(
+	const struct counting *counting, struct rt_slice path, const struct znode *n)
+{
+	struct zk_census *c = counting->census;
+	struct rt_slice above = path.len > 1 ? path_parent(path) : path;
+	const struct znode *parent = above.len > 1 ? state_find(counting->state, above) : NULL;
+	if (parent == NULL || readers_within(state_node_acl(counting->state, n),
+				      state_node_acl(counting->state, parent)))
+		return;
+	size_t len = above.len < sizeof *c->closed_paths ? above.len : sizeof *c->closed_paths - 1;
+	for (uint32_t i = 0; i < c->closed_parents; i++)
+		if (rt_slice_is(rt_slice_of(above.p, len), c->closed_paths[i]))
+			return;
+	if (c->closed_parents < ZK_CENSUS_CLOSED)
+		memcpy(c->closed_paths[c->closed_parents++], above.p, len);
+}
+
 static int count_node(void *arg, struct rt_slice path, const struct znode *n)
 {
 	const struct counting *counting = arg;
@@ -167,6 +208,7 @@ static int count_node(void *arg, struct rt_slice path, const struct znode *n)
 		memcpy(over->path, path.p,
 			path.len < sizeof over->path ? path.len : sizeof over->path - 1);
 	count_schemes(c, state_node_acl(counting->state, n));
+	count_closed_parent(counting, path, n);
 	return 0;
 }
 

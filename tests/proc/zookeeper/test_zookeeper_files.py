@@ -307,6 +307,18 @@ def acls(t, p):
     p.refuses("role policy", empty, h.log())
 
 
+def closed_parents(t, p):
+    h, empty = small()
+    admin = [(ALL, "ip", "10.0.0.1")]
+    h.commit(h.create("/apps", acl=admin), h.create("/apps/own", acl=admin))
+    t.ok("existsNeedsRead" not in p.check(empty, h.log()), "a subtree with one ACL")
+    h.commit(h.create("/apps/shop", acl=admin + [(ALL, "ip", "10.0.0.2")]), h.create("/apps/open"))
+    notes = [line for line in p.check(empty, h.log()).splitlines() if "existsNeedsRead=no" in line]
+    t.eq(['"/apps" is closed' in line for line in notes], [True], notes)
+    said = p.succeeds("--check-zookeeper", p.source(empty, h.log()), "-DexistsNeedsRead=no")
+    t.ok("is closed" not in said, said)
+
+
 def quotas(t, p):
     h, empty = small()
     h.commit(h.create("/zookeeper/quota/a"), h.create("/zookeeper/quota/a/zookeeper_limits", b"countHardLimit=3"),
@@ -554,6 +566,7 @@ def main():
             ("sessions go on, and no number comes twice", sessions),
             ("ACLs of any scheme are kept and fail closed", acls),
             ("what is over a limit is kept and reported", over_limits),
+            ("closed parents of more open nodes are named", closed_parents),
             ("quotas are in force", quotas),
             ("a torn last record is dropped", torn_tails),
             ("damage is refused with file and offset", damage),
