@@ -137,7 +137,7 @@ def relative_paths(t, server):
     expect(t, run("create -p /cd/a/b", "get cd"), 2, "paths must begin with /")
     t.eq(run("cd cd/a", "pwd", "ls", "create ../c x", "get .././c", "create -s b/", "cd ../../..", "pwd"),
          (0, "/cd/a\nb\n/cd/c\nx/cd/a/b/0000000000\n/\n"), "a walk")
-    t.eq(run("cd /cd", "cd missing", "pwd")[1].splitlines()[-1], "/cd", "after a cd that failed")
+    expect(t, run("cd /cd", "cd missing", "pwd"), 3, "stopped at line 2")
     expect(t, run("cd /cd", "delete -r ''"), 2, "paths must begin with /")
     t.ok(run("cd /cd", "get /cd/a/../c")[0] != 0, "an absolute path is taken as it is")
     expect(t, run("cd /cd", "delete c 7"), 5)

@@ -53,6 +53,7 @@ struct app {
 	char *own_auth;       /* and auth after its `addauth` */
 	bool progress; /* a line on err shows how far it is: it goes before anything else is said there */
 	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
+	bool is_unparsed; /* the last command line could not be read */
 	bool is_quiet;     /* a lock command's -q */
 	bool has_reported_wait; /* see app_report_wait */
 	bool mute_watches; /* printwatches off */

@@ -365,6 +365,7 @@ int call_parse(struct call *ret, char *const *words, int n)
 	*ret = (struct call){ 0 };
 	ret->shell = keep.shell;
 	ret->is_pasted = keep.is_pasted;
+	ret->zkcli = keep.zkcli;
 	memcpy(ret->global, keep.global, sizeof ret->global);
 	ret->all = resolve(words, n, &count, &ret->own);
 	ret->args = rt_calloc((size_t)count + 1, sizeof *ret->args);

@@ -19,6 +19,9 @@ struct out *shell_news(struct app *a);
 /* Whether a value ends with a newline also in a pipe: in a script that was written for zkCli, or with wildcards. */
 bool shell_ends_values(const struct app *a);
 
+/* Whether the shell stands in for zkCli. */
+bool shell_is_zkcli(const struct app *a);
+
 /* Prints the lines that were typed at the prompt. Returns OK. */
 int shell_show_history(struct app *a);
 

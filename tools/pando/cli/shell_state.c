@@ -65,12 +65,16 @@ bool shell_ends_values(const struct app *a)
 	return a->shell != NULL && (a->shell->zkcli || a->shell->is_expanding);
 }
 
+bool shell_is_zkcli(const struct app *a) { return a->shell != NULL && a->shell->zkcli; }
+
 void shell_split(const struct app *a, struct words *ret, const char *line, size_t len)
 {
 	if (a->shell != NULL && a->shell->edit != NULL)
 		prompt_split(ret, line, len);
-	else if (a->shell != NULL && a->shell->zkcli)
+	else if (shell_is_zkcli(a))
 		zkcli_split(ret, line, len);
 	else
 		script_split(ret, line, len);
+	if (shell_is_zkcli(a))
+		zkcli_drop_note(ret);
 }

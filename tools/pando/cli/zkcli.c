@@ -90,6 +90,17 @@ static void split(struct words *ret, const char *line, size_t len, bool at_promp
 void zkcli_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, false); }
 void prompt_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, true); }
 
+/* A final # alone may be a value. */
+void zkcli_drop_note(struct words *words)
+{
+	for (int i = 1; i + 1 < words->n; i++)
+		if (*words->source[i] == '#' && strcmp(words->word[i], "#") == 0) {
+			words->word[i] = NULL;
+			words->n = i;
+			words->open = 0;
+		}
+}
+
 static bool is_zkcli_command(const char *word)
 {
 	static const char *const names[] = { "addWatch", "addauth", "create", "delete", "deleteall",

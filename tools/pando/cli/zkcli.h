@@ -10,6 +10,9 @@
  * ret->open, and a line that begins with # is a comment. */
 void zkcli_split(struct words *ret, const char *line, size_t len);
 
+/* Drops a trailing `# note` from the result of zkcli_split or prompt_split. To zkCli it is a surplus argument. */
+void zkcli_drop_note(struct words *words);
+
 /* Whether `words`, the result of words_split, is a zkCli command that zkCli would have split differently. */
 bool zkcli_differs(const struct words *words, const char *line, size_t len);
 

@@ -37,7 +37,8 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 {
 	int r;
 	a->doing = NULL;
-	if (app_parse(c, a->cwd, words, n) != 0) {
+	a->is_unparsed = app_parse(c, a->cwd, words, n) != 0;
+	if (a->is_unparsed) {
 		a->doing = c->cmd != NULL ? c->cmd->name : NULL;
 		r = app_fail(a, USAGE, "%s", c->error);
 	} else {

@@ -223,6 +223,20 @@ static void drop_paste(struct shell *sh)
 	app_warn(sh->app, "the rest of the paste was not run");
 }
 
+/* Later lines may rely on a line that cannot be parsed, or mean other nodes after a failed cd. Returns `status`. */
+static int end_script(struct app *a, int status)
+{
+	struct shell *sh = a->shell;
+	if (sh->script == NULL || status == OK)
+		return status;
+	sh->status = status;
+	sh->ends = true;
+	a->doing = NULL;
+	app_warn(a, "%s: stopped at line %llu; no later line was run", sh->script->name,
+		(unsigned long long)sh->script->number);
+	return status;
+}
+
 /* A line may begin with pando and its options, so that a command from a message or a guide can be pasted. */
 static int run_words(struct app *a, const struct words *w)
 {
@@ -230,20 +244,22 @@ static int run_words(struct app *a, const struct words *w)
 	bool is_pasted = w->n > 1 && strcmp(w->word[0], "pando") == 0;
 	int used = is_pasted ? call_globals(&c, w->word + 1, w->n - 1) : 0;
 	if (used < 0)
-		return app_fail(a, USAGE, "%s", c.error);
+		return end_script(a, app_fail(a, USAGE, "%s", c.error));
 	used += is_pasted;
 	if (used == w->n)
-		return app_fail(a, USAGE, "missing command; see `help`");
+		return end_script(a, app_fail(a, USAGE, "missing command; see `help`"));
 	c.shell = true;
 	c.is_pasted = is_pasted;
 	int end = a->shell->edit != NULL ? pipeline_find(a, &c, w, used) : w->n;
 	if (w->open != 0 && end == w->n) {
 		int r = app_fail(a, USAGE, "unclosed quote (%c)", w->open);
 		drop_paste(a->shell);
-		return r;
+		return end_script(a, r);
 	}
-	if (a->shell->edit == NULL)
-		return app_run(a, &c, w->word + used, end - used);
+	if (a->shell->edit == NULL) {
+		int r = app_run(a, &c, w->word + used, end - used);
+		return a->is_unparsed || strcmp(w->word[used], "cd") == 0 ? end_script(a, r) : r;
+	}
 	if (end == w->n && operators_check(a, &c, w, used) != OK) {
 		drop_paste(a->shell);
 		return USAGE;
@@ -279,6 +295,7 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 	} else if (w.doubt != NULL) {
 		sh->status = app_fail(a, USAGE, "%s, line %llu: not run: %s; a script for zkCli needs --zkcli",
 			sh->script->name, (unsigned long long)sh->script->number, w.doubt);
+		end_script(a, USAGE);
 	} else if (w.n > 0) {
 		bool json = a->out.json;
 		int64_t timeout_ms = a->timeout_ms;
