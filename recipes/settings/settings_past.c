@@ -76,6 +76,7 @@ struct work {
 	int (*ready)(struct work *w);
 	pando_settings_past_fn *past;
 	pando_settings_difference_fn *difference;
+	pando_settings_choice_fn *choose;
 	void *arg;
 	pando_settings_number_fn *done; /* for who wants the number too */
 	void *done_arg;
@@ -671,10 +672,62 @@ static bool save_direct_edits(struct work *w)
 	return !any || w->saved != NULL;
 }
 
+static void layer_remove(struct layer **list, const char *name)
+{
+	while (*list != NULL && strcmp((*list)->name, name) != 0)
+		list = &(*list)->next;
+	struct layer *found = *list;
+	if (found == NULL)
+		return;
+	*list = found->next;
+	found->next = NULL;
+	layers_free(found);
+}
+
+/* Whether turn_back would write a layer that the history knows. */
+static bool would_change(const struct work *w, const char *name)
+{
+	const struct layer *old = layer_find(w->then[0], name, strlen(name));
+	const struct layer *now = layer_find(w->now, name, strlen(name));
+	if (now == NULL)
+		return old != NULL;
+	return !pairs_equal(&now->pairs, old != NULL ? &old->pairs : &(struct pairs){ 0 });
+}
+
+/* Forgets the past of the layers that the caller does not choose, so that turn_back leaves them. */
+static int choose_layers(struct work *w)
+{
+	size_t count = 0;
+	for (const struct layer *l = w->then[1]; l != NULL; l = l->next)
+		count++;
+	const char **names = calloc(count + 1, sizeof *names);
+	bool *chosen = calloc(count + 1, sizeof *chosen);
+	int rc = names != NULL && chosen != NULL ? PANDO_OK : PANDO_NO_MEMORY;
+	count = 0;
+	for (const struct layer *l = w->then[1]; rc == PANDO_OK && l != NULL; l = l->next)
+		if (would_change(w, l->name)) {
+			chosen[count] = true;
+			names[count++] = l->name;
+		}
+	if (rc == PANDO_OK)
+		RC_CALLBACK(w->op.client, rc = w->choose(names, chosen, count, w->arg));
+	for (size_t i = 0; rc == PANDO_OK && i < count; i++)
+		if (!chosen[i]) {
+			layer_remove(&w->then[0], names[i]);
+			layer_remove(&w->then[1], names[i]); /* which frees the name */
+		}
+	free(names);
+	free(chosen);
+	return rc;
+}
+
 /* Gives the present layers what they had then; those that had nothing become empty. A layer that no change has ever
  * touched stays: the history does not know what it had. */
 static int turn_back(struct work *w)
 {
+	int rc = w->choose != NULL ? choose_layers(w) : PANDO_OK;
+	if (rc != PANDO_OK)
+		return rc;
 	struct layer *then = w->then[0];
 	if (!save_direct_edits(w))
 		return PANDO_NO_MEMORY;
@@ -705,8 +758,9 @@ static int turn_back(struct work *w)
 	return PANDO_OK;
 }
 
-static int rollback_new(struct pando *c, const char *root, int64_t number, const char *who,
-	const char *why, struct work **ret)
+static int rollback_new(struct pando *c, const char *root, int64_t number,
+	pando_settings_choice_fn *choose, void *choose_arg, const char *who, const char *why,
+	struct work **ret)
 {
 	if (!rc_path_ok(root) || number < 0)
 		return PANDO_INVALID;
@@ -717,6 +771,8 @@ static int rollback_new(struct pando *c, const char *root, int64_t number, const
 	w->newest = w->after[1] = LATEST;
 	w->needs_now = true;
 	w->ready = turn_back;
+	w->choose = choose;
+	w->arg = choose_arg;
 	if (!set_notes(w, who, why)) {
 		work_free(w);
 		return PANDO_NO_MEMORY;
@@ -725,20 +781,36 @@ static int rollback_new(struct pando *c, const char *root, int64_t number, const
 	return PANDO_OK;
 }
 
+int pando_settings_rollback_some_async(struct pando *c, const char *root, int64_t number,
+	pando_settings_choice_fn *choose, void *choose_arg, const char *who, const char *why,
+	int timeout_ms, pando_settings_number_fn *done, void *arg)
+{
+	struct work *w;
+	int rc = rollback_new(c, root, number, choose, choose_arg, who, why, &w);
+	return rc != PANDO_OK ? rc : work_start_number(w, timeout_ms, done, arg);
+}
+
+int pando_settings_rollback_some(struct pando *c, const char *root, int64_t number,
+	pando_settings_choice_fn *choose, void *choose_arg, const char *who, const char *why,
+	int timeout_ms, int64_t *ret_number)
+{
+	struct work *w;
+	int rc = rollback_new(c, root, number, choose, choose_arg, who, why, &w);
+	return rc != PANDO_OK ? rc : work_run(w, timeout_ms, ret_number);
+}
+
 int pando_settings_rollback_async(struct pando *c, const char *root, int64_t number,
 	const char *who, const char *why, int timeout_ms, pando_settings_number_fn *done, void *arg)
 {
-	struct work *w;
-	int rc = rollback_new(c, root, number, who, why, &w);
-	return rc != PANDO_OK ? rc : work_start_number(w, timeout_ms, done, arg);
+	return pando_settings_rollback_some_async(
+		c, root, number, NULL, NULL, who, why, timeout_ms, done, arg);
 }
 
 int pando_settings_rollback(struct pando *c, const char *root, int64_t number, const char *who,
 	const char *why, int timeout_ms, int64_t *ret_number)
 {
-	struct work *w;
-	int rc = rollback_new(c, root, number, who, why, &w);
-	return rc != PANDO_OK ? rc : work_run(w, timeout_ms, ret_number);
+	return pando_settings_rollback_some(
+		c, root, number, NULL, NULL, who, why, timeout_ms, ret_number);
 }
 
 /* --- looking back ----------------------------------------------------------------------------- */

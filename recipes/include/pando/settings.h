@@ -54,7 +54,7 @@ int pando_settings_on_failure(struct pando_settings *s, pando_failure_fn *fn, vo
  *   `ENOENT`: No layer has the key.
  *   `E2BIG`: The references expand to more than 8 MiB.
  *   `EBADMSG`: The value is or uses a secret that cannot be decrypted. pando_last_error_text names the property and the
- *     encryption key. */
+ *     encryption key. Without a key ring, that is a value with a secret inside other text. */
 char *pando_settings_text(struct pando_settings *s, const char *key);
 /* Return the value as an integer, a floating-point number or a boolean (true, yes, on, 1; false, no, off, 0). They
  * ignore spaces around it. An integer is decimal, or hexadecimal after 0x. They return `otherwise` if the key is
@@ -117,6 +117,19 @@ int pando_settings_rollback(struct pando *c, const char *root, int64_t number, c
 int pando_settings_rollback_async(struct pando *c, const char *root, int64_t number,
 	const char *who, const char *why, int timeout_ms, pando_settings_number_fn *done,
 	void *arg);
+
+/* Takes the layers that a rollback would change, and sets `chosen` to false for those that are to stay. Any result but
+ * PANDO_OK ends the rollback with that result. It runs in the client's callback context, again if somebody else
+ * changes a layer meanwhile, and must not use the client. */
+typedef int pando_settings_choice_fn(
+	const char *const *layers, bool *chosen, size_t count, void *arg);
+/* Like pando_settings_rollback, for the layers that `choose` selects; NULL selects all. */
+int pando_settings_rollback_some(struct pando *c, const char *root, int64_t number,
+	pando_settings_choice_fn *choose, void *choose_arg, const char *who, const char *why,
+	int timeout_ms, int64_t *ret_number);
+int pando_settings_rollback_some_async(struct pando *c, const char *root, int64_t number,
+	pando_settings_choice_fn *choose, void *choose_arg, const char *who, const char *why,
+	int timeout_ms, pando_settings_number_fn *done, void *arg);
 
 /* A change in the history. */
 struct pando_settings_past {

@@ -369,6 +369,13 @@ static void on_difference(const struct pando_settings_difference *difference, vo
 	called_back(NULL);
 }
 
+static int choose_layers(const char *const *layers, bool *chosen, size_t count, void *arg)
+{
+	for (size_t i = 0; i < count; i++)
+		chosen[i] = draw(2);
+	return draw(4) ? PANDO_OK : PANDO_BAD_VERSION;
+}
+
 static void on_settings(struct pando_settings *s, const char *const *keys, size_t count, void *o)
 {
 	free(pando_settings_text(s, keys[0]));
@@ -388,6 +395,7 @@ FREE(pando_settings_free, SETTINGS)
 NUMBER(pando_settings_change, ROOT, EDIT, 1, "who", "why")
 NUMBER(pando_settings_change_if, ROOT, EDIT, (const char *[]){ "1" }, 1, NULL, NULL)
 NUMBER(pando_settings_rollback, ROOT, draw(3), NULL, NULL)
+NUMBER(pando_settings_rollback_some, ROOT, draw(3), choose_layers, NULL, NULL, NULL)
 NUMBER(pando_settings_prune, ROOT, draw(4), 0, draw(4))
 NUMBER(pando_settings_protect, ROOT)
 CALL(pando_settings_history, NO_OBJECT, WAITS, client, ROOT, some_ms(), on_past, NULL)
