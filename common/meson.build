@@ -11,6 +11,7 @@ subdir('history')
 if with_programs
   subdir('files')
   subdir('lock_guard')
+  subdir('write_guard')
   subdir('audit')
   subdir('backup')
   subdir('policy')

@@ -215,6 +215,7 @@ enum past_action {
 	PAST_KEEP_ACL, /* in an undo: it is newer than its parent's ACL, and has inherited that */
 	/* A conflict: a session has locked the key. The plan runs only if the user says to skip it. */
 	PAST_SKIP_HELD,
+	PAST_SKIP_REOPEN, /* a conflict too: its old ACL gives everybody more than its present one */
 	PAST_ACTIONS
 };
 
@@ -223,6 +224,7 @@ struct past_step {
 	const char *path;
 	const struct pando_past_node *then, *now; /* one may be NULL */
 	bool follows_interim; /* an earlier step has given the node a temporary ACL */
+	bool inherits_acl;    /* a create: its old ACL is more open than its parent's is now */
 	bool is_recorded;     /* it writes a layer of a configuration; see past_config.h */
 	/* For a create or a set. Clients fence with versions, so a deleted node must not start again at 0. */
 	bool can_amend;
@@ -274,8 +276,11 @@ enum past_plan_flag {
 	PAST_CAN_AMEND = 2, /* the server has pando_multi_amend */
 	/* Those of `lock --once-within` below the root, or jobs would run twice. */
 	PAST_KEEPS_RUN_RECORDS = 4,
+	PAST_KEEPS_CLOSED = 8, /* see PAST_SKIP_REOPEN */
 };
 
+/* Whether the ACL gives everybody more than these permissions. */
+bool past_is_more_open(const struct pando_acl *acl, int perms);
 /* Whether a plan gives the node its old type without replacing it. */
 bool past_can_persist(
 	unsigned flags, const struct pando_past_node *then, const struct pando_past_node *now);

@@ -116,6 +116,7 @@ static size_t pair_by(struct past_half **singles, size_t count, unsigned traits)
 			   (to->data_length > 0 || !(traits & NOT_EMPTY))) {
 			from->partner = to;
 			to->partner = from;
+			from->is_guess = to->is_guess = traits == LENGTH;
 			source++;
 		}
 	}

@@ -30,6 +30,7 @@ struct past_half {
 	bool is_of_undo;    /* of a recorded undo or restore */
 	bool is_moved_back; /* see past_undo_is_moved_back */
 	const struct past_half *partner;
+	bool is_guess; /* its partner has nothing in common with it but the length of its data */
 	uint64_t likeness; /* private */
 };
 

@@ -356,6 +356,7 @@ static struct past_verdict verdict_on(const struct past_moves *m, const struct p
 
 	v.risk = follow(m, effects, &half);
 	v.id = half->group;
+	v.is_guess = half->is_guess;
 	v.other = half->partner != NULL ? half->partner->path : NULL;
 	v.has_gap = half->coverage == PAST_SOME_MISSING ||
 		    (m->extent != NULL && m->extent->has_gap_elsewhere);
@@ -374,6 +375,7 @@ static struct past_places effects_of(const struct past_plan *plan)
 		const struct past_step *step = &plan->steps[i];
 		const struct pando_past_node *node = step->then ?: step->now;
 		if (step->action == PAST_KEEP_VERSION || step->action == PAST_KEEP_ACL ||
+			step->action == PAST_SKIP_REOPEN ||
 			(node != NULL && node->key_role == PANDO_ROLE_DIRECTORY))
 			continue;
 		bool is_parent = step->action == PAST_KEEP_PARENT;
@@ -445,12 +447,14 @@ char *past_verdict_text(const struct past_verdict *v)
 			"have been moved from there",
 			v->path);
 	else if (v->other != NULL)
-		rt_buf_fmt(&text, "%s may have been moved %s %s%s, and would %s", v->path,
+		rt_buf_fmt(&text, "%s may have been moved %s %s%s, and would %s%s", v->path,
 			v->is_loss ? "here from" : "to", v->other,
 			v->risk == PAST_CONFLICTING ? ", which is in conflict"
 			: v->risk == PAST_MOVED_ON  ? " and on from there"
 						    : "",
-			harm);
+			harm,
+			v->is_guess ? " (the only sign is that their values have the same length)"
+				    : "");
 	else
 		rt_buf_fmt(&text, "%s may have been moved %s, and would %s: %s", v->path,
 			v->is_loss ? "here" : "away", harm,

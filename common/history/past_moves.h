@@ -29,6 +29,7 @@ struct past_verdict {
 	enum past_risk risk;
 	bool is_loss;      /* the node would lose its only copy; otherwise it would exist twice */
 	bool is_final;     /* skipping conflicts does not override it */
+	bool is_guess;     /* it rests only on two values of one length */
 	bool has_gap;      /* the history lacks some of the move's changes, for every caller */
 	const char *path;  /* of the step that is at risk */
 	const char *other; /* of the other half; NULL unless the caller may see it */

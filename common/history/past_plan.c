@@ -26,6 +26,9 @@ struct entry {
 	bool ignored;    /* a system node, a lease, a lock delay or a job's record */
 	bool left;       /* a key that is not written, or a directory that only such keys need */
 	bool resets_acl; /* although nothing else of it may be written */
+	/* Its old version, if the plan withholds that ACL. */
+	const struct pando_past_node *reopened;
+	const struct pando_acl *closed; /* the ACL that it, or a new node's parent, has instead */
 	bool has_left_child, has_wanted_child;
 	bool pinned;             /* it is ephemeral now, or has an ephemeral descendant */
 	bool blocked;            /* it is ephemeral now, or has an ephemeral ancestor */
@@ -208,6 +211,32 @@ static bool is_kept_record(const struct planner *p, size_t i)
 	       strcmp(suffix, PAST_RUN_RECORD_SUFFIX) == 0;
 }
 
+bool past_is_more_open(const struct pando_acl *acl, int perms)
+{
+	return (acl_perms_of(acl, NULL) & ~perms) != 0;
+}
+
+/* Plans as if the node had always had its present ACL, if the old one would open it. */
+static void keep_closed(struct planner *p, size_t i)
+{
+	struct past_difference *d = &p->diff[i];
+	struct entry *e = &p->entries[i];
+	if (d->from != NULL && d->to == NULL && e->parent != NO_PARENT)
+		e->closed = p->entries[e->parent].closed;
+	if (!(p->flags & PAST_KEEPS_CLOSED) || d->from == NULL || d->to == NULL ||
+		d->to->acl == NULL || d->to->unreadable ||
+		!past_is_more_open(d->from->acl, acl_perms_of(d->to->acl, NULL)))
+		return;
+	struct past_interim *m = rt_calloc(1, sizeof *m);
+	m->node = *d->from;
+	m->node.acl = e->closed = d->to->acl;
+	m->next = p->plan->interims;
+	p->plan->interims = m;
+	e->reopened = d->from;
+	d->from = &m->node;
+	d->what &= ~(unsigned)MAY_DIFFER_IN_ACL;
+}
+
 static void link_entries(struct planner *p, bool has_system_nodes)
 {
 	for (size_t i = 0; i < p->count; i++) {
@@ -216,6 +245,7 @@ static void link_entries(struct planner *p, bool has_system_nodes)
 			parent = p->entries[parent].parent;
 		p->entries[i].parent = parent;
 		p->entries[i].ignored = has_system_nodes && past_is_system_node(p->diff[i].path);
+		keep_closed(p, i);
 		prefer_amend(p->flags, &p->diff[i]);
 		unsigned unknown = past_unknown(&p->diff[i]);
 		p->entries[i].unknown = unknown & PANDO_UNKNOWN_SUBTREE ||
@@ -344,6 +374,9 @@ static void add_step(struct planner *p, enum past_action action, size_t i)
 	*step = (struct past_step){ action, d->path, d->from, .now = d->to };
 	if (action != PAST_CREATE && action != PAST_SET_DATA)
 		return;
+	const struct pando_acl *closed = p->entries[i].closed;
+	step->inherits_acl = action == PAST_CREATE && closed != NULL &&
+			     past_is_more_open(d->from->acl, acl_perms_of(closed, NULL));
 	step->can_amend = can_amend(p->flags, d->from, action == PAST_CREATE ? NULL : d->to);
 	int32_t reached = sequence_reached(p, i), needed = sequence_needed(p, i);
 	step->sequence = reached > needed ? reached : needed;
@@ -467,6 +500,18 @@ static void add_note(struct planner *p, size_t i)
 		add_step(p, PAST_SKIP_EPHEMERAL, i);
 }
 
+/* Only where the old ACL would have been written. */
+static void add_reopening(struct planner *p, size_t i)
+{
+	const struct past_difference *d = &p->diff[i];
+	const struct entry *e = &p->entries[i];
+	if (e->reopened == NULL || e->frozen ||
+		!((is_wanted(d) && !e->blocked) || past_differs_only_in_acl(e->reopened, d->to)))
+		return;
+	add_step(p, PAST_SKIP_REOPEN, i);
+	p->plan->steps[p->plan->step_count - 1].then = e->reopened;
+}
+
 static void add_counter(struct planner *p, size_t i)
 {
 	if (sequence_needed(p, i) > sequence_reached(p, i))
@@ -497,6 +542,7 @@ void past_plan_init(struct past_plan *plan, const struct past_state *then,
 		if (p.entries[i].ignored)
 			continue;
 		add_note(&p, i);
+		add_reopening(&p, i);
 		add_counter(&p, i);
 	}
 	rt_free(p.entries);
@@ -552,7 +598,11 @@ const char *past_step_reason(const struct past_step *step)
 		[PAST_KEEP_ACL] =
 			"it was created since, and keeps the ACL that it inherited; see `acl set -R`",
 		[PAST_SKIP_HELD] = "conflict: a session has locked it",
+		[PAST_SKIP_REOPEN] =
+			"conflict: it has been closed since, and its old ACL would reopen it",
 	};
+	if (step->inherits_acl)
+		return "it gets its parent's ACL, since its old one is more open";
 	if (past_is_consumed(step))
 		return "it was moved here, and somebody has since deleted it or moved it on";
 	if (step->action == PAST_KEEP_PARENT && step->then == NULL)
@@ -592,6 +642,7 @@ const char *past_action_name(enum past_action action)
 		[PAST_KEEP_VERSION] = "keep-version",
 		[PAST_KEEP_ACL] = "keep-acl",
 		[PAST_SKIP_HELD] = "skip-held",
+		[PAST_SKIP_REOPEN] = "skip-reopen",
 	};
 	return names[action];
 }

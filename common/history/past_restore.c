@@ -21,7 +21,7 @@ struct past_subtree {
 };
 
 typedef void step_fn(struct past_restore *x);
-static step_fn read_subtree, survey, look_up_moves, try_next, write_next;
+static step_fn read_subtree, survey, look_up_moves, cap_keys, try_next, write_next;
 
 static void need(struct past_restore *x, enum past_need what, step_fn *next)
 {
@@ -54,7 +54,8 @@ static bool has_system_nodes(const struct past_restore *x) { return x->options.c
 static unsigned plan_flags(const struct past_restore *x)
 {
 	return (has_system_nodes(x) ? PAST_HAS_SYSTEM_NODES : 0U) |
-	       (x->options.can_amend ? PAST_CAN_AMEND : 0U);
+	       (x->options.can_amend ? PAST_CAN_AMEND : 0U) |
+	       (x->options.is_undo || x->options.reopens ? 0U : PAST_KEEPS_CLOSED);
 }
 
 static bool is_selected(const struct past_restore *x, const char *path)
@@ -103,6 +104,7 @@ static void drop_plan(struct past_restore *x)
 	past_survey_done(&x->survey);
 	past_config_done(&x->config);
 	past_moves_done(&x->moves);
+	past_ceiling_done(&x->ceiling);
 	past_trial_done(&x->trial);
 	x->verdict = (struct past_verdict){ 0 };
 	past_authors_done(&x->authors);
@@ -359,6 +361,14 @@ bool past_restore_is_complete(const struct past_restore *x)
 	       (e == NULL || e->elsewhere_count + e->unseen_count + e->system_count == 0);
 }
 
+bool past_restore_would_reopen(const struct past_restore *x)
+{
+	for (size_t i = x->plan.write_count; i < x->plan.step_count; i++)
+		if (x->plan.steps[i].action == PAST_SKIP_REOPEN)
+			return true;
+	return false;
+}
+
 static void object_to_conflict(struct past_restore *x)
 {
 	const struct past_step *step = x->plan.steps + x->plan.write_count;
@@ -401,6 +411,48 @@ static void review(struct past_restore *x)
 	need(x, PAST_NEED_REVIEW, o->dry_run ? NULL : needs_trial ? try_next : write_next);
 }
 
+static void take_directory_change(struct past_restore *x, const struct pando_change *change)
+{
+	x->is_closed_since = true;
+}
+
+static void on_directory_changes(struct past_restore *x)
+{
+	if (!x->is_closed_since && !x->read.is_incomplete && x->read.hidden_count == 0)
+		x->ceiling.perms = PANDO_ALL;
+	cap_keys(x);
+}
+
+/* An ACL that may not be read allows nothing. An undo brings back a key that was opened on purpose, which it was if its
+ * directory has not changed since. */
+static void on_directory(struct past_restore *x)
+{
+	struct past_ceiling *c = &x->ceiling;
+	c->perms = x->result == PANDO_OK ? x->world_perms : 0;
+	if (x->result == PANDO_NO_NODE && c->path[1] != '\0') {
+		c->path[path_parent(rt_slice_str(c->path)).len] = '\0';
+		need(x, PAST_NEED_ACL, on_directory);
+	} else if (x->options.is_undo && c->perms != PANDO_ALL) {
+		x->read = (struct past_read){ c->path, x->options.at, x->base, PAST_OF_NODE,
+			.is_survey = true };
+		x->take = take_directory_change;
+		x->is_closed_since = false;
+		need(x, PAST_NEED_CHANGES, on_directory_changes);
+	} else {
+		cap_keys(x);
+	}
+}
+
+static void cap_keys(struct past_restore *x)
+{
+	if (x->options.reopens || !past_ceiling_next(&x->ceiling, &x->plan)) {
+		review(x);
+		return;
+	}
+	x->read = (struct past_read){ .path = x->ceiling.path };
+	need(x, PAST_NEED_ACL, on_directory);
+}
+
 static void take_record(struct past_restore *x, const struct pando_change *change)
 {
 	past_config_take(&x->config, change);
@@ -410,7 +462,7 @@ static void read_records(struct past_restore *x)
 {
 	const char *history = past_config_next(&x->config, &x->plan);
 	if (history == NULL) {
-		review(x);
+		cap_keys(x);
 		return;
 	}
 	x->read = (struct past_read){ history, x->options.at, x->base, .with_values = true,

@@ -9,6 +9,7 @@
 #ifndef PANDO_PAST_RESTORE_H
 #define PANDO_PAST_RESTORE_H
 
+#include "common/history/past_ceiling.h"
 #include "common/history/past_moves.h"
 #include "common/history/past_survey.h"
 #include "common/history/past_txn.h"
@@ -28,6 +29,7 @@ struct past_restore_options {
 	bool is_undo;               /* a node that somebody else has changed since is a conflict */
 	struct past_extent *extent; /* of an undo by id; see past_restore_aim */
 	bool dry_run, force, atomic, skips_conflicts;
+	bool reopens;       /* old ACLs come back even where they give everybody more */
 	int64_t session_id; /* that makes the writes */
 	const char *author; /* for a configuration's history */
 	bool can_amend;     /* as far as the caller knows */
@@ -43,6 +45,7 @@ enum past_need {
 	PAST_NEED_STATES, /* likewise, and *read.earlier as of read.after_zxid; see past_touched.h */
 	PAST_NEED_CHANGES, /* give them to past_restore_take, and set the answers in `read` */
 	PAST_NEED_PARENT, /* set `result` to that of an exists of the parent of read.path, and `parent_owner` */
+	PAST_NEED_ACL, /* set `result` to that of a getACL of read.path, and `world_perms` to what everybody may do */
 	PAST_NEED_REVIEW, /* there is a new plan, which runs next unless `outcome` objects or this is a dry run */
 	PAST_NEED_WRITE, /* run `txn`, and set `result`, `failed_step` and `zxid` */
 };
@@ -97,6 +100,7 @@ struct past_restore {
 	int result;                          /* PANDO_BAD_VERSION if a condition was false */
 	const struct past_step *failed_step; /* or NULL */
 	int64_t parent_owner;
+	int world_perms;
 	int64_t zxid; /* of the last transaction that had steps */
 
 	enum past_outcome outcome;
@@ -124,6 +128,8 @@ struct past_restore {
 	void (*take)(struct past_restore *x, const struct pando_change *change);
 	struct past_subtree *subtrees;
 	struct past_moves moves;
+	struct past_ceiling ceiling;
+	bool is_closed_since; /* the ceiling's directory may have been */
 	/* subtrees that are left out, because the nodes moved from there are gone */
 	struct past_places skipped;
 	struct past_trial trial;
@@ -149,6 +155,8 @@ bool past_restore_take(struct past_restore *x, const struct pando_change *change
 size_t past_restore_transactions(const struct past_restore *x);
 /* Whether the next write begins an undo of several transactions, to be recorded as PAST_SPLIT_UNDO. */
 bool past_restore_begins_split(const struct past_restore *x);
+/* Whether one of the conflicts is PAST_SKIP_REOPEN. */
+bool past_restore_would_reopen(const struct past_restore *x);
 /* Whether an undo leaves nothing but the exceptions of past_rule.h. */
 bool past_restore_is_complete(const struct past_restore *x);
 /* Whether the plan may lose or double a moved node. If it runs all the same, the user needs a warning. */

@@ -80,12 +80,16 @@ const char *table_get(const struct table *t, const char *key, size_t *ret_layer)
 #define TABLE_VALUE_BUDGET_BYTES ((size_t)8 << 20)
 #define TABLE_BUDGET_BYTES ((size_t)64 << 20)
 
+#define TABLE_NEEDS_RING                                                                           \
+	"its value has a secret inside other text, which needs a key ring; set PANDO_KEYRING"
+
 /* The same with its references expanded and its secrets decrypted, for free. A secret's clear text is not expanded. It
  * takes what it spends from *inout_budget. NULL with errno ENOENT if no layer has the key, E2BIG past that budget or
- * the one for a value, EBADMSG with secrets->error set, or ENOMEM. */
+ * the one for a value, EBADMSG with secrets->error set, ENOKEY if the table has no `secrets` and one would stand inside
+ * other text, or ENOMEM. */
 char *table_text(const struct table *t, const char *key, size_t *inout_budget);
-/* Adds every key with its table_text to *ret, within one budget. 0, -ENOMEM, -EBADMSG, or -E2BIG and in *ret_key the
- * table's key at which it stopped. */
+/* Adds every key with its table_text to *ret, within one budget. 0, -ENOMEM, -EBADMSG, or -E2BIG or -ENOKEY and in
+ * *ret_key the table's key at which it stopped. */
 int table_resolve(const struct table *t, size_t budget, struct pairs *ret, const char **ret_key);
 
 #endif

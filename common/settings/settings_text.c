@@ -368,6 +368,7 @@ struct expansion {
 	size_t budget;
 	FILE *out;
 	int error; /* an errno, or 0 */
+	size_t encrypted_len; /* of a secret that was put as it is stored, or 0 */
 };
 
 static void put_secret(struct expansion *e, const char *key, const char *value, size_t layer)
@@ -396,10 +397,14 @@ static bool put_key(struct expansion *e, const char *key, unsigned depth)
 	const char *value = table_get(e->table, key, &layer);
 	if (value == NULL || (!e->table->is_spring && spring_is_shadowed(e->table, key)))
 		return false;
-	if (e->table->secrets != NULL && cipher_is_secret(value, strnlen(value, sizeof CIPHER_PREFIX)))
+	bool is_secret = cipher_is_secret(value, strnlen(value, sizeof CIPHER_PREFIX));
+	if (is_secret && e->table->secrets != NULL) {
 		put_secret(e, key, value, layer);
-	else
-		put_value(e, value, depth);
+		return true;
+	}
+	put_value(e, value, depth);
+	if (is_secret && depth > 0)
+		e->encrypted_len = strlen(value);
 	return true;
 }
 
@@ -479,6 +484,8 @@ char *table_text(const struct table *t, const char *key, size_t *inout_budget)
 	put_key(&e, key, 0);
 	*inout_budget -= allowed - e.budget;
 	char *text = wiped_text_close(&stream);
+	if (text != NULL && e.budget > 0 && e.encrypted_len > 0 && strlen(text) != e.encrypted_len)
+		e.error = e.error ?: ENOKEY;
 	if (text != NULL && e.error == 0 && e.budget > 0)
 		return text;
 	wiped_free(text);
@@ -491,7 +498,7 @@ static int resolve_key(const struct table *t, const char *key, size_t *budget, s
 	if (pairs_get(out, key) != NULL || spring_is_shadowed(t, key))
 		return 0;
 	char *text = table_text(t, key, budget);
-	if (text == NULL && (errno == E2BIG || errno == EBADMSG))
+	if (text == NULL && (errno == E2BIG || errno == EBADMSG || errno == ENOKEY))
 		return -errno;
 	bool good = text != NULL && pairs_set(out, key, text);
 	wiped_free(text);

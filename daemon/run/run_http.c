@@ -1,3 +1,4 @@
+#include "common/write_guard/write_guard.h"
 #include "daemon/run/run_int.h"
 
 #include <errno.h>
@@ -64,7 +65,8 @@ static struct api_glance glance(void *run, const char *path)
 	if (node != NULL) {
 		struct base_stat stat;
 		state_node_stat(state, node, &stat);
-		found = (struct api_glance){ true, state_node_ttl_ms(node) < 0, stat.mzxid };
+		found = (struct api_glance){ true, state_node_ttl_ms(node) < 0,
+			guard_sees_secret(path, state_node_data(node)), stat.version, stat.mzxid };
 	}
 	os_rwlock_unlock(&r->tree);
 	return found;

@@ -324,6 +324,10 @@ char *pando_settings_text(struct pando_settings *s, const char *key)
 		text = table_text(&s->table, key, &budget);
 	}
 	int error = text == NULL ? errno : 0;
+	if (error == ENOKEY) {
+		cipher_fail(&s->secrets.error, "%.100s: " TABLE_NEEDS_RING, key);
+		error = EBADMSG;
+	}
 	if (error == EBADMSG)
 		pando_set_last_error(PANDO_INVALID, s->secrets.error.text);
 	pthread_mutex_unlock(&s->object.mutex);

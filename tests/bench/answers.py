@@ -50,7 +50,7 @@ lock /big/app/l -- true; elect /big/app/l -- true; semaphore /big/app/s 1 -- tru
 barrier set /big/app/g; barrier lift /big/app/g; barrier wait /big/app/g; barrier join /big/app/j 1
 queue put /big/app/q x; queue take /big/app/q; service register /big/app/v web 80 -- true; service list /big/app/v
 config set application k=v; config import application.properties; config get k; config explain; config render
-config watch k; config history; config diff 1; config unset application k; config rollback 1; config protect
+config watch k; config history; config diff 1; config unset application k; config rollback --all 1; config protect
 config prune --keep 1; key new ring; --keyring ring key rotate /big/app; --keyring ring key rebind --from /x /big/app
 quota set -N 100000000 /big; quota get; quota delete /big
 keyspace create /big/keys; keyspace import /big/keys keys; keyspace list; keyspace close /big/keys --acl role:any:cdrwa

@@ -57,7 +57,7 @@ def an_import_spares_other_keyspaces(t, server):
     expect(t, pando(server, "create", "/extra"), 0)
     with t.server() as source:
         expect(t, pando(source, "create", "/etcd"), 0)
-        with started(server, "import", "--follow", "-i", "100ms", source.hosts) as lines:
+        with started(server, "import", "--follow", "--delete", "-i", "100ms", source.hosts) as lines:
             wait_until(lambda: "in step" in lines.readline(), "the first round")
         expect(t, pando(server, "stat", "/extra"), NO_NODE)
         expect(t, pando(server, "import", "--replace", "--delete", source.hosts), 0, "verified")
@@ -261,7 +261,7 @@ def more_spellings(t, server):
     tool.run(*ring, "key", "new")
     tool.run(*ring, "set", "--encrypt", "/etcd/bare/pw", data=b"tulip")
     for old, new in ("/etcd/bare/pw", "/etcd/dir/pw"), ("/etcd/dir", "/etcd/50%"):
-        tool.run("mv", old, new)
+        tool.run("mv", "--force", old, new)
         expect(t, pando(server, *ring, "key", "rebind", new, "--from", old), 0, "1 secret")
     t.eq(tool.must(*ring, "get", "--decrypt", "/etcd/50%/pw"), "tulip", "after two moves")
     expect(t, pando(server, *ring, "key", "rotate", "/etcd/50%/pw"), 0)

@@ -150,6 +150,16 @@ def secrets(t, page, server):
     page.click("button", "Edit")
     t.eq(page.draft(), stored, "the editor keeps the encrypted text")
     page.save()
+    whole = stored.split("\n")[1][3:].encode()
+    put(server, "/password", whole)
+    page.node("/password")
+    page.click("button", "Edit")
+    page.type("textarea", "hunter2")
+    page.click("button", "Save")
+    page.find("[data-code=encrypted]", "set --encrypt")
+    t.eq(server.api.get("/nodes/password")["data"], whole.decode(), "a plain value does not replace a secret")
+    page.click("button", "Save as plain text")
+    page.find("pre.data", "hunter2")
 
 
 def large_numbers(t, page, server):

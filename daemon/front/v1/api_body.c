@@ -307,7 +307,7 @@ static const struct operation {
 	{ "create", WIRE_OP_CREATE2,
 		" op path data data64 acl ephemeral sequential container ttl parents ", "parents",
 		WIRE_OP_PANDO_CREATE_PARENTS },
-	{ "set", WIRE_OP_SET_DATA, " op path data data64 version ", NULL, 0 },
+	{ "set", WIRE_OP_SET_DATA, " op path data data64 version plaintext ", NULL, 0 },
 	{ "delete", WIRE_OP_DELETE, " op path version recursive ", "recursive",
 		WIRE_OP_REMOVE_RECURSIVE },
 	{ "check", WIRE_OP_CHECK, " op path version absent ", "absent", WIRE_OP_CHECK_NOT_EXISTS },
@@ -336,7 +336,7 @@ static bool take_path(const json_t *object, const struct api_txn *txn, bool sequ
 }
 
 /* Call it before the condition or operation is counted. */
-static void note_path(struct api_txn *txn, const char *path, int32_t op)
+static void note_path(struct api_txn *txn, const char *path, struct api_txn_op op)
 {
 	size_t at = txn->conditions + txn->count;
 	txn->ops = rt_array_grow(txn->ops, at, sizeof *txn->ops);
@@ -372,22 +372,10 @@ static bool put_counters(const json_t *object, struct api_txn *txn, int32_t op,
 	txn->written = NULL;
 	api_put_multi_op(&txn->body, op);
 	if (op == WIRE_OP_PANDO_AMEND)
-		API_PUT(&txn->body, amend_request, path, version, aversion, txn->sets_container);
+		API_PUT(&txn->body, amend_request, path, version, aversion, false);
 	else
 		API_PUT(&txn->body, raise_request, path, 0, 0, sequence);
-	txn->sets_container = false;
 	return true;
-}
-
-/* For a set that no amend of the client follows. */
-static void persist_container(struct api_txn *txn)
-{
-	if (!txn->sets_container)
-		return;
-	api_put_multi_op(&txn->body, WIRE_OP_PANDO_AMEND);
-	API_PUT(&txn->body, amend_request, .path = rt_slice_str(txn->written), .persists = true);
-	rt_buf_put(&txn->added, &txn->count, sizeof txn->count);
-	txn->sets_container = false;
 }
 
 static bool take_operation(
@@ -396,12 +384,14 @@ static bool take_operation(
 	const struct operation *kind = operation_named(text_of(json_object_get(object, "op")));
 	const char *path;
 	int32_t version;
+	bool is_plaintext;
 	if (kind == NULL)
 		return REFUSE(
 			ret_err, "\"op\" must be create, set, delete, check, get, amend or raise");
 	if (!has_only(object, kind->members, ret_err) || !take_data(object, node, ret_err) ||
 		!take_acl(object, node, ret_err) || !take_kind(object, node, ret_err) ||
 		!take_version(object, &version, ret_err) ||
+		!take_flag(object, "plaintext", &is_plaintext, ret_err) ||
 		(kind->op == WIRE_OP_SET_DATA && !has_data(object, ret_err)))
 		return false;
 	if (!take_path(object, txn, node->sequential, &path, ret_err))
@@ -418,16 +408,12 @@ static bool take_operation(
 	txn->op = multi;
 	txn->has_ephemeral |= node->ephemeral;
 	int32_t op = variant ? kind->variant_op : kind->op;
-	if (op != WIRE_OP_PANDO_AMEND)
-		persist_container(txn);
-	note_path(txn, path, op);
+	note_path(
+		txn, path, (struct api_txn_op){ op, txn->body.len, node->container, is_plaintext });
 	txn->count++;
 	if (op == WIRE_OP_PANDO_AMEND || op == WIRE_OP_PANDO_RAISE)
 		return put_counters(object, txn, op, rt_slice_str(path), ret_err);
 	txn->written = kind->op == WIRE_OP_CREATE2 || op == WIRE_OP_SET_DATA ? path : NULL;
-	struct api_tree tree = txn->given.tree;
-	txn->sets_container = op == WIRE_OP_SET_DATA && tree.glance != NULL &&
-			      tree.glance(tree.arg, path).is_container;
 	put_operation(&txn->body, op, rt_slice_str(path), node, version);
 	return true;
 }
@@ -449,7 +435,6 @@ static bool take_operations(const json_t *object, const char *key, size_t min, s
 		if (!good)
 			return REFUSE(ret_err, "%s[%zu]: %s", key, i, err.text);
 	}
-	persist_container(txn);
 	txn->written = NULL;
 	return true;
 }
@@ -517,7 +502,7 @@ static bool take_condition(
 		take_operand(object, &node, &q, ret_err);
 	if (good) {
 		API_PUT(compares, compare, q.path, q.target, q.relation, q.number, q.data);
-		note_path(txn, path, WIRE_OP_CHECK);
+		note_path(txn, path, (struct api_txn_op){ .op = WIRE_OP_CHECK });
 		txn->conditions++;
 	}
 	api_node_done(&node);
@@ -554,17 +539,11 @@ bool api_parse_txn(struct rt_slice body, struct api_txn_paths paths, struct api_
 	*ret = (struct api_txn){ .given = paths };
 	rt_buf_init(&ret->body, SIZE_MAX);
 	rt_buf_init(&ret->paths, SIZE_MAX);
-	rt_buf_init(&ret->added, SIZE_MAX);
 	json_t *object = load_object(body, ret_err);
 	ret->then_count = json_array_size(json_object_get(object, "ops"));
 	bool good = object != NULL && has_only(object, " if ops else ", ret_err) &&
 		    take_conditions(object, ret, ret_err);
-	size_t if_end = ret->body.len;
 	good = good && take_operations(object, "ops", ret->conditions > 0 ? 0 : 1, ret, ret_err);
-	if (good && ret->conditions > 0) { /* the if ends with the length of that branch */
-		struct rt_writer w = rt_writer_of(ret->body.p + if_end - 4, 4);
-		rt_put_u32(&w, (uint32_t)(ret->then_count + ret->added.len / sizeof(size_t)));
-	}
 	good = good && take_operations(object, "else", 0, ret, ret_err);
 	api_put_multi_end(&ret->body);
 	json_decref(object);
@@ -575,6 +554,5 @@ void api_txn_done(struct api_txn *txn)
 {
 	rt_buf_done(&txn->body);
 	rt_buf_done(&txn->paths);
-	rt_buf_done(&txn->added);
 	rt_free(txn->ops);
 }

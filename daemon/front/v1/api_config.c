@@ -143,6 +143,10 @@ static void answer_resolved(struct config_call *config)
 	MUST(rc != -ENOMEM);
 	if (rc == -EBADMSG)
 		fail_undecryptable(config);
+	else if (rc == -ENOKEY)
+		fail_unrenderable(&config->call,
+			"a value has a secret inside other text, and this server does not decrypt it",
+			"use pando config render with a key ring, or see httpDecryptRoots");
 	else if (rc != 0)
 		fail_unrenderable(&config->call,
 			"the values exceed 8 MiB once their ${references} are expanded",

@@ -64,7 +64,8 @@ static void put_step(struct rt_buf *body, const struct past_step *step)
 	node.ttl_ms = step->then->stat->ttl_ms;
 	if (!node.null_data)
 		rt_buf_put(&node.data, step->then->data, step->then->data_len);
-	put_acl(&node, step->then->acl);
+	if (!step->inherits_acl)
+		put_acl(&node, step->then->acl);
 	if (step->action == PAST_CREATE && past_is_key_write(step)) {
 		api_put_multi_op(body, WIRE_OP_PANDO_CREATE_PARENTS);
 		API_PUT(body, create_parents_request,
@@ -270,6 +271,25 @@ static void ask_parent(struct call *call)
 	API_PUT(body, path_watch_request, path_parent(rt_slice_str(restore_of(call)->x.read.path)),
 		false);
 	call_read(call, WIRE_OP_EXISTS, 0, on_parent);
+}
+
+static void on_acl(struct call *call, struct reply *reply)
+{
+	struct past_restore *x = &restore_of(call)->x;
+	struct wire_get_acl_response node = { 0 };
+	if (!call_expect_answer(call, reply))
+		return;
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, get_acl_response, &node);
+	x->result = reply->err;
+	x->world_perms = 0;
+	struct rt_reader entries = rt_reader_of(node.acl.p, node.acl.bytes);
+	for (int32_t i = 0; i < node.acl.count; i++) {
+		struct wire_acl entry;
+		PORT_DECODE(&entries, wire_acl, &entry);
+		x->world_perms |= rt_slice_is(entry.id.scheme, "world") ? entry.perms : 0;
+	}
+	proceed(call);
 }
 
 static void on_states(struct call *call)
@@ -485,7 +505,11 @@ static void answer(struct call *call)
 		break;
 	case PAST_HAS_CONFLICTS:
 		fail(call, ZK_BAD_VERSION, past_step_reason(x->failed_step),
-			"nothing was restored; ?dry-run lists the conflicts, and ?skip-conflicts writes the rest");
+			past_restore_would_reopen(x)
+				? "nothing was restored; ?skip-conflicts leaves closed what has been closed since, "
+				  "and ?reopen opens it"
+				: "nothing was restored; ?dry-run lists the conflicts, "
+				  "and ?skip-conflicts writes the rest");
 		break;
 	case PAST_LOSES_MOVED_NODES:
 		fail_moved(call, &x->verdict);
@@ -554,6 +578,10 @@ static bool ask(struct call *call, struct past_restore *x)
 		break;
 	case PAST_NEED_PARENT:
 		ask_parent(call);
+		break;
+	case PAST_NEED_ACL:
+		API_PUT(call_body(call), get_acl_request, rt_slice_str(x->read.path));
+		call_read(call, WIRE_OP_GET_ACL, 0, on_acl);
 		break;
 	case PAST_NEED_REVIEW:
 		if (!call->has_key || !past_restore_begins_split(x))
@@ -634,7 +662,7 @@ static struct restore_call *restore_new(
 void api_post_history_restore(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "at", "by", "dry-run", "force", "if-unchanged-since",
-		"skip-conflicts", "data", NULL };
+		"skip-conflicts", "reopen", "data", NULL };
 	struct restore_call *s = restore_new(req, arg, known, "restore");
 	if (s == NULL)
 		return;
@@ -646,6 +674,7 @@ void api_post_history_restore(struct http_request *req, void *arg)
 		return;
 	}
 	if (!call_flag(call, "force", &s->options.force) ||
+		!call_flag(call, "reopen", &s->options.reopens) ||
 		!history_take_point(call, "at", true, &s->search.history.from) ||
 		!history_take_point(call, "if-unchanged-since", false, &s->search.history.to))
 		return;

@@ -118,6 +118,7 @@ struct call {
 	struct walk *walk;
 	struct api_keyspaces *keyspaces;
 	struct api_use *use;
+	struct api_set *set;
 	call_step_fn *parse, *refuse;
 	struct {
 		struct port_body body;

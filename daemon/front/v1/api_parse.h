@@ -4,7 +4,6 @@
 #ifndef PANDO_API_PARSE_H
 #define PANDO_API_PARSE_H
 
-#include "daemon/front/v1/api_tree.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_err.h"
 #include "schema/wire_gen.h"
@@ -88,24 +87,26 @@ struct api_txn_paths {
 	bool are_short; /* they may end in a slash, and the request is not to be sent */
 	/* The paths to use instead, laid out like api_txn.paths for the same body. May be NULL. */
 	const char *replaced;
-	/* For making the containers that are set persistent. Its function may be NULL. */
-	struct api_tree tree;
+};
+
+/* A condition, which counts as a check, or an operation. */
+struct api_txn_op {
+	int32_t op;
+	size_t offset; /* of an operation's header in the body */
+	bool creates_container, is_plaintext;
 };
 
 struct api_txn {
-	int32_t op;          /* multi or multiRead */
-	struct rt_buf body;  /* of that request */
-	struct rt_buf paths; /* of the conditions and then the operations, each with a NUL */
-	int32_t *ops;        /* for each of those paths; a condition counts as a check */
+	int32_t op;             /* multi or multiRead */
+	struct rt_buf body;     /* of that request */
+	struct rt_buf paths;    /* of the conditions and then the operations, each with a NUL */
+	struct api_txn_op *ops; /* for each of those paths */
 	size_t conditions;
 	size_t count;      /* of operations */
 	size_t then_count; /* the others are the else branch */
 	bool has_raise;
 	/* While a list is parsed: the path that its last operation creates or sets, or NULL. */
 	const char *written;
-	bool sets_container; /* that operation does */
-	/* A size_t for each amend that was added for that: the number of operations before it. */
-	struct rt_buf added;
 	bool has_ephemeral;
 	struct api_txn_paths given;
 };

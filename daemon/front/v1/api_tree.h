@@ -7,11 +7,10 @@
 
 struct api;
 
-#define API_CONTAINER_REMEDY                                                                       \
-	"log in as someone with the write and admin permissions, which a container needs to become persistent"
-
 struct api_glance {
 	bool exists, is_container;
+	bool has_secret; /* as guard_sees_secret says */
+	int32_t version;
 	int64_t mzxid;
 };
 

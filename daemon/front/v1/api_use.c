@@ -27,19 +27,16 @@ static const char *find_lock(const struct api_use *use)
 	return NULL;
 }
 
-static void refuse_write(struct call *call)
+struct http_error api_lock_error(const char *path)
 {
-	const char *path = find_lock(call->use);
-	if (path == NULL)
-		MUST(!call_expect_whole_use(call));
-	else
-		call_fail(call,
-			(struct http_error){ .status = 409,
-				.code = "in_use",
-				.path = path,
-				.message = "the node is part of a lock that is in use",
-				.remedy = "stop its client first, or insist with ?protect=false" });
+	return (struct http_error){ .status = 409,
+		.code = "in_use",
+		.path = path,
+		.message = "the node is part of a lock that is in use",
+		.remedy = "stop its client first, or insist with ?protect=false" };
 }
+
+static void refuse_doubtful(struct call *call) { MUST(!call_expect_whole_use(call)); }
 
 /* One write cannot delete more than a page of nodes, so it is left to fail by itself then. */
 static bool is_in_doubt(const struct api_use *use)
@@ -63,8 +60,8 @@ static void classify(struct call *call)
 	if (lease.len > 0)
 		call_read_node(
 			call, WIRE_OP_EXISTS, rt_slice_of(lease.p, lease.len - 1), false, on_lease);
-	else if (use->refuses_locks && (is_in_doubt(use) || find_lock(use) != NULL))
-		call_refuse_unless_applied(call, refuse_write);
+	else if (use->refuses_locks && (use->lock = find_lock(use)) == NULL && is_in_doubt(use))
+		call_refuse_unless_applied(call, refuse_doubtful);
 	else
 		use->then(call);
 	rt_buf_done(&lease);
@@ -87,6 +84,7 @@ static bool visit(
 {
 	struct api_use *use = call->use;
 	use->visited++;
+	use->seen++;
 	use->undo_bytes += past_undo_deletion_bytes(
 		path.len, node != NULL ? (size_t)node->stat.data_length : 0);
 	if (path_is_within(path, rt_slice_str("/zookeeper")))
@@ -215,6 +213,12 @@ void call_protect_locks(struct call *call, bool recursive, call_step_fn *then)
 			       .refuses_locks = true,
 			       .by_default = http_query(call->req, "protect") == NULL,
 			       .then = then });
+}
+
+size_t call_seen_whole(const struct call *call)
+{
+	const struct api_use *use = call->use;
+	return use != NULL && !use->is_cut && !use->has_hidden ? use->seen : 0;
 }
 
 void api_use_free(struct api_use *use)

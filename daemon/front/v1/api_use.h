@@ -21,7 +21,9 @@ struct api_use {
 	size_t undo_bytes;  /* for the deletion of those that it has visited */
 	int64_t depth;
 	size_t visited; /* also for the call's earlier paths */
+	size_t seen;    /* for this path */
 	size_t classified;
+	const char *lock; /* after call_protect_locks: a node that forbids the write, or NULL */
 	bool refuses_locks;
 	bool by_default; /* without ?protect: only for live_node_guards_subtree, and only if it is sure */
 	call_step_fn *then;
@@ -29,9 +31,14 @@ struct api_use {
 
 /* Sets call.keyspaces, and call.use for call.path and `depth` levels below it. The node need not exist. */
 void call_read_use(struct call *call, int64_t depth, call_step_fn *then);
-/* With ?protect, fails the call if call.path, or with `recursive` a node below it, may be part of a lock. A recursive
- * one is protected unless ?protect=false. All paths of a call share one page of nodes. */
+/* With ?protect, looks whether call.path, or with `recursive` a node below it, is part of a lock, and fails the call if
+ * it cannot tell. A recursive write is protected unless ?protect=false. Otherwise call.use stays as it is. All paths
+ * of a call share one page of nodes. */
 void call_protect_locks(struct call *call, bool recursive, call_step_fn *then);
+/* After that: the number of nodes at and below call.path, or 0 unless it has seen them all. */
+size_t call_seen_whole(const struct call *call);
+/* The error for api_use.lock. */
+struct http_error api_lock_error(const char *path);
 /* The rest need call.use. Answers GET ?use. */
 void call_answer_use(struct call *call);
 /* Whether every node was seen; if not, it fails the call. */

@@ -1,19 +1,20 @@
 /* PUT and DELETE /v1/nodes. A request may take several writes, but at most one of them is
  * CALL_FINAL and succeeds: that is the one which its Idempotency-Key remembers. */
 #include "daemon/core/state/view.h"
+#include "daemon/front/v1/api_guard.h"
 #include "daemon/front/v1/api_use.h"
-
-#define NO_SUCH_VERSION (-2) /* the write fails, with the errors in their usual order */
 
 struct write_call {
 	struct call call;
 	struct api_node node;
 	int32_t version;
 	bool may_set, may_create, parents, recursive;
-	bool acl_only, json; /* of a PUT */
+	bool acl_only, json, plaintext; /* of a PUT */
 	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
 	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
 	unsigned attempts;
+	struct write_guard guard;
+	struct api_set set;
 	call_step_fn *begin; /* once the rules have been applied */
 	/* The nodes of a recursive delete, parents first. Each path is followed by its length. */
 	struct rt_buf to_delete;
@@ -25,6 +26,7 @@ static void clean_write(struct call *call)
 {
 	api_node_done(&write_of(call)->node);
 	rt_buf_done(&write_of(call)->to_delete);
+	guard_done(&write_of(call)->guard);
 }
 
 static struct write_call *write_new(struct http_request *req, void *api, const char *const *known)
@@ -75,7 +77,7 @@ static bool take_acl_tag(struct write_call *write, const char *condition)
 	int64_t bare;
 	if (!api_parse_etag(condition, &bare))
 		return api_parse_acl_etag(condition, &write->call.if_mzxid, &write->version);
-	write->version = NO_SUCH_VERSION;
+	write->version = GUARD_NO_VERSION;
 	return true;
 }
 
@@ -111,11 +113,23 @@ static bool take_condition(struct write_call *write, bool of_acl, bool *ret_cond
 	       call_refuse(call, "If-Match must be * or one ETag, with its quotes");
 }
 
-/* ---- The command's rules, for callers who ask for them ---- */
+/* ---- Spelling and locks ---- */
+
+static void refuse_lock(struct call *call) { call_fail(call, api_lock_error(call->use->lock)); }
+
+static void on_protected(struct call *call)
+{
+	if (call->use != NULL && call->use->lock != NULL)
+		call_refuse_unless_applied(call, refuse_lock);
+	else
+		write_of(call)->begin(call);
+}
 
 static void protect_locks(struct call *call)
 {
-	call_protect_locks(call, write_of(call)->recursive, write_of(call)->begin);
+	api_use_free(call->use);
+	call->use = NULL;
+	call_protect_locks(call, write_of(call)->recursive, on_protected);
 }
 
 static void apply_rules(struct call *call, enum spelling_goal goal, call_step_fn *begin)
@@ -242,111 +256,125 @@ static void create_with_parents(struct call *call)
 		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created_with_parents);
 }
 
-/* ---- Containers. A lock creates them as parents, and they vanish with it, so a PUT makes one persistent. ---- */
+/* ---- Setting the data or the ACL ---- */
 
 static struct api_glance glance(const struct call *call)
 {
 	return call->api->tree.glance(call->api->tree.arg, call->path);
 }
 
-static void set_and_persist(struct call *call, struct rt_slice data, int32_t version,
-	unsigned flags, call_reply_fn *next)
+static void put_persisting_set(struct call *call, struct rt_slice data, int32_t version)
 {
 	struct rt_slice path = rt_slice_str(call->path);
-	struct rt_buf *body = call_body(call);
-	api_put_multi_op(body, WIRE_OP_SET_DATA);
-	API_PUT(body, set_data_request, path, data, version);
-	api_put_multi_op(body, WIRE_OP_PANDO_AMEND);
-	API_PUT(body, amend_request, .path = path, .persists = true);
-	api_put_multi_end(body);
-	call_write(call, WIRE_OP_MULTI, flags, next);
+	api_put_multi_op(&call->body, WIRE_OP_SET_DATA);
+	API_PUT(&call->body, set_data_request, path, data, version);
+	api_put_multi_op(&call->body, WIRE_OP_PANDO_AMEND);
+	API_PUT(&call->body, amend_request, .path = path, .persists = true);
 }
 
-/* Turns the reply to set_and_persist into that of its setData. False after it has failed the call. */
-static bool take_persisted(struct call *call, struct reply *reply)
+/* Turns the reply to a multi that makes a container persistent into that of the write which the caller has asked for.
+ * Returns whether the first part has failed. */
+static bool unwrap_persisted(struct write_call *write, struct reply *reply)
 {
-	size_t index;
+	size_t index = 0;
 	struct wire_multi_header header;
-	reply->err = reply->err ?: api_multi_error(reply->body, &index);
-	if (reply->err == ZK_OK) {
-		API_DECODE(reply, multi_header, &header);
-		reply->op = WIRE_OP_SET_DATA;
-	} else if (reply->err == ZK_NO_AUTH) {
-		struct http_error error = call_error_of(call, ZK_NO_AUTH);
-		error.remedy = API_CONTAINER_REMEDY;
-		call_fail(call, error);
-		return false;
-	}
-	return true;
-}
-
-/* ---- Setting the data or the ACL ---- */
-
-static void on_set(struct call *call, struct reply *reply);
-
-/* This member may have learnt of a container only from the write to it. Returns whether the call goes on. */
-static bool persist_late(struct call *call, struct reply reply)
-{
-	struct api_glance now = glance(call);
+	struct wire_if_response choice = { .err = ZK_OK };
 	struct wire_stat stat;
-	if (reply.op != WIRE_OP_SET_DATA || !now.is_container)
-		return false;
-	API_DECODE(&reply, stat, &stat);
-	if (stat.mzxid == now.mzxid)
-		set_and_persist(
-			call, api_node_data(&write_of(call)->node), stat.version, 0, on_set);
-	return stat.mzxid == now.mzxid;
+	if (reply->err == ZK_OK && write->acl_only) {
+		API_DECODE(reply, multi_header, &header);
+		API_DECODE(reply, if_response, &choice);
+	}
+	reply->err = reply->err ?: api_multi_error(reply->body, &index) ?: choice.err;
+	if (reply->err != ZK_OK)
+		return index == 0;
+	API_DECODE(reply, multi_header, &header);
+	if (write->acl_only) {
+		API_DECODE(reply, stat, &stat);
+		API_DECODE(reply, multi_header, &header); /* of the amend */
+		API_DECODE(reply, multi_header, &header);
+	}
+	reply->op = header.type;
+	return false;
 }
+
+static call_step_fn write_acl;
 
 static void on_set(struct call *call, struct reply *reply)
 {
+	struct write_call *write = write_of(call);
 	bool persists = reply->op == WIRE_OP_MULTI;
-	if (persists ? !take_persisted(call, reply)
-		     : reply->err == ZK_OK && persist_late(call, *reply))
-		return;
-	if (reply->err == ZK_OK)
+	bool is_about_data = persists ? unwrap_persisted(write, reply) : !write->acl_only;
+	if (reply->err == ZK_OK) {
 		answer_written(call, reply);
-	else if (reply->err == ZK_NO_NODE && write_of(call)->may_create)
+	} else if (reply->err == ZK_BAD_VERSION && is_about_data && write->acl_only) {
+		if (try_again(write))
+			write_acl(call);
+	} else if (reply->err == ZK_BAD_VERSION && write->set.verdict.is_retried) {
+		write->guard.attempt++;
+		set_node(call);
+	} else if (reply->err == ZK_NO_NODE && write->may_create) {
 		create_node(call);
-	else
-		fail_write(write_of(call), reply->err);
+	} else if (reply->err == ZK_NO_AUTH && persists) {
+		struct http_error error = call_error_of(call, ZK_NO_AUTH);
+		error.remedy = API_CONTAINER_REMEDY;
+		call_fail(call, error);
+	} else {
+		fail_write(write, reply->err);
+	}
+}
+
+static void refuse_exposure(struct call *call)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	call_fail(call,
+		api_exposure_error(write_of(call)->set.verdict.property, "?plaintext", &text));
+	rt_buf_done(&text);
+}
+
+static void send_set(struct call *call)
+{
+	const struct api_set *set = &write_of(call)->set;
+	struct rt_buf *body = call_body(call);
+	if (set->verdict.exposes_secret) {
+		call_refuse_unless_applied(call, refuse_exposure);
+	} else if (set->verdict.persists) {
+		put_persisting_set(call, set->request.data, set->verdict.version);
+		api_put_multi_end(body);
+		call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_set);
+	} else {
+		API_PUT(body, set_data_request, rt_slice_str(call->path), set->request.data,
+			set->verdict.version);
+		call_write(call, WIRE_OP_SET_DATA, CALL_FINAL, on_set);
+	}
 }
 
 static void set_node(struct call *call)
 {
 	struct write_call *write = write_of(call);
-	if (glance(call).is_container) {
-		set_and_persist(
-			call, api_node_data(&write->node), write->version, CALL_FINAL, on_set);
-		return;
-	}
-	struct rt_buf *body = call_body(call);
-	API_PUT(body, set_data_request, rt_slice_str(call->path), api_node_data(&write->node),
+	guard_done(&write->guard);
+	write->set = (struct api_set){ &write->guard,
+		{ call->path, api_node_data(&write->node), write->version, write->plaintext },
+		.then = send_set };
+	if (call_guard_set(call, &write->set))
+		send_set(call);
+}
+
+static void put_acl(struct call *call)
+{
+	struct write_call *write = write_of(call);
+	API_PUT(&call->body, set_acl_request, rt_slice_str(call->path), api_node_acl(&write->node),
 		write->version);
-	call_write(call, WIRE_OP_SET_DATA, CALL_FINAL, on_set);
 }
 
 static void send_acl(struct call *call)
 {
-	struct write_call *write = write_of(call);
-	struct rt_buf *body = call_body(call);
-	API_PUT(body, set_acl_request, rt_slice_str(call->path), api_node_acl(&write->node),
-		write->version);
+	(void)call_body(call);
+	put_acl(call);
 	call_write(call, WIRE_OP_SET_ACL, CALL_FINAL, on_set);
 }
 
-static void on_persisted(struct call *call, struct reply *reply)
-{
-	if (!take_persisted(call, reply))
-		return;
-	if (reply->err == ZK_BAD_VERSION)
-		fail_contended(call);
-	else if (reply->err == ZK_OK || reply->err == ZK_NO_NODE)
-		send_acl(call);
-	else
-		fail_write(write_of(call), reply->err);
-}
-
+/* An amend can only follow a setData, so a container's data is written again. A setACL needs a conditional multi. */
 static void on_container_read(struct call *call, struct reply *reply)
 {
 	struct wire_get_data_response node;
@@ -354,11 +382,17 @@ static void on_container_read(struct call *call, struct reply *reply)
 		send_acl(call);
 	} else if (call_expect_ok(call, reply)) {
 		API_DECODE(reply, get_data_response, &node);
-		set_and_persist(call, node.data, node.stat.version, 0, on_persisted);
+		struct rt_buf *body = call_body(call);
+		api_put_multi_op(body, WIRE_OP_PANDO_IF);
+		API_PUT(body, if_request, { (const uint8_t *)"", 0, 0 }, 3);
+		put_persisting_set(call, node.data, node.stat.version);
+		api_put_multi_op(body, WIRE_OP_SET_ACL);
+		put_acl(call);
+		api_put_multi_end(body);
+		call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_set);
 	}
 }
 
-/* An amend can only follow a setData, so a container's data is written again. */
 static void write_acl(struct call *call)
 {
 	if (glance(call).is_container)
@@ -377,14 +411,14 @@ static void on_acl_read(struct call *call, struct reply *reply)
 	if (reply->err == ZK_OK)
 		API_DECODE(reply, get_acl_response, &node);
 	if (node.stat.czxid != call->if_mzxid)
-		write_of(call)->version = NO_SUCH_VERSION;
+		write_of(call)->version = GUARD_NO_VERSION;
 	write_acl(call);
 }
 
 static void set_acl(struct call *call)
 {
 	static const char *const foreign[] = { "json", "create", "parents", "sequential",
-		"ephemeral", "container", "ttl", NULL };
+		"ephemeral", "container", "ttl", "plaintext", NULL };
 	if (!call_forbid(call, foreign, "?acl"))
 		return;
 	if (call->if_mzxid < 0 && glance(call).exists) {
@@ -440,7 +474,7 @@ static bool take_create_only(struct write_call *write, bool acl_only, bool *ret)
 }
 
 static const char *const put_parameters[] = { "acl", "container", "create", "ephemeral", "json",
-	"parents", "sequential", "ttl", "version", "short", "protect", NULL };
+	"parents", "sequential", "ttl", "version", "short", "protect", "plaintext", NULL };
 
 static void put_node(struct call *call)
 {
@@ -449,6 +483,7 @@ static void put_node(struct call *call)
 	if (!take_node(write, acl_only) || !take_condition(write, acl_only, &conditional) ||
 		!take_create_only(write, acl_only, &create_only) ||
 		!call_flag(call, "parents", &write->parents) ||
+		!call_flag(call, "plaintext", &write->plaintext) ||
 		!call_take_key(call, put_parameters))
 		return;
 	write->may_set = !create_only;
@@ -501,7 +536,7 @@ static void on_subtree_deleted(struct call *call, struct reply *reply)
 	} else if (err != ZK_NO_NODE && err != ZK_NOT_EMPTY) {
 		fail_write(write_of(call), err);
 	} else if (try_again(write_of(call))) {
-		delete_node(call);
+		protect_locks(call);
 	}
 }
 
@@ -540,12 +575,21 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 
 static void on_deleted(struct call *call, struct reply *reply);
 
+static unsigned delete_limit(struct call *call)
+{
+	return guard_delete_limit(&write_of(call)->guard, call->path, call_seen_whole(call));
+}
+
 /* Takes the reply to the server's own recursive delete, with which other writers cannot interfere. If the subtree
  * is too large for it, this falls back on a walk. */
 static void on_removed(struct call *call, struct reply *reply)
 {
-	if (reply->err == ZK_NOT_EMPTY) {
-		write_of(call)->stepwise = true;
+	struct write_call *write = write_of(call);
+	if (reply->err == ZK_NOT_EMPTY && delete_limit(call) != 0) {
+		write->guard.attempt++;
+		protect_locks(call);
+	} else if (reply->err == ZK_NOT_EMPTY) {
+		write->stepwise = true;
 		delete_node(call);
 	} else {
 		on_deleted(call, reply);
@@ -561,7 +605,7 @@ static void on_deleted(struct call *call, struct reply *reply)
 	} else if (reply->err == ZK_NOT_EMPTY && write->recursive && write->version == -1 &&
 		   !write->stepwise) {
 		API_PUT(call_body(call), remove_recursive_request, rt_slice_str(call->path),
-			WIRE_TXN_NODES_MAX);
+			delete_limit(call) ?: WIRE_TXN_NODES_MAX);
 		call_write(call, WIRE_OP_REMOVE_RECURSIVE, CALL_FINAL, on_removed);
 	} else if (reply->err == ZK_NOT_EMPTY && write->recursive) {
 		rt_buf_clear(&write->to_delete);

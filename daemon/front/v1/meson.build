@@ -1,11 +1,11 @@
 openapi_file = files('openapi.yaml')
 openapi_text = custom_target('openapi_text', input: openapi_file, output: 'openapi_text.h',
   command: [python, files('embed.py'), 'openapi_text', '@INPUT@', '@OUTPUT@'])
-api_deps = [port_dep, keys_dep, os_dep, settings_dep, locks_dep, lock_guard_dep, dependency('libcrypto')]
+api_deps = [port_dep, keys_dep, os_dep, settings_dep, locks_dep, write_guard_dep, dependency('libcrypto')]
 api_lib = static_library('pando_api',
   'api.c', 'api_answer.c', 'api_body.c', 'api_call.c', 'api_events.c', 'api_line.c', 'api_lock.c',
   'api_memory.c', 'api_params.c', 'api_parse.c', 'api_read.c', 'api_session.c', 'api_stream.c', 'api_txn.c',
-  'api_wait.c', 'api_terminate.c', 'api_keyspaces.c', 'api_use.c', 'api_line_show.c',
+  'api_wait.c', 'api_terminate.c', 'api_keyspaces.c', 'api_use.c', 'api_guard.c', 'api_line_show.c',
   'api_walk.c', 'api_write.c', 'api_config.c',
   'api_config_json.c', 'api_decrypt.c',
   'api_history.c', 'api_history_call.c', 'api_history_json.c', 'api_history_locks.c', 'api_history_diff.c',

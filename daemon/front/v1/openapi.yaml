@@ -98,6 +98,8 @@ paths:
         Sets the node, or creates it if it is missing. With If-Match or version it only sets. With create,
         If-None-Match, sequential, ephemeral, container, ttl or an ACL in the body it only creates.
         Setting the data or the ACL of a container makes it persistent, which needs the admin permission.
+        A plain value does not replace a secret, also within a configuration layer: that fails with `encrypted`.
+        Neither rule applies to a caller who may not read the node.
       parameters:
         - name: json
           in: query
@@ -106,6 +108,7 @@ paths:
         - {name: acl, in: query, schema: {type: boolean}, description: "The body is an AclInput, and replaces the ACL."}
         - {name: create, in: query, schema: {type: boolean}, description: Fail if the node exists.}
         - {name: parents, in: query, schema: {type: boolean}, description: "Create missing parents."}
+        - {name: plaintext, in: query, schema: {type: boolean}, description: Let a plain value replace a secret.}
         - {name: sequential, in: query, schema: {type: boolean}, description: Append a sequence number to the name.}
         - name: ephemeral
           in: query
@@ -170,9 +173,10 @@ paths:
       summary: Apply several writes together, or read several nodes as of one zxid
       description: |
         If a write fails, none is applied, and the error is that write's, with its place in `operation`. With `if`,
-        `ops` run if all conditions hold and `else` otherwise, and `branch` says which. `short` and `protect` apply to
-        the paths of both branches, before any operation runs, so their errors have a `path` but no `operation`. A
-        short form means a key, and a directory only in a recursive delete.
+        `ops` run if all conditions hold and `else` otherwise, and `branch` says which. `short` applies to the paths of
+        both branches, before any operation runs, so its errors have a `path` but no `operation`. A short form means a
+        key, and a directory only in a recursive delete. A set or delete follows the same rules as at /v1/nodes, if its
+        branch runs.
       parameters:
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/short"
@@ -412,7 +416,12 @@ paths:
         - name: skip-conflicts
           in: query
           schema: {type: boolean}
-          description: Leave keys that are locked. Otherwise they fail the restore with `changed`.
+          description: |
+            Leave keys that are locked, and ACLs that need `reopen`. Otherwise they fail the restore with `changed`.
+        - name: reopen
+          in: query
+          schema: {type: boolean}
+          description: Also restore ACLs that give world:anyone more than the node, or a key's directory, has now.
         - name: if-unchanged-since
           in: query
           schema: {$ref: "#/components/schemas/Point"}
@@ -845,7 +854,7 @@ components:
       schema: {type: boolean}
       description: |
         Fail with in_use if a node is part of a lock. This is checked just before the write. Unless it is false, a
-        recursive delete fails like that if its subtree has a lock that is in use, except in a transaction with `if`.
+        recursive delete fails like that if its subtree has a lock that is in use.
     version:
       name: version
       in: query
@@ -1170,6 +1179,7 @@ components:
         sequence: {type: integer, minimum: 0}
         parents: {type: boolean, description: "Of a create: create missing parents too."}
         recursive: {type: boolean, description: "Of a delete: delete the subtree, of up to 10,000 nodes."}
+        plaintext: {type: boolean, description: "Of a set: let a plain value replace a secret."}
         absent: {type: boolean, description: "Of a check: the node must not exist."}
     Condition:
       type: object
@@ -1436,7 +1446,7 @@ components:
               action:
                 enum: [delete, create, set, set-acl, skip-ephemeral, keep-ephemeral, keep-parent, skip-blocked,
                        skip-unknown, skip-changed, skip-leased, keep-leased, skip-contender, skip-held, skip-recreated,
-                       keep-version, keep-acl]
+                       keep-version, keep-acl, skip-reopen]
               reason: {type: string, description: Why the node is not as it was.}
               before: {$ref: "#/components/schemas/PastNode"}
               after: {$ref: "#/components/schemas/PastNode"}
@@ -1473,6 +1483,7 @@ components:
             ephemeral_parent: [409]
             contended: [409]
             in_use: [409]
+            encrypted: [409]
             busy: [409]
             superseded: [409]
             place_taken: [409]

@@ -52,15 +52,15 @@ def acls_are_read_as_printed(t, tool):
     tool.fails(2, "expected an ACL", "acl", "set", "/same", "x509:CN=app,world:anyone:r")
 
 
-def new_parents_are_closed(t, tool):
+def new_parents_get_their_acls(t, tool):
     closed, readable = "ip:127.0.0.1:cdrwa", "ip:127.0.0.1:cdrwa,world:anyone:r"
     tool.must("create", "/apps", "", readable)
     tool.must("create", "/apps/shop", "", closed)
-    tool.must("load", "--as", "/new/deep/shop", data=tool.must("dump", "/apps/shop").encode())
-    t.eq([tool.must("acl", "get", path).strip() for path in ("/new", "/new/deep")], [closed] * 2, "load")
-    for path, acl, expected in ("/fresh/a", "world:anyone:r", "world:anyone:cdrwa"), ("/new/p/a", readable, closed):
-        tool.must("load", data=json.dumps({"path": path, "data": "", "acl": acl.split(",")}).encode())
-        t.eq(tool.must("acl", "get", path[:-2]).strip(), expected, "the parent of " + path)
+    dump = tool.must("dump", "/apps/shop").encode()
+    tool.fails(0, "/new/deep was missing, and is more open", "load", "--as", "/new/deep/shop", data=dump)
+    t.eq([tool.must("acl", "get", path).strip() for path in ("/new", "/new/deep")], ["world:anyone:cdrwa"] * 2, "load")
+    tool.must("load", data=json.dumps({"path": "/apps/shop/p/a", "data": "", "acl": [closed]}).encode())
+    t.eq(tool.must("acl", "get", "/apps/shop/p").strip(), closed, "a parent inherits")
     with t.server() as server:
         t.eq(Tool(t, server).run("import", tool.server.hosts, "/apps/shop")[0], 0, "the import")
         t.eq(Tool(t, server).must("acl", "get", "/apps").split(), readable.split(","), "import")
@@ -115,7 +115,7 @@ def a_dump_is_the_same_beside_any_writes(t, tool):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server() as server:
-        for test in (a_written_container_stays, acls_are_read_as_printed, new_parents_are_closed,
+        for test in (a_written_container_stays, acls_are_read_as_printed, new_parents_get_their_acls,
                      a_dump_is_of_one_moment, a_dump_is_the_same_beside_any_writes):
             runner.run(test.__name__.replace("_", " "), test, Tool(runner, server))
     runner.finish()

@@ -54,7 +54,7 @@ COMMANDS = """
 40 config history
 40 config diff 1
 40 config render
-40 config rollback 1
+40 config rollback --all 1
 130 config protect
 40 config prune --keep 1
 40 key rotate --keyring ring /tree

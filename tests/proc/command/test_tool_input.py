@@ -125,10 +125,11 @@ def rollback_keeps_direct_edits(t, server):
     tool.must("config", "set", *root, "app", "a=2")
     tool.must("set", "/back/layers/app", "a=2\nhand=written\n")
     tool.must("create", "/back/layers/application", "# all by hand\nshared=yes\n")
-    t.eq(tool.fails(0, "saved as change 3", "config", "rollback", *root, "1"), b"change 4\n", "the rollback")
+    t.eq(tool.fails(0, "saved as change 3", "config", "rollback", *root, "1"),
+         b"app: rolled back\nchange 4\n", "the rollback")
     t.eq(tool.json("config", "render", *root, "-a", "app"), {"a": "1", "shared": "yes"}, "after it")
     t.ok("- app: hand=written" in tool.must("config", "diff", *root, "3", "4"), "diff shows the deletion")
-    t.eq(tool.must("config", "rollback", *root, "3"), "change 5\n", "nothing to save this time")
+    t.eq(tool.must("config", "rollback", *root, "3"), "app: rolled back\nchange 5\n", "nothing to save this time")
     t.eq(tool.json("config", "render", *root, "-a", "app"), {"a": "2", "hand": "written", "shared": "yes"}, "undone")
 
 

@@ -387,7 +387,7 @@ def acls(t, server):
              "the Stat of unreadable nodes")
         expect(t, pando(server, "restore", "--at", secret, "/s/opened"), DENIED)
         t.eq(ann.must("children", "/s/opened"), ["below"], "what the caller could not see then is not deleted")
-        expect(t, pando(server, "restore", "--at", secret, "/s", PANDO_AUTH=ANN), 0, "set-acl  /s/opened")
+        expect(t, pando(server, "restore", "--reopen", "--at", secret, "/s", PANDO_AUTH=ANN), 0, "set-acl  /s/opened")
         t.eq(ann.must("get_acl", "/s/opened")[0], ANN_ONLY, "the restored ACL")
 
         zxid = ann.call("create", "/shared", b"v", [(ALL - ADMIN, "world", "anyone")] + ANN_ONLY).zxid

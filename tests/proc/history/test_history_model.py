@@ -121,8 +121,8 @@ class Shell:
                                         env=command.environment(), encoding="utf-8")
 
     def ask(self, line):
-        """The JSON documents that the line prints. An unknown command marks their end."""
-        self.process.stdin.write(line + "\nend-of-answer\n")
+        """The JSON documents that the line prints. The error for a missing node marks their end."""
+        self.process.stdin.write(line + "\nget /end-of-answer\n")
         self.process.stdin.flush()
         answers = []
         while "end-of-answer" not in (text := self.process.stdout.readline()):
@@ -268,7 +268,7 @@ class Run:
         if root != self.root and (parent_of(root) not in now or now[parent_of(root)].owner):
             root = self.root
         want = restored(subtree(then, root), subtree(now, root))
-        line = "restore --force --skip-conflicts --at %d %s" % (zxid, root)
+        line = "restore --force --reopen --skip-conflicts --at %d %s" % (zxid, root)
         # A random multi can look like a move. The model has no moves, so it cannot judge that verdict.
         result, = (one for one in self.shell.ask(line) if "may have been moved" not in one.get("warning", ""))
         self.expect("%s: %s" % (line, result), result.get("atomic"), True)

@@ -58,7 +58,7 @@ def restore_opens_no_secret(t, server):
         for i in range(children):
             ann.must("set", f"{path}/{i}", b"")
         ann.must("set_acl", path, only(ANN, perms=perms))
-        expect(t, run(server, ANN, "restore", "--at", str(zxid), path), 0)
+        expect(t, run(server, ANN, "restore", "--reopen", "--at", str(zxid), path), 0)
         expect(t, run(server, None, "get", path), 0, "public")
         expect(t, run(server, ANN, "log", "-v", path), 0, "SECRET")
         lacks(t, run(server, None, "log", "-v", path)[1], "SECRET", path)

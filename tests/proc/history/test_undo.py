@@ -77,7 +77,7 @@ def many_matches(t, tool, client):
 def half_of_a_move(t, tool, client):
     tool.must("create", "-p", "/m/a/x", "v")
     tool.must("quota", "set", "-N", "20", "/m/a")
-    command.expect(t, command.pando("-s", tool.server.hosts, "mv", "/m/a", "/m/b"), 0, "quota")
+    command.expect(t, command.pando("-s", tool.server.hosts, "mv", "-f", "/m/a", "/m/b"), 0, "quota")
     tool.must("undo", "-y", "/m/b")
     t.eq((client.must("children", "/m"), tool.must("get", "/m/a/x")), (["a"], "v"), "both halves")
     tool.must("quota", "delete", "/m/a")

@@ -141,7 +141,7 @@ def reading(t, rig):
     t.eq(rig.config("get", *values, "-a", "mail").splitlines(), list(values.values()), "get")
     stored = rig.stored("mail")["pw"]
     t.eq(rig.config("get", "pw", "-a", "mail", PANDO_KEYRING=""), stored + "\n", "get without a ring")
-    t.eq(json.loads(rig.config("render", "-a", "mail", "-f", "json", PANDO_KEYRING=""))["pw"], stored, "render too")
+    rig.config_fails(1, "url: its value has a secret inside", "render", "-a", "mail", PANDO_KEYRING="")
     t.eq(rig.config("get", "pw", "-a", "mail", "--keyring", rig.ring, PANDO_KEYRING="/none"), SECRET + "\n",
          "the option wins")
     rig.config_fails(2, "key ring /none", "get", "pw", PANDO_KEYRING="/none")
@@ -151,7 +151,7 @@ def reading(t, rig):
     rig.fails(2, "no key ring", "get", "--decrypt", path, PANDO_KEYRING="")
     rig.fails(1, "is a configuration layer", "get", "--decrypt", rig.root + "/layers/mail")
     for data in ("clear", "{cipher}" + FROM_SPRING):
-        rig.must("set", path, data)
+        rig.must("set", "--plaintext", path, data)
         t.eq(rig.must("get", "--decrypt", path), data, "other data pass")
 
 
@@ -266,7 +266,8 @@ def a_value_in_the_wrong_place(t, rig):
     rig.fails(1, "another path", "get", "--decrypt", node + "2")
     rig.must("set", rig.root + "/layers/payroll", value)
     rig.fails(1, "another path", "get", "--decrypt", rig.root + "/layers/payroll")
-    rig.must("set", rig.root + "/layers/payroll", f"a={value[:9]}\nb={value[9:]}\npw=${{a}}${{b}}\nc=${{x:{value}}}")
+    rig.must("set", "--plaintext", rig.root + "/layers/payroll",
+             f"a={value[:9]}\nb={value[9:]}\npw=${{a}}${{b}}\nc=${{x:{value}}}")
     t.eq(rig.config("get", "pw", "c", "-a", "payroll").split(), [value] * 2, "only a whole stored value is a secret")
     rig.use_new_key()
     rig.fails(1, "could not be encrypted again", "key", "rotate", rig.root)
@@ -320,7 +321,7 @@ def moving(t, rig):
     rig.fails(1, "key rebind", *get)
     rig.must("key", "rebind", copy, "--from", rig.root)
     t.eq(rig.must(*get), "first\n", "and again after a rollback to a copied record")
-    rendered = rig.config("render", "-a", "mail", PANDO_KEYRING="").encode()
+    rendered = rig.fails(0, "stay encrypted", "config", "render", "-a", "mail", "--root", rig.root, PANDO_KEYRING="")
     words = ("import", "-", "-f", "properties", "--layer")
     rig.config(*words, "mail", data=rendered)
     rig.config_fails(0, "warning: pw in", *words, "news", data=rendered)

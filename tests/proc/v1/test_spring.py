@@ -169,7 +169,7 @@ def later_imports(t, root):
     root.must("rollback", "2")
     root.must("set", "mail", "rules[/login]=y", "rules[/{id}]=y")
     t.eq(order(), RULES + ["[/{id}]"], "after a rollback and an edit")
-    root.must("rollback", "1")
+    root.must("rollback", "--all", "1")
     t.eq(list(root.start(PROD).bound().items()), list(first.items()), "back at the first import")
     root.encrypt("mail", "pw", "1")
     root.encrypt("mail-prod", "pw", "2")

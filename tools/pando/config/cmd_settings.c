@@ -18,14 +18,16 @@
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
+#include "tools/pando/config/layer_change.h"
 #include "tools/pando/config/layer_checks.h"
+#include "tools/pando/config/rollback.h"
 #include "tools/pando/config/spring_import.h"
 #include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/secrets/secrets.h"
 
 enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, EDITS_MAX = 1000 };
 enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER, OPT_SPRING_KEY, OPT_SPRING_SALT };
-enum { OPT_SPRING = OPT_SPRING_SALT + 1, OPT_SEARCH_PATHS, OPT_KEEP_CIPHER };
+enum { OPT_SPRING = OPT_SPRING_SALT + 1, OPT_SEARCH_PATHS, OPT_KEEP_CIPHER, OPT_ALL };
 
 static const char *root_of(const struct call *c)
 {
@@ -239,6 +241,7 @@ static int resolve_all(struct app *a, const struct call *c, const struct view *v
 	int rc = table_resolve(&table, TABLE_BUDGET_BYTES, ret, &key);
 	MUST(rc != -ENOMEM);
 	int r = rc == -EBADMSG ? app_fail(a, FAILED, "%s", secrets.error.text)
+		: rc == -ENOKEY ? app_fail(a, FAILED, "%s: " TABLE_NEEDS_RING, key)
 		: rc != 0      ? fail_expansion(a, key)
 			       : OK;
 	table_done(&table);
@@ -266,6 +269,18 @@ static int put_file(struct app *a, const struct pairs *values, enum settings_for
 	return OK;
 }
 
+static void warn_of_secrets(struct app *a, const struct pairs *values)
+{
+	for (const struct pair *p = values->v; p < values->v + values->count; p++)
+		if (cipher_is_secret(p->value, strlen(p->value))) {
+			app_warn(a,
+				"%s and any other secrets stay encrypted; to decrypt them, give --keyring FILE "
+				"or set PANDO_KEYRING",
+				p->key);
+			return;
+		}
+}
+
 static int config_render(struct app *a, const struct call *c)
 {
 	const char *name = call_value(c, 'f');
@@ -280,6 +295,8 @@ static int config_render(struct app *a, const struct call *c)
 	if (r != OK)
 		return r;
 	r = resolve_all(a, c, &v, &values);
+	if (r == OK && v.ring.count == 0)
+		warn_of_secrets(a, &values);
 	if (r == OK && json) {
 		struct pair *all = pairs_in_order(&values);
 		MUST(all != NULL);
@@ -395,13 +412,16 @@ static int change_layer(struct app *a, const struct call *c, struct pando *t,
 			"%s: the layers of a Spring root are named after files, such as mail-prod, "
 			"and without @" SPRING_DEFAULT_BRANCH, layer);
 	}
-	int64_t number = 0;
 	edits[0] = (struct pando_settings_edit){ layer, SPRING_MARK, SPRING_RULES };
-	int rc = pando_settings_change(t, root_of(c), edits + !marks, count + marks, who_of(c),
-		call_value(c, 'm'), (int)a->timeout_ms, &number);
-	if (rc == PANDO_OK && sets && !marks)
+	struct layer_change change = { root_of(c), edits + !marks, count + marks, who_of(c),
+		call_value(c, 'm'), .is_plaintext = !sets || call_has(c, OPT_PLAINTEXT) };
+	if ((r = layer_change_run(a, t, &change)) != OK) {
+		pando_close(t);
+		return r;
+	}
+	if (change.result == PANDO_OK && sets && !marks)
 		layer_warn_of_hidden_items(a, t, root_of(c), &edits[1], count);
-	return changed(a, c, t, rc, number);
+	return changed(a, c, t, change.result, change.number);
 }
 
 /* Words behind the layer: KEY=VALUE to set, KEY to take away. */
@@ -497,18 +517,19 @@ static int store_import(
 		return app_fail(a, USAGE,
 			"%s is a Spring root; import the whole repository with --spring", root_of(c));
 	}
-	const char *why = call_value(c, 'm');
-	int64_t number = 0;
 	int rc = root_is_valid(c)
 			 ? config_import_plan(a, t, root_of(c), call_has(c, OPT_REPLACE), import)
 			 : PANDO_INVALID;
-	if (rc == PANDO_OK)
-		rc = pando_settings_change(t, root_of(c), import->edits, import->edit_count,
-			who_of(c), why != NULL ? why : (const char *)import->message.p,
-			(int)a->timeout_ms, &number);
-	if (rc == PANDO_OK)
+	struct layer_change change = { root_of(c), import->edits, import->edit_count, who_of(c),
+		call_value(c, 'm') ?: (const char *)import->message.p, call_has(c, OPT_PLAINTEXT),
+		.result = rc };
+	if (rc == PANDO_OK && (r = layer_change_run(a, t, &change)) != OK) {
+		pando_close(t);
+		return r;
+	}
+	if (change.result == PANDO_OK)
 		config_import_summarize(&a->out, import);
-	return changed(a, c, t, rc, number)
+	return changed(a, c, t, change.result, change.number)
 		       ?: clear_copies_encrypt(a, ring, root_of(c), import->edits, import->edit_count);
 }
 
@@ -545,6 +566,7 @@ static int import_repository(struct app *a, const struct call *c)
 		.label = label,
 		.who = who_of(c),
 		.why = call_value(c, 'm') ?: "import --spring",
+		.is_plaintext = call_has(c, OPT_PLAINTEXT),
 		.has_new_secrets = call_has(c, OPT_SPRING_KEY) };
 	int r = spring_repository_read(a, c->args[0], label, call_value(c, OPT_SEARCH_PATHS), &repository);
 	if (r == OK)
@@ -618,17 +640,33 @@ static int config_rollback(struct app *a, const struct call *c)
 {
 	struct pando *t;
 	int64_t to = 0, number = 0;
+	if (call_has(c, 'a') && call_has(c, OPT_ALL))
+		return app_fail(a, USAGE, "give either -a or --all");
 	int r = number_arg(a, c, 0, 0, &to) ? reader_open(a, c, false, &t) : USAGE;
 	if (r != OK)
 		return r;
-	int rc = pando_settings_rollback(
-		t, root_of(c), to, who_of(c), call_value(c, 'm'), (int)a->timeout_ms, &number);
-	if (rc == PANDO_OK)
+	struct rollback rollback = { call_value(c, 'a'), call_has(c, OPT_ALL),
+		.is_spring = is_spring_root(a, t, root_of(c)) };
+	if (rollback.is_spring && rollback.application != NULL) {
+		pando_close(t);
+		return app_fail(a, USAGE,
+			"%s is a Spring root, whose files belong together; to change one application back, "
+			"revert its files and import the repository again",
+			root_of(c));
+	}
+	int rc = pando_settings_rollback_some(t, root_of(c), to, rollback_choose, &rollback,
+		who_of(c), call_value(c, 'm'), (int)a->timeout_ms, &number);
+	if (rc == PANDO_OK) {
 		report_saved_edits(a, c, t, number);
-	if (rc != PANDO_NO_NODE)
-		return changed(a, c, t, rc, number);
+		rollback_print(a, &rollback, number);
+	} else if (rc == PANDO_BAD_VERSION) {
+		r = rollback_fail_several(a, &rollback);
+	} else {
+		r = rc == PANDO_NO_NODE ? no_change(a, c) : changed(a, c, NULL, rc, 0);
+	}
+	rollback_done(&rollback);
 	pando_close(t);
-	return no_change(a, c);
+	return r;
 }
 
 static void show_past(const struct pando_settings_past *p, void *arg)
@@ -802,9 +840,16 @@ static const struct opt render_opts[] = {
 	{ 0 },
 };
 static const struct opt change_opts[] = { CHANGE_OPTS, { 0 } };
+static const struct opt rollback_opts[] = {
+	{ 'a', "application", "NAME", "roll back only this application's layers" },
+	{ OPT_ALL, "all", NULL, "allow it to change the layers of several applications" },
+	CHANGE_OPTS,
+	{ 0 },
+};
 static const struct opt set_opts[] = {
 	{ OPT_ENCRYPT, "encrypt", NULL, "encrypt one KEY's value, from a prompt or standard input" },
 	{ 'f', "file", "FILE", "with --encrypt: read the secret from a file" },
+	PLAINTEXT_OPTION,
 	CHANGE_OPTS,
 	{ 0 },
 };
@@ -818,6 +863,7 @@ static const struct opt import_opts[] = {
 	{ OPT_SPRING_KEY, "spring-key-file", "FILE", "encrypt.key, to convert Spring's {cipher} values" },
 	{ OPT_SPRING_SALT, "spring-salt", "HEX", "encrypt.salt (deadbeef)" },
 	{ OPT_KEEP_CIPHER, "keep-cipher", NULL, "leave {cipher} values for applications to decrypt" },
+	PLAINTEXT_OPTION,
 	{ 'n', "dry-run", NULL, "print the file's keys and change nothing" },
 	CHANGE_OPTS,
 	{ 0 },
@@ -851,7 +897,7 @@ static const struct cmd cmds[] = {
 		config_history, CMD_OFFLINE | CMD_READS },
 	{ "config diff", "[FROM] [TO]", "compare two changes, or one with the current state",
 		root_opts, config_diff, CMD_OFFLINE | CMD_READS },
-	{ "config rollback", "NUMBER", "restore the state after an earlier change", change_opts,
+	{ "config rollback", "NUMBER", "restore the state after an earlier change", rollback_opts,
 		config_rollback, CMD_OFFLINE },
 	{ "config prune", "", "remove old changes from the history", prune_opts, config_prune,
 		CMD_OFFLINE },

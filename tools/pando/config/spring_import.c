@@ -7,6 +7,7 @@
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
+#include "tools/pando/config/layer_change.h"
 
 /* A layer that changes. */
 struct step {
@@ -284,17 +285,19 @@ static int write_change(struct plan *p, const struct step *steps, size_t count)
 	const struct spring_import *import = p->import;
 	struct out *out = &p->app->out;
 	struct edits edits = { 0 };
-	int64_t number = 0;
 	for (size_t i = 0; i < count; i++)
 		add_edits(&edits, &steps[i]);
-	int rc = pando_settings_change(import->client, import->root, edits.v, edits.count,
-		import->who, import->why, (int)p->app->timeout_ms, &number);
+	struct layer_change change = { import->root, edits.v, edits.count, import->who, import->why,
+		.is_plaintext = import->is_plaintext };
+	/* A secret that has been set since check_secrets is somebody else's write. */
+	int rc = layer_change_run(p->app, import->client, &change) == OK ? change.result
+									 : PANDO_BAD_VERSION;
 	if (rc == PANDO_OK) {
 		for (const struct step *step = steps; step < steps + count; step++)
 			config_print_layer(out, step->name,
 				count_keys(step->after, &(struct pairs){ 0 }),
 				count_keys(step->before, step->after));
-		config_print_change(out, number);
+		config_print_change(out, change.number);
 		p->changes++;
 		int r = clear_copies_encrypt(
 			p->app, &import->ring, import->root, edits.v, edits.count);
@@ -326,6 +329,18 @@ static int write_steps(struct plan *p, const struct step *steps, size_t count)
 					rc == PANDO_TOO_LARGE ? steps->name : p->import->root);
 }
 
+/* An import may take several changes, so all are checked before the first. */
+static int check_secrets(const struct plan *p)
+{
+	int r = OK;
+	for (size_t i = 0; !p->import->is_plaintext && i < p->step_count; i++) {
+		const char *key = guard_layer_exposes(p->steps[i].before, p->steps[i].after);
+		if (key != NULL)
+			r = exposure_fail(p->app, p->steps[i].name, key);
+	}
+	return r;
+}
+
 static int write_plan(struct plan *p)
 {
 	if (p->step_count == 0) {
@@ -353,7 +368,7 @@ int spring_import_store(
 		MUST(is_marked || pairs_set(spring_repository_layer(repository, LAYER_SHARED),
 					  SPRING_MARK, SPRING_RULES));
 		find_steps(&p, repository);
-		status = write_plan(&p);
+		status = check_secrets(&p) ?: write_plan(&p);
 	}
 	rt_free(p.steps);
 	spring_repository_done(&p.stored);

@@ -12,6 +12,7 @@ struct spring_import {
 	const char *root, *label; /* the label may be NULL */
 	const char *who, *why;
 	bool has_new_secrets; /* Spring's have been encrypted again */
+	bool is_plaintext;    /* plain values may replace secrets */
 	struct keyring ring;  /* which has encrypted them */
 };
 

@@ -288,6 +288,7 @@ static const struct opt restore_opts[] = {
 	{ 'n', "dry-run", NULL, "only print what would be done" },
 	{ OPT_UNCHANGED_SINCE, "if-unchanged-since", POINT,
 		"refuse if the subtree was written after this point" },
+	{ OPT_REOPEN, "reopen", NULL, "also restore ACLs that give everybody more than now" },
 	{ OPT_SKIP_CONFLICTS, "skip-conflicts", NULL,
 		"leave the nodes that conflict, and write the rest" },
 	{ 0 },

@@ -1,5 +1,6 @@
 #include "tools/pando/history/restore_run.h"
 
+#include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/history/changesets.h"
@@ -122,6 +123,20 @@ static int read_parent(struct restore_run *run)
 	return r;
 }
 
+static int read_acl(struct restore_run *run)
+{
+	struct app *a = run->app;
+	const char *path = run->x.read.path;
+	struct ask *k = ask_new_quiet();
+	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	int result = run->x.result = k->result;
+	run->x.world_perms = acl_perms_of(k->reply->acl, NULL);
+	ask_free(k);
+	if (result == PANDO_NO_NODE || result == PANDO_NO_AUTH)
+		return OK;
+	return result == PANDO_OK ? r : app_refused(a, result, path);
+}
+
 /* ---- Writing ---- */
 
 static void add_guard(void *multi, const char *path, enum pando_field field, int64_t value)
@@ -137,7 +152,8 @@ static void add_key_write(const struct past_step *step, struct pando_multi *m)
 		pando_multi_set_key(
 			m, step->path, then->data, then->data_len, PANDO_ANY_VERSION, &attributes);
 	else
-		pando_multi_create_key(m, step->path, then->data, then->data_len, then->acl,
+		pando_multi_create_key(m, step->path, then->data, then->data_len,
+			step->inherits_acl ? NULL : then->acl,
 			then->key_role == PANDO_ROLE_KEY ? &attributes : NULL);
 }
 
@@ -154,7 +170,8 @@ static void add_write(const struct past_step *step, struct pando_multi *m)
 		pando_multi_set_acl(m, step->path, then->acl, PANDO_ANY_VERSION);
 	else
 		pando_multi_create(m, step->path,
-			&(struct pando_node){ then->data, then->data_len, then->acl,
+			&(struct pando_node){ then->data, then->data_len,
+				step->inherits_acl ? NULL : then->acl,
 				then->stat->container ? PANDO_CONTAINER : 0, then->stat->ttl_ms });
 	if (past_amends(step))
 		pando_multi_amend(m, step->path, step->version, step->aversion, step->persists);
@@ -223,13 +240,16 @@ static int fail_conflicts(const struct restore_run *run, enum status status)
 	const char *first = run->x.culprit;
 	return app_fail(run->app, status,
 		"%s: %zu node%s in conflict%s%s, so nothing is written; "
-		"--dry-run says which%s",
+		"--dry-run says which%s%s",
 		run->name, count, count == 1 ? " is" : "s are",
 		first == NULL ? ""
 		: count == 1  ? ", "
 			      : ", such as ",
 		first ?: "",
-		run->x.plan.write_count > 0 ? ", and --skip-conflicts writes the rest" : "");
+		run->x.plan.write_count > 0 ? ", and --skip-conflicts writes the rest" : "",
+		past_restore_would_reopen(&run->x)
+			? "; nodes that have been closed since get their old, more open ACLs only with --reopen"
+			: "");
 }
 
 static int fail_changed(const struct restore_run *run)
@@ -258,6 +278,12 @@ static int fail_refused(struct app *a, const struct past_restore *x)
 
 static void put_move_remedy(struct rt_buf *out, const struct past_verdict *v)
 {
+	if (v->is_guess && !v->is_final) {
+		rt_buf_fmt(out,
+			"if the two are unrelated, go on with --skip-conflicts; otherwise undo %s",
+			past_id_format(v->id).text);
+		return;
+	}
 	if (v->risk == PAST_UNSELECTED)
 		rt_buf_fmt(out, "undo %s with both paths", past_id_format(v->id).text);
 	else if (v->risk == PAST_CONFLICTING && v->is_loss)
@@ -398,6 +424,8 @@ static int meet_need(struct restore_run *run)
 		return read_changes(run);
 	case PAST_NEED_PARENT:
 		return read_parent(run);
+	case PAST_NEED_ACL:
+		return read_acl(run);
 	case PAST_NEED_REVIEW:
 		return run->review(run);
 	case PAST_NEED_WRITE:

@@ -19,9 +19,9 @@
 #include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/snapshot.h"
 
-/* ---- dump ---- */
+enum { OPT_PARTIAL = OPT_LONG, OPT_ALLOW_CHANGES = OPT_LONG + 50 };
 
-enum { OPT_ALLOW_CHANGES = OPT_LONG + 50 };
+/* ---- dump ---- */
 
 static int dump_line(struct app *a, const struct walk_node *n, bool plain)
 {
@@ -69,6 +69,15 @@ static int dump_line(struct app *a, const struct walk_node *n, bool plain)
 	return OK;
 }
 
+/* A pipeline such as `dump | gzip` loses the exit status, so the dump itself must say that it has stopped early. */
+static void mark_incomplete(struct out *o)
+{
+	js_open(o, '{');
+	js_put_bool(o, DUMP_INCOMPLETE, true);
+	js_close(o, '}');
+	js_end(o);
+}
+
 static int dump(struct app *a, const struct call *c)
 {
 	bool plain = call_has(c, 'p'), ephemerals = call_has(c, 'e');
@@ -93,12 +102,15 @@ static int dump(struct app *a, const struct call *c)
 		hidden = tree_readable(a, n);
 		if (hidden == OK)
 			hidden = dump_line(a, n, plain);
+		count += hidden == OK;
 		if (!a->out.terminal)
-			progress_show(&p, ++count);
+			progress_show(&p, count);
 	}
 	progress_end(&p);
 	a->hint = NULL;
 	r = r ?: hidden;
+	if (r != OK && count > 0)
+		mark_incomplete(&a->out);
 	if (r == OK && snapshot_changed_path(snapshot) != NULL && !call_has(c, OPT_ALLOW_CHANGES))
 		r = app_fail(a, BAD_VERSION,
 			"%s was written during the dump, which may therefore lack or repeat nodes that moved; "
@@ -122,6 +134,8 @@ struct source {
 	struct acl_ceiling ceiling;
 	bool modes_seen;   /* a container or a TTL: the dump is not from ZooKeeper */
 	uint64_t count; /* of the nodes, once they are checked */
+	bool is_partial;  /* the user accepts a dump that has stopped early */
+	bool has_lines;   /* other than blank ones */
 	bool is_checking;  /* nothing is written yet */
 	json_t *ignored;   /* the unknown keys that have been reported */
 };
@@ -239,29 +253,60 @@ static void warn_of_unknown_keys(struct app *a, struct source *s)
 	}
 }
 
-/* The next node; false at the end (*ret_status OK), or after a message. */
-static bool next_item(struct app *a, struct source *s, struct item *ret, int *ret_status)
+static int take_incomplete(struct app *a, const struct source *s)
 {
-	for (;;) {
-		forget_line(s);
-		char *text;
-		size_t len;
-		json_error_t error;
-		*ret_status = lines_next(a, &s->lines, &text, &len);
-		if (*ret_status != OK || text == NULL)
-			return false;
+	if (!s->is_partial)
+		return app_fail(a, FAILED,
+			"%s, line %llu: the dump stopped early here, so nodes are missing; %s; "
+			"dump again, or accept the part with --partial",
+			s->lines.name, (unsigned long long)s->lines.number,
+			s->is_checking ? "nothing was loaded" : "the earlier lines were loaded");
+	if (!s->is_checking)
+		app_warn(a, "%s: the dump stopped early, so nodes are missing", s->lines.name);
+	return OK;
+}
+
+/* Sets s->json to the next line with a node, or to NULL at the end. OK, or a status after a message. */
+static int next_line(struct app *a, struct source *s)
+{
+	char *text;
+	size_t len;
+	int r = OK;
+	json_error_t error;
+	forget_line(s);
+	while (r == OK && s->json == NULL && (r = lines_next(a, &s->lines, &text, &len)) == OK &&
+		text != NULL) {
 		if (strspn(text, " \t\r") == len)
 			continue;
-		*ret = (struct item){ 0 };
+		s->has_lines = true;
 		s->json = json_loadb(text, len, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
 		char why[sizeof error.text + 60];
 		if (s->json == NULL)
 			snprintf(why, sizeof why, "expected one JSON object per line (%s)",
 				error.text);
-		if (s->json == NULL || !dump_check(s->json, why, sizeof why)) {
-			*ret_status = bad_line(a, s, why);
-			return false;
+		if (json_object_size(s->json) == 1 &&
+			json_object_get(s->json, DUMP_INCOMPLETE) != NULL) {
+			forget_line(s);
+			r = take_incomplete(a, s);
+		} else if (s->json == NULL || !dump_check(s->json, why, sizeof why)) {
+			r = bad_line(a, s, why);
 		}
+	}
+	if (r == OK && !s->has_lines)
+		return app_fail(a, FAILED,
+			"%s is empty, so nothing was loaded; check that the dump succeeded",
+			s->lines.name);
+	return r;
+}
+
+/* The next node; false at the end (*ret_status OK), or after a message. */
+static bool next_item(struct app *a, struct source *s, struct item *ret, int *ret_status)
+{
+	for (;;) {
+		*ret_status = next_line(a, s);
+		if (*ret_status != OK || s->json == NULL)
+			return false;
+		*ret = (struct item){ 0 };
 		warn_of_unknown_keys(a, s);
 		const json_t *stat = json_object_get(s->json, "stat");
 		const char *owner = json_string_value(json_object_get(stat, "ephemeralOwner"));
@@ -303,7 +348,7 @@ static int check_all(struct app *a, const struct call *c, struct source *s)
 		return OK;
 	int r = OK;
 	s->is_checking = true;
-	conflicts_begin(&conflicts, a, policy_of(c));
+	conflicts_begin(&conflicts, a, policy_of(c), call_has(c, OPT_PLAINTEXT));
 	progress_begin(&progress, a, "check", 0);
 	while (r == OK && next_item(a, s, &one, &r)) {
 		r = conflicts_see(&conflicts, &one);
@@ -326,6 +371,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 	struct builtins builtins = { 0 };
 	struct new_parents parents = { 0 };
 	transfer_init(&t, a, &a->main, policy_of(c), s->count, &s->losses);
+	t.is_plaintext = call_has(c, OPT_PLAINTEXT);
 	while (r == OK && next_item(a, s, &one, &r)) {
 		if (first) {
 			r = new_parents_create(a, &one, &parents);
@@ -348,7 +394,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 
 static int load(struct app *a, const struct call *c)
 {
-	struct source s = { .as = call_value(c, 'a') };
+	struct source s = { .as = call_value(c, 'a'), .is_partial = call_has(c, OPT_PARTIAL) };
 	if (s.as != NULL && s.as[0] != '/')
 		return app_fail(a, USAGE, "--as %s: expected a path that begins with /", s.as);
 	s.ignored = json_object();
@@ -372,6 +418,7 @@ static const struct opt dump_opts[] = {
 };
 static const struct opt load_opts[] = {
 	{ 'a', "as", "PATH", "load the first node and its descendants at this path" },
+	{ OPT_PARTIAL, "partial", NULL, "accept a dump that has stopped early" },
 	TRANSFER_POLICY_OPTS,
 	{ 0 },
 };

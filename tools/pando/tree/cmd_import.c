@@ -13,12 +13,22 @@
 #include "tools/pando/lib/tree/walk.h"
 #include "tools/pando/lib/tree/write_rules.h"
 #include "tools/pando/tree/builtin.h"
+#include "tools/pando/tree/bystanders.h"
+#include "tools/pando/tree/closed_parents.h"
 #include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/follow.h"
 #include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/surplus.h"
 
-enum { OPT_RESCAN = OPT_LONG };
+enum { OPT_RESCAN = OPT_LONG, OPT_FINAL };
+
+/* An import that does not follow. */
+struct import {
+	const char *path;
+	enum policy policy;
+	bool deletes, is_plaintext;
+	struct bystanders bystanders;
+};
 
 /* What two trees are compared by: every node's path, data and ACL, in any order. */
 struct sum {
@@ -56,9 +66,11 @@ static bool is_compared(const struct app *a, const struct walk_node *n)
 	return node_is_durable(n->class) && !tree_is_there(n->path) && !surplus_spares(a, n->path);
 }
 
-static int copy(struct app *a, const struct call *c, const char *path, int64_t source_zxid,
-	struct builtins *builtins, struct sum *ret)
+static int copy(struct app *a, struct import *im, int64_t source_zxid, struct builtins *builtins,
+	struct sum *ret)
 {
+	const char *path = im->path;
+	struct closed_parents closed = { 0 };
 	struct transfer t;
 	struct new_parents parents = { 0 };
 	const struct walk_node *n;
@@ -68,9 +80,10 @@ static int copy(struct app *a, const struct call *c, const char *path, int64_t s
 	if (r != OK)
 		return r;
 	struct walk *w = walk_new(a, &a->other, path, WALK_WHOLE, WALK_ALL_DEPTHS);
-	transfer_init(&t, a, &a->main, policy_of(c), total + 1, &losses);
+	transfer_init(&t, a, &a->main, im->policy, total + 1, &losses);
 	t.is_moved = strcmp(link_chroot(&a->main), link_chroot(&a->other)) != 0;
-	t.replaces_source = call_has(c, 'd');
+	t.replaces_source = im->deletes;
+	t.is_plaintext = im->is_plaintext;
 	t.keeps_paths = !t.is_moved;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if (!node_is_durable(n->class) && n->class != NODE_OWN)
@@ -83,6 +96,8 @@ static int copy(struct app *a, const struct call *c, const char *path, int64_t s
 			continue;
 		struct item one = item_of_node(n);
 		losses_see_stat(&losses, n->stat);
+		bystanders_see(&im->bystanders, n->path);
+		closed_parents_see(&closed, a, n);
 		r = tree_readable(a, n);
 		if (r == OK && n->depth == 0)
 			r = new_parents_create(a, &one, &parents);
@@ -96,6 +111,7 @@ static int copy(struct app *a, const struct call *c, const char *path, int64_t s
 			builtins_keep(builtins, &one);
 	}
 	r = new_parents_close(a, &parents, &a->other, transfer_end(&t, r));
+	closed_parents_done(&closed);
 	losses_done(&losses);
 	walk_free(w);
 	return r;
@@ -111,8 +127,9 @@ static bool is_in_extra(const struct surplus *extra, const struct walk_node *n)
 }
 
 /* Deletes what is here and not there: both trees come in the same order. */
-static int delete_extra(struct app *a, const char *path, bool only_checks)
+static int delete_extra(struct app *a, struct import *im, bool only_checks)
 {
+	const char *path = im->path;
 	struct walk *there = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
 	struct walk *here = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *x, *y;
@@ -124,13 +141,17 @@ static int delete_extra(struct app *a, const char *path, bool only_checks)
 		r = walk_next(here, &y);
 	while (r == OK && y != NULL) {
 		int order = x == NULL ? 1 : path_order(x->path, y->path);
-		if (order > 0 && (y->class == NODE_LOCKED || (y->class == NODE_CONTENDER && is_in_extra(&extra, y))) &&
-			!surplus_spares(a, y->path))
+		if (order <= 0 && node_is_durable(x->class))
+			bystanders_see(&im->bystanders, x->path);
+		bool is_extra = order > 0 && !surplus_spares(a, y->path) &&
+				!bystanders_have(&im->bystanders, y->path);
+		if (is_extra && (y->class == NODE_LOCKED ||
+					(y->class == NODE_CONTENDER && is_in_extra(&extra, y))))
 			r = app_fail(a, BAD_VERSION,
 				"%s: conflict: the source lacks it, but here it is %s, so nothing was deleted; "
 				"see `locks`, and repeat the command when it is free",
 				y->path, node_class_text(y->class));
-		else if (order > 0 && y->class != NODE_EPHEMERAL)
+		else if (is_extra && y->class != NODE_EPHEMERAL)
 			surplus_add(&extra, y);
 		if (order <= 0)
 			r = walk_next(there, &x);
@@ -161,20 +182,25 @@ static int see_source(struct app *a, struct conflicts *conflicts, const char *pa
 }
 
 /* The source is read only where the destination has something in the way, which usually is nowhere. */
-static int check(struct app *a, const struct call *c, const char *path)
+static int check(struct app *a, struct import *im)
 {
+	const char *path = im->path;
+	bool guards_secrets = im->policy == REPLACE && !im->is_plaintext;
 	struct conflicts conflicts;
-	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
+	struct walk *w =
+		walk_new(a, &a->main, path, guards_secrets ? WALK_DATA : 0, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	char *seen = NULL;
 	bool has_locks = false;
 	int r = OK;
 	walk_may_miss(w);
-	conflicts_begin(&conflicts, a, policy_of(c));
+	conflicts_begin(&conflicts, a, im->policy, im->is_plaintext);
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
 		has_locks |= node_is_of_lock(n->class);
 		if (tree_is_there(n->path) || (seen != NULL && path_is_below(n->path, seen)) ||
-			(conflicts.policy == REPLACE && !node_is_held(n->class)))
+			(im->policy == REPLACE && !node_is_held(n->class) &&
+				!(guards_secrets && guard_sees_secret(n->path,
+							    rt_slice_of(n->data, n->data_len)))))
 			continue;
 		rt_free(seen);
 		seen = rt_strdup(n->path);
@@ -183,16 +209,17 @@ static int check(struct app *a, const struct call *c, const char *path)
 	rt_free(seen);
 	walk_free(w);
 	r = conflicts_end(&conflicts, r);
-	if (r == OK && call_has(c, 'd'))
+	if (r == OK && im->deletes)
 		r = transfer_check_revisions(a, path);
-	if (r == OK && call_has(c, 'd') && has_locks)
-		r = delete_extra(a, path, true);
+	if (r == OK && im->deletes && has_locks)
+		r = delete_extra(a, im, true);
 	app_close_lanes(&a->main); /* their servers may lag when the copy is verified */
 	return r;
 }
 
-static int verify(struct app *a, const char *path, const struct sum *want)
+static int verify(struct app *a, struct import *im, const struct sum *want)
 {
+	const char *path = im->path;
 	struct sum got = { 0 };
 	struct progress p;
 	const struct walk_node *n;
@@ -201,7 +228,7 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	walk_may_miss(w);
 	progress_begin(&p, a, "verify", want->nodes);
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
-		if (is_compared(a, n))
+		if (is_compared(a, n) && !bystanders_have(&im->bystanders, n->path))
 			sum_add(&got, n);
 		progress_show(&p, got.nodes);
 	}
@@ -216,7 +243,8 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	if (got.nodes != want->nodes || got.hash != want->hash)
 		return app_fail(a, FAILED,
 			"the trees differ (%llu nodes in the source, %llu in the destination): one was written to, "
-			"or the destination has extra nodes. Stop the writers and import again with --replace --delete",
+			"or the destination has extra nodes. Stop the writers and import again with --final, "
+			"or with --replace --delete",
 			(unsigned long long)want->nodes, (unsigned long long)got.nodes);
 	return OK;
 }
@@ -238,7 +266,7 @@ static int verify_source(struct app *a, const char *path, const struct sum *read
 	if (r == OK && stamps != read->stamps)
 		return app_fail(a, FAILED,
 			"the trees differ: the source was written to during the copy. Stop the writers and "
-			"import again with --replace --delete, or keep up with them with --follow");
+			"import again with --final, or keep up with them with --follow");
 	return r;
 }
 
@@ -279,23 +307,27 @@ static int warn_of_open_parents(struct app *a, const char *path)
 
 static int import_once(struct app *a, const struct call *c, const char *path)
 {
+	bool is_final = call_has(c, OPT_FINAL), differ = false;
+	struct import im = { path, is_final ? REPLACE : policy_of(c), is_final || call_has(c, 'd'),
+		.is_plaintext = is_final || call_has(c, OPT_PLAINTEXT) };
 	struct sum sum = { 0 };
 	struct builtins builtins = { 0 };
-	bool differ = false;
 	int64_t zxid;
-	int r = tree_zxid(a, &a->other, &zxid) ?: surplus_load_keyspaces(a) ?: check(a, c, path);
+	bystanders_init(&im.bystanders, a, path, call_has(c, 'd'));
+	int r = tree_zxid(a, &a->other, &zxid) ?: surplus_load_keyspaces(a) ?: check(a, &im);
 	if (r == OK)
-		r = copy(a, c, path, zxid, &builtins, &sum);
-	if (r == OK && call_has(c, 'd'))
-		r = delete_extra(a, path, false);
+		r = copy(a, &im, zxid, &builtins, &sum);
+	if (r == OK && im.deletes)
+		r = delete_extra(a, &im, false);
 	if (r == OK)
-		r = verify(a, path, &sum);
+		r = verify(a, &im, &sum);
+	bystanders_done(&im.bystanders);
 	if (r == OK)
 		r = verify_source(a, path, &sum);
 	if (r == OK)
 		r = warn_of_open_parents(a, path);
 	if (r == OK)
-		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
+		r = builtins_apply(a, &builtins, im.policy == REPLACE, &differ);
 	if (r == OK && differ)
 		r = app_fail(a, FAILED,
 			"the trees differ in the nodes named above; "
@@ -327,6 +359,8 @@ static int import(struct app *a, const struct call *c)
 	struct source source;
 	if (!call_has(c, 'f') && (call_has(c, 'i') || call_has(c, OPT_RESCAN)))
 		return app_fail(a, USAGE, "--interval and --rescan need --follow");
+	if (call_has(c, 'f') && call_has(c, OPT_FINAL))
+		return app_fail(a, USAGE, "--final takes the place of --follow; give only one");
 	int r = source_open(a, c, c->args[0], &source);
 	if (r == OK)
 		r = spelling_find(a, &a->other, call_arg(c, 1, "/"), CMD_SUBTREE, &path);
@@ -334,8 +368,8 @@ static int import(struct app *a, const struct call *c)
 		r = warn_of_partial_keyspace(a, path);
 	r = r ?: write_check_imported_acls(a, path);
 	if (r == OK)
-		r = call_has(c, 'f')
-			    ? follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN))
+		r = call_has(c, 'f') ? follow(a, path, call_has(c, 'd'), call_value(c, 'i'),
+					       call_value(c, OPT_RESCAN))
 			    : import_once(a, c, path);
 	source_close(a, &source);
 	rt_free(path);
@@ -345,7 +379,8 @@ static int import(struct app *a, const struct call *c)
 static const struct opt import_opts[] = {
 	{ 'd', "delete", NULL, "delete nodes that the source does not have" },
 	TRANSFER_POLICY_OPTS,
-	{ 'f', "follow", NULL, "keep copying changes until stopped; implies --replace --delete" },
+	{ 'f', "follow", NULL, "keep copying changes and deletions until stopped" },
+	{ OPT_FINAL, "final", NULL, "copy and delete as --follow does, but once, and verify" },
 	{ 'i', "interval", "TIME", "with --follow: report the lag this often (5s)" },
 	{ OPT_RESCAN, "rescan", "TIME", "with --follow: compare both trees this often" },
 	{ OPT_PLAIN_SOURCE, "plain-source", NULL, "connect to FROM without TLS or credentials" },

@@ -12,70 +12,40 @@
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/container.h"
+#include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/path_set.h"
-#include "tools/pando/lib/tree/write_rules.h"
-#include "tools/pando/tree/condition.h"
+#include "tools/pando/tree/batch.h"
 
-/* One line that holds an operation or a condition. */
-struct step {
-	int line;
-	const char *verb;
-	char *path;
-	bool recursive;
-};
-
-struct batch {
-	struct pando_multi *multi;
-	struct step *steps;
-	size_t n, cap;
-	size_t conditions; /* the first steps */
-	size_t else_at;    /* the first step of that branch; 0 without one */
+/* The lines so far. */
+struct script {
+	struct batch batch;
 	bool from_stdin;
 	struct path_set new_keys; /* that lines create by their clients' spelling */
 };
 
-static void add_step(struct batch *b, int line, const char *verb, const char *path)
-{
-	RT_MAKE_ROOM(b->steps, b->n, b->cap, 16);
-	size_t len = strlen(path) + 1;
-	b->steps[b->n] = (struct step){ line, verb, rt_alloc(len), false };
-	memcpy(b->steps[b->n++].path, path, len);
-}
-
-static int add_create(struct app *a, struct batch *b, const struct call *c)
+static int read_create(struct app *a, struct script *s, const struct call *c, struct step *step)
 {
 	struct made m;
 	int r = made_read(a, c, &m);
 	if (r == OK && c->rest_n > 0)
 		r = app_fail(a, USAGE, "-- COMMAND is not allowed in a multi");
-	char *key = NULL; /* since a directory has no data */
+	/* A directory has no data, so that is a key. */
 	if (r == OK && m.node.data_len > 0 && m.node.flags == 0 && m.node.ttl_ms == 0 &&
 		!names_a_key(m.path) && keyspace_of(&a->main, m.path) != NULL)
-		r = spelling_find_key(a, m.path, false, &key);
-	if (key != NULL)
-		path_set_add(&b->new_keys, key);
-	if (r == OK && key != NULL)
-		pando_multi_create_key(b->multi, key, m.node.data, m.node.data_len, m.node.acl, NULL);
-	else if (r == OK && call_has(c, 'p'))
-		pando_multi_create_with_parents(b->multi, m.path, &m.node, NULL);
-	else if (r == OK)
-		pando_multi_create(b->multi, m.path, &m.node);
-	rt_free(key);
+		r = spelling_find_key(a, m.path, false, &step->key);
+	if (step->key != NULL)
+		path_set_add(&s->new_keys, step->key);
+	step->node = m.node;
+	step->acl = m.acl;
+	step->has_parents = call_has(c, 'p');
+	m.acl = NULL;
+	step_keep_data(step, m.node.data, m.node.data_len);
 	made_done(&m);
 	return r;
 }
 
-/* A condition on the key shows that the author has thought of its state, and the write may never run. */
-static int check_lock(struct app *a, const struct batch *b, const char *path, enum write_kind write)
-{
-	for (size_t i = 0; i < b->conditions; i++)
-		if (strcmp(b->steps[i].path, path) == 0)
-			return OK;
-	return names_a_key(path) || write == WRITE_DELETE_SUBTREE ? write_check_holders(a, path, write) : OK;
-}
-
-static int add_set(struct app *a, struct batch *b, const struct call *c, int version)
+static int read_set(struct app *a, const struct call *c, struct step *step)
 {
 	struct rt_buf file = { 0 };
 	const void *data;
@@ -83,49 +53,44 @@ static int add_set(struct app *a, struct batch *b, const struct call *c, int ver
 	if (call_has(c, OPT_ENCRYPT))
 		return app_fail(a, USAGE, "in a multi, set cannot --encrypt; run it on its own");
 	int r = set_read(a, c, &file, &data, &len);
-	if (r == OK && !call_has(c, OPT_FORCE_SET) && version == PANDO_ANY_VERSION)
-		r = check_lock(a, b, c->args[0], WRITE_SET);
 	if (r == OK)
-		pando_multi_set(b->multi, c->args[0], data, len, version);
+		step_keep_data(step, data, len);
+	step->is_plaintext = call_has(c, OPT_PLAINTEXT);
+	step->is_forced = call_has(c, OPT_FORCE_SET) || step->version != PANDO_ANY_VERSION;
 	rt_buf_done(&file);
 	return r;
 }
 
-static int add_check(struct app *a, struct batch *b, const struct call *c, int version, int line)
+static int read_check(struct app *a, const struct call *c, struct step *step)
 {
 	if (call_has(c, 'a') && call_has(c, 'v'))
-		return app_fail(a, USAGE, "line %d: --absent and -v cannot be combined", line);
-	if (call_has(c, 'a'))
-		pando_multi_check_absent(b->multi, c->args[0]);
-	else
-		pando_multi_check(b->multi, c->args[0], version);
+		return app_fail(
+			a, USAGE, "line %d: --absent and -v cannot be combined", step->line);
+	step->is_absent = call_has(c, 'a');
 	return OK;
 }
 
-static int add_delete(struct app *a, struct batch *b, const struct call *c, int version, int line)
+static int read_delete(struct app *a, const struct call *c, struct step *step)
 {
-	unsigned limit = 0;
-	bool may_be_keys = keyspace_of(&a->main, c->args[0]) != NULL || keyspaces_are_hidden(&a->main);
-	if ((call_has(c, 'f') && !may_be_keys) || call_has(c, 'n') ||
-		c->n > 1 || (call_has(c, 'r') && call_has(c, 'v')))
+	bool may_be_lock = call_has(c, 'r') || keyspace_of(&a->main, c->args[0]) != NULL ||
+			   keyspaces_are_hidden(&a->main);
+	if ((call_has(c, 'f') && !may_be_lock) || call_has(c, 'n') || c->n > 1 ||
+		(call_has(c, 'r') && call_has(c, 'v')))
 		return app_fail(a, USAGE,
-			"line %d: in a multi, delete takes only one PATH, and -v VERSION or -r", line);
+			"line %d: in a multi, delete takes only one PATH, and -v VERSION or -r",
+			step->line);
 	/* Under a chroot the server would do it. */
 	if (call_has(c, 'r') && strcmp(c->args[0], "/") == 0)
-		return app_fail(a, USAGE, "line %d: cannot delete /; name the nodes below it", line);
-	int r = limit_read(a, c, &limit);
-	if (r == OK && !call_has(c, 'f'))
-		r = check_lock(a, b, c->args[0], call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE);
-	if (r == OK && call_has(c, 'r'))
-		pando_multi_delete_recursive(b->multi, c->args[0], limit);
-	else if (r == OK)
-		pando_multi_delete(b->multi, c->args[0], version);
-	return r;
+		return app_fail(
+			a, USAGE, "line %d: cannot delete /; name the nodes below it", step->line);
+	step->is_recursive = call_has(c, 'r');
+	step->is_forced = call_has(c, 'f');
+	return limit_read(a, c, &step->limit);
 }
 
 static int add_read(struct app *a, struct batch *b, const struct call *c, int line)
 {
-	const char *verb = c->cmd->name, *path = call_arg(c, 0, "/");
+	const char *verb = c->cmd->name;
 	bool get = strcmp(verb, "get") == 0, ls = strcmp(verb, "ls") == 0;
 	if (b->conditions == 0 || (!get && !ls && strcmp(verb, "stat") != 0))
 		return app_fail(a, USAGE,
@@ -136,34 +101,24 @@ static int add_read(struct app *a, struct batch *b, const struct call *c, int li
 		if (c->value[i] != NULL)
 			return app_fail(
 				a, USAGE, "line %d: in a multi, %s takes no options", line, verb);
-	if (get)
-		pando_multi_get(b->multi, path);
-	else if (ls)
-		pando_multi_children(b->multi, path);
-	else
-		pando_multi_exists(b->multi, path);
-	add_step(b, line, verb, path);
+	(void)batch_add(b, line, verb, call_arg(c, 0, "/"));
 	return OK;
 }
 
-static int add_call(struct app *a, struct batch *b, const struct call *c, int line)
+static int add_call(struct app *a, struct script *s, const struct call *c, int line)
 {
 	const struct opt *opts = c->cmd->opts;
-	int version = PANDO_ANY_VERSION;
 	if (opts != node_create_opts && opts != node_set_opts && opts != node_delete_opts &&
 		opts != node_check_opts)
-		return add_read(a, b, c, line);
-	int r = opts != node_create_opts ? version_read(a, c, &version) : OK;
-	if (r == OK)
-		r = opts == node_create_opts  ? add_create(a, b, c)
-		    : opts == node_set_opts   ? add_set(a, b, c, version)
-		    : opts == node_check_opts ? add_check(a, b, c, version, line)
-					      : add_delete(a, b, c, version, line);
-	if (r != OK)
-		return r;
-	add_step(b, line, c->cmd->name, c->args[0]);
-	b->steps[b->n - 1].recursive = opts == node_delete_opts && call_has(c, 'r');
-	return OK;
+		return add_read(a, &s->batch, c, line);
+	struct step *step = batch_add(&s->batch, line, c->cmd->name, c->args[0]);
+	if (opts == node_create_opts)
+		return read_create(a, s, c, step);
+	int r = version_read(a, c, &step->version);
+	return r != OK                   ? r
+	       : opts == node_set_opts   ? read_set(a, c, step)
+	       : opts == node_check_opts ? read_check(a, c, step)
+					 : read_delete(a, c, step);
 }
 
 static bool is_keyword(const char *word)
@@ -181,45 +136,43 @@ static int add_keyword(struct app *a, struct batch *b, const struct words *w, in
 			"then one `else`",
 			line, word);
 	if (is_if) {
-		char *path = NULL;
-		int r = condition_add(a, b->multi, w, line, &path);
+		struct condition condition;
+		int r = condition_read(a, w, line, &condition);
 		if (r == OK)
-			add_step(b, line, "if", path);
-		rt_free(path);
+			batch_add(b, line, "if", condition.path)->condition = condition;
 		if (r != OK)
 			return r;
 		b->conditions++;
 	} else if (w->n > 1) {
 		return app_fail(a, USAGE, "line %d: %s must be alone on its line", line, word);
 	} else if (is_else) {
-		pando_multi_else(b->multi);
 		b->else_at = b->n;
 	}
 	return OK;
 }
 
 /* As add_call. The server cannot resolve a key that an earlier line creates. */
-static int add_spelled_call(struct app *a, struct batch *b, struct call *c, int line)
+static int add_spelled_call(struct app *a, struct script *s, struct call *c, int line)
 {
 	bool is_of_node = c->n > 0 && (c->cmd->flags & (CMD_KEY | CMD_SUBTREE)) && cmd_arg_is_path(c->cmd, 0);
 	char *key = is_of_node ? spelling_of_new(&a->main, c->args[0], true, false) : NULL;
 	int r = spelling_resolve(a, c);
 	bool exists = true;
-	if (r == OK && key != NULL && path_set_has(&b->new_keys, key))
+	if (r == OK && key != NULL && path_set_has(&s->new_keys, key))
 		r = spelling_is_known(a, c->args[0], false, &exists);
 	if (!exists)
 		c->args[0] = key;
-	r = r ?: add_call(a, b, c, line);
+	r = r ?: add_call(a, s, c, line);
 	rt_free(key);
 	return r;
 }
 
-static int add_line(struct app *a, struct batch *b, const char *text, size_t len, int line)
+static int add_line(struct app *a, struct script *s, const char *text, size_t len, int line)
 {
 	struct words w;
 	struct call c = { 0 };
 	int r = OK;
-	if (b->from_stdin)
+	if (s->from_stdin)
 		shell_split(a, &w, text, len);
 	else
 		script_split(&w, text, len);
@@ -228,17 +181,17 @@ static int add_line(struct app *a, struct batch *b, const char *text, size_t len
 	else if (w.doubt != NULL)
 		r = app_fail(a, USAGE, "line %d: %s", line, w.doubt);
 	else if (w.n > 0 && is_keyword(w.word[0]))
-		r = add_keyword(a, b, &w, line);
+		r = add_keyword(a, &s->batch, &w, line);
 	else if (w.n > 0 && app_parse(&c, NULL, w.word, w.n) != 0)
 		r = app_fail(a, USAGE, "line %d: %s", line, c.error);
 	else if (w.n > 0)
-		r = add_spelled_call(a, b, &c, line);
+		r = add_spelled_call(a, s, &c, line);
 	call_done(&c);
 	words_done(&w);
 	return r;
 }
 
-static int read_lines(struct app *a, struct batch *b, const char *name)
+static int read_lines(struct app *a, struct script *s, const char *name)
 {
 	struct lines lines;
 	char *text;
@@ -246,23 +199,17 @@ static int read_lines(struct app *a, struct batch *b, const char *name)
 	int r = lines_open(a, &lines, name);
 	if (r == OK) /* so that only the lines about keys cost a request */
 		r = keyspaces_load(a, &a->main);
-	rt_set_init(&b->new_keys.set);
-	b->from_stdin = lines.fd == STDIN_FILENO;
+	rt_set_init(&s->new_keys.set);
+	s->from_stdin = lines.fd == STDIN_FILENO;
 	if (r == OK && a->err.terminal && isatty(lines.fd) == 1) {
 		out_in(&a->err, DIM, "Enter one operation per line, then Ctrl-D.\n");
 		out_flush(&a->err);
 	}
 	while (r == OK && (r = lines_next(a, &lines, &text, &len)) == OK && text != NULL)
-		r = add_line(a, b, text, len, (int)lines.number);
-	path_set_clear(&b->new_keys);
+		r = add_line(a, s, text, len, (int)lines.number);
+	path_set_clear(&s->new_keys);
 	lines_close(&lines);
 	return r;
-}
-
-/* The steps of the branch that ran: one for each part of the reply. */
-static const struct step *branch_of(const struct batch *b, const struct pando_reply *reply)
-{
-	return b->steps + (reply->number == 0 ? b->conditions : b->else_at);
 }
 
 static void part_json(struct out *o, const struct step *step, const struct pando_reply *part)
@@ -318,7 +265,7 @@ static void show_parts(struct out *o, const struct batch *b, const struct pando_
 	if (o->json)
 		js_open(o, '[');
 	for (size_t i = 0; i < reply->parts_count; i++)
-		(o->json ? part_json : part_show)(o, &branch_of(b, reply)[i], &reply->parts[i]);
+		(o->json ? part_json : part_show)(o, &batch_branch(b, reply)[i], &reply->parts[i]);
 	if (!o->json)
 		return;
 	js_close(o, ']');
@@ -331,8 +278,12 @@ static int step_failed(struct app *a, const struct step *step, int result)
 {
 	char path[300], why[600]; /* a long path must leave room for the reason */
 	snprintf(path, sizeof path, "%.256s%s", step->path, strlen(step->path) > 256 ? "..." : "");
+	if (step->refusal != NULL)
+		return step_refuse(a, step);
 	text_of_result(a, result, path, why, sizeof why);
-	if (result == PANDO_NOT_EMPTY && step->recursive)
+	if (result == PANDO_NO_AUTH && step->persists)
+		snprintf(why, sizeof why, "%s" CONTAINER_NEEDS CONTAINER_PERMISSIONS, path);
+	else if (result == PANDO_NOT_EMPTY && step->is_recursive)
 		snprintf(why, sizeof why, "%s: " SUBTREE_TOO_LARGE, path);
 	else if (result == PANDO_NODE_EXISTS && strcmp(step->verb, "check") == 0)
 		snprintf(why, sizeof why, "%s: the node exists", path);
@@ -350,11 +301,10 @@ static const struct step *condition_of(const struct batch *b, const struct pando
 /* The part that failed, by the number of its line. */
 static int tell_failure(struct app *a, const struct batch *b, const struct ask *k)
 {
-	for (size_t i = 0; i < k->reply->parts_count; i++) {
-		int result = k->reply->parts[i].result;
-		if (result != PANDO_OK && result != PANDO_RUNTIME_INCONSISTENCY)
-			return step_failed(a, &branch_of(b, k->reply)[i], result);
-	}
+	int result;
+	const struct step *failed = batch_failed_step(b, k->reply, &result);
+	if (failed != NULL)
+		return step_failed(a, failed, result);
 	if (condition_of(b, k->reply) != NULL)
 		return step_failed(a, condition_of(b, k->reply), k->result);
 	if (k->result == PANDO_UNIMPLEMENTED)
@@ -375,48 +325,18 @@ static int show_outcome(struct app *a, const struct batch *b, const struct pando
 		reply->parts_count > 0 ? "the else branch ran" : "nothing was applied");
 }
 
-/* An amend in the multi itself would take a round trip for each line, to find the containers first. */
-static int persist_containers(struct app *a, const struct batch *b, const struct pando_reply *reply)
-{
-	const struct step *steps = branch_of(b, reply);
-	struct ask **asks = rt_calloc(reply->parts_count + 1, sizeof(struct ask *));
-	int status = OK;
-	for (size_t i = 0; i < reply->parts_count; i++)
-		if (strcmp(steps[i].verb, "set") == 0)
-			asks[i] = container_ask(a, steps[i].path);
-	a->hint = "the multi itself was applied";
-	for (size_t i = 0; i < reply->parts_count; i++) {
-		bool is_container;
-		int r = container_wait(a, asks[i], &is_container);
-		if (r == OK && is_container)
-			r = container_persist(a, steps[i].path);
-		status = status ?: r;
-	}
-	a->hint = NULL;
-	rt_free(asks);
-	return status;
-}
-
 static int multi(struct app *a, const struct call *c)
 {
-	struct batch b = { .multi = pando_multi_new(a->main.client) };
-	int r = read_lines(a, &b, call_arg(c, 0, NULL));
-	if (r == OK && b.n > 0) {
-		struct ask *k = ask_new_quiet();
-		r = ask_wait(
-			a, k, pando_multi_run_async(a->main.client, b.multi, 0, ask_done, k), NULL);
-		if (r == OK) {
-			r = show_outcome(a, &b, k->reply);
-			r = persist_containers(a, &b, k->reply) ?: r;
-		} else if (k->result != PANDO_OK) {
-			r = tell_failure(a, &b, k);
-		}
-		ask_free(k);
-	}
-	for (size_t i = 0; i < b.n; i++)
-		rt_free(b.steps[i].path);
-	rt_free(b.steps);
-	pando_multi_free(b.multi);
+	struct script s = { 0 };
+	struct ask *k = NULL;
+	int r = read_lines(a, &s, call_arg(c, 0, NULL));
+	if (r == OK && s.batch.n > 0)
+		r = batch_run(a, &s.batch, &k);
+	if (r == OK && k != NULL)
+		r = k->result == PANDO_OK ? show_outcome(a, &s.batch, k->reply)
+					  : tell_failure(a, &s.batch, k);
+	ask_free(k);
+	batch_done(&s.batch);
 	return r;
 }
 

@@ -11,7 +11,7 @@
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
-#include "tools/pando/lib/tree/container.h"
+#include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/put.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -276,42 +276,19 @@ static int write_in_multi(
 
 static int set_data(struct app *a, const struct call *c, const void *data, size_t len, int version)
 {
-	const char *path = c->args[0];
-	bool is_container;
-	int r = container_test(a, path, &is_container);
-	if (r != OK)
-		return r;
-	struct ask *k = ask_new_quiet();
-	const struct pando_reply *reply;
-	if (is_container) {
-		struct pando_multi *m = pando_multi_new(a->main.client);
-		pando_multi_set(m, path, data, len, version);
-		container_amend(m, path);
-		r = write_in_multi(a, m, &k, &reply);
-	} else {
-		r = ask_wait(a, k,
-			pando_set_async(a->main.client, path, data, len, version, 0, ask_done, k), path);
-		reply = k->reply;
-	}
-	int result = k->result;
-	if (result == PANDO_TOO_LARGE && names_a_key(path) && link_has_keyspaces(&a->main)) {
-		struct pando_multi *m = pando_multi_new(a->main.client);
-		pando_multi_set_key(m, path, data, len, version, NULL);
-		r = write_in_multi(a, m, &k, &reply);
-		if (k->result != PANDO_BAD_ARGUMENTS) /* which says that it is no key */
-			result = k->result;
-	}
-	if (result == PANDO_NO_NODE) {
-		r = keyspace_fail_set(a, path);
-	} else if (result != PANDO_OK) {
-		r = is_container ? container_refused(a, result, path) : app_refused(a, result, path);
+	const struct guarded_set set = { c->args[0], rt_slice_of(data, len), version,
+		call_has(c, OPT_PLAINTEXT) };
+	struct pando_stat stat;
+	bool is_missing;
+	int r = set_guarded(a, &set, &is_missing, &stat);
+	if (is_missing) {
+		r = keyspace_fail_set(a, set.path);
 	} else if (r == OK && a->out.json) {
-		stat_json(&a->out, reply->stat);
+		stat_json(&a->out, &stat);
 		js_end(&a->out);
 	} else if (r == OK && call_has(c, 's')) {
-		show_stat(a, path, reply->stat);
+		show_stat(a, set.path, &stat);
 	}
-	ask_free(k);
 	return r;
 }
 
@@ -332,7 +309,7 @@ static int set(struct app *a, const struct call *c)
 		len = strlen(encrypted);
 	}
 	if (r == OK && !call_has(c, OPT_FORCE_SET) && version == PANDO_ANY_VERSION)
-		r = write_check_holders(a, path, WRITE_SET);
+		r = write_check_holders(a, path, WRITE_SET, NULL);
 	r = r ?: set_data(a, c, data, len, version);
 	free(encrypted);
 	rt_buf_done(&file);
@@ -446,6 +423,23 @@ static int create_node(struct app *a, const struct made *m, bool parents, struct
 	return r;
 }
 
+/* zkCli gives a new node the open ACL, so its scripts close the root and then create open nodes below it. */
+static void warn_of_inheritance(struct app *a, const struct call *c, const char *path)
+{
+	static bool has_warned;
+	if (has_warned || !(c->zkcli || shell_is_zkcli(a)) || names_a_key(path))
+		return;
+	struct ask *k = ask_new_quiet();
+	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	has_warned = r == OK ? !acl_is_open(k->reply->acl) : k->result == PANDO_NO_AUTH;
+	if (has_warned)
+		app_warn(a,
+			"%s has inherited its parent's ACL, whereas zkCli would have left it open to all; "
+			"for that, give each such create the ACL world:anyone:cdrwa",
+			path);
+	ask_free(k);
+}
+
 static int create(struct app *a, const struct call *c)
 {
 	struct made m;
@@ -464,6 +458,8 @@ static int create(struct app *a, const struct call *c)
 		} else if (r == OK) {
 			out_fmt(&a->out, "%s\n", k->reply->path);
 		}
+		if (r == OK && m.acl == NULL)
+			warn_of_inheritance(a, c, k->reply->path);
 		if (r == OK && m.node.flags & PANDO_EPHEMERAL && a->shell == NULL)
 			r = hold(a, c, k->reply->path);
 		ask_free(k);
@@ -484,7 +480,8 @@ static void show_path(struct out *o, const char *path)
 }
 
 /* The paths of a subtree, in one buffer, each behind the other with its zero. */
-static int collect(struct app *a, const char *path, bool may_miss, struct rt_buf *ret)
+static int collect(
+	struct app *a, const char *path, bool may_miss, bool spares_locks, struct rt_buf *ret)
 {
 	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
@@ -494,7 +491,8 @@ static int collect(struct app *a, const char *path, bool may_miss, struct rt_buf
 	rt_buf_init(ret, SIZE_MAX / 4);
 	/* A node that hides its Stat may be a leaf, which can be deleted. If not, the server refuses. */
 	while ((r = walk_next(w, &n)) == OK && n != NULL &&
-		(!walk_has_stat(n->stat) || (r = tree_whole(a, n)) == OK))
+		(!walk_has_stat(n->stat) || (r = tree_whole(a, n)) == OK) &&
+		(!spares_locks || (r = write_spare_lock(a, path, n)) == OK))
 		rt_buf_put(ret, n->path, n->path_len + 1);
 	walk_free(w);
 	return r;
@@ -526,7 +524,7 @@ static int show_subtree(
 	struct app *a, const struct call *c, const char *path, bool atomic, unsigned limit)
 {
 	struct rt_buf paths;
-	int r = collect(a, path, call_has(c, 'f'), &paths);
+	int r = collect(a, path, call_has(c, 'f'), false, &paths);
 	if (r == OK && atomic && !fits_transaction(&paths, limit))
 		r = refuse_subtree(a, c, path, PANDO_NOT_EMPTY);
 	for (size_t at = 0; r == OK && at < paths.len; at += strlen((const char *)paths.p + at) + 1) {
@@ -537,11 +535,12 @@ static int show_subtree(
 	return r;
 }
 
-static int delete_all(struct app *a, const struct call *c, const char *path)
+/* It deletes only the nodes that it has seen, so a contender that joins later makes it fail. */
+static int delete_all(struct app *a, const struct call *c, const char *path, bool spares_locks)
 {
 	struct rt_buf paths;
 	a->hint = "nothing of this subtree was deleted";
-	int r = collect(a, path, call_has(c, 'f'), &paths);
+	int r = collect(a, path, call_has(c, 'f'), spares_locks, &paths);
 	a->hint = NULL;
 	if (r == OK)
 		r = put_delete(a, &a->main, &paths);
@@ -549,22 +548,42 @@ static int delete_all(struct app *a, const struct call *c, const char *path)
 	return r;
 }
 
-/* In one request if that can be done; else, unless that was asked for, node by node. */
-static int delete_subtree(struct app *a, const struct call *c, const char *path, unsigned limit)
+/* Says nothing of a refusal, but sets *ret_result. Updates *seen if the subtree has grown since it was checked. */
+static int delete_at_once(
+	struct app *a, const char *path, unsigned limit, size_t *seen, int *ret_result)
+{
+	for (struct write_guard guard = { 0 };; guard.attempt++) {
+		unsigned guarded = guard_delete_limit(&guard, path, *seen);
+		bool is_retried = guarded != 0 && (limit == 0 || guarded < limit);
+		struct ask *k = ask_new_quiet();
+		a->hint = "the subtree is either untouched or deleted whole; `count` tells which";
+		int r = ask_wait(a, k,
+			pando_delete_recursive_async(
+				a->main.client, path, is_retried ? guarded : limit, 0, ask_done, k),
+			path);
+		a->hint = NULL;
+		*ret_result = k->result;
+		ask_free(k);
+		if (*ret_result != PANDO_NOT_EMPTY || !is_retried)
+			return *ret_result != PANDO_OK ? OK : r;
+		r = write_check_holders(a, path, WRITE_DELETE_SUBTREE, seen);
+		if (r != OK)
+			return r;
+	}
+}
+
+/* In one request if that can be done; else, unless that was asked for, node by node. `seen` is from
+ * write_check_holders, or 0. */
+static int delete_subtree(
+	struct app *a, const struct call *c, const char *path, unsigned limit, size_t seen)
 {
 	bool atomic = call_has(c, 'a') || limit != 0;
 	if (call_has(c, 'n'))
 		return show_subtree(a, c, path, atomic, limit);
 	if (!atomic && !link_has_transactions(&a->main))
-		return delete_all(a, c, path);
-	struct ask *k = ask_new_quiet();
-	a->hint = "the subtree is either untouched or deleted whole; `count` tells which";
-	int r = ask_wait(a, k,
-		pando_delete_recursive_async(a->main.client, path, limit, 0, ask_done, k), path);
-	a->hint = NULL;
-	int result = k->result;
-	ask_free(k);
-	if (result == PANDO_OK)
+		return delete_all(a, c, path, seen != 0);
+	int result, r = delete_at_once(a, path, limit, &seen, &result);
+	if (r != OK || result == PANDO_OK)
 		return r;
 	/* Going node by node would delete keys, and then fail. */
 	if (result == PANDO_NOT_EMPTY && (r = keyspaces_load(a, &a->main)) != OK)
@@ -574,7 +593,7 @@ static int delete_subtree(struct app *a, const struct call *c, const char *path,
 		return app_refused(a, PANDO_BAD_ARGUMENTS, ks->root);
 	if (!atomic && (result == PANDO_NOT_EMPTY || result == PANDO_NO_AUTH ||
 			       result == PANDO_BAD_ARGUMENTS || result == PANDO_UNIMPLEMENTED))
-		return delete_all(a, c, path);
+		return delete_all(a, c, path, seen != 0);
 	return refuse_subtree(a, c, path, result);
 }
 
@@ -650,12 +669,15 @@ static int delete_(struct app *a, const struct call *c)
 		r = check_deletable(a, c, c->args[i]);
 	if (r == OK && call_has(c, 'r') && pando_features(a->main.client) & PANDO_COMMANDS)
 		r = warn_if_large(a, c);
+	size_t *seen = rt_calloc((size_t)c->n, sizeof *seen);
 	for (int i = 0; r == OK && i < c->n && !call_has(c, 'f') && !call_has(c, 'n'); i++)
-		r = write_check_holders(a, c->args[i], call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE);
+		r = write_check_holders(a, c->args[i],
+			call_has(c, 'r') ? WRITE_DELETE_SUBTREE : WRITE_DELETE, &seen[i]);
 	int first = r;
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (call_has(c, 'r'))
-			r = write_warn_of_key(a, c->args[i]) ?: delete_subtree(a, c, c->args[i], limit);
+			r = write_warn_of_key(a, c->args[i])
+				    ?: delete_subtree(a, c, c->args[i], limit, seen[i]);
 		else
 			r = delete_one(a, c, c->args[i], version);
 		first = first ?: r;
@@ -665,6 +687,7 @@ static int delete_(struct app *a, const struct call *c)
 		else if (r != OK && left > 0)
 			app_warn(a, "%d more path%s not tried", left, left == 1 ? " was" : "s were");
 	}
+	rt_free(seen);
 	return r == INTERRUPTED ? r : first;
 }
 
@@ -691,11 +714,12 @@ const struct opt node_set_opts[] = {
 	{ OPT_ENCRYPT, "encrypt", NULL, "encrypt a secret from a prompt, standard input or -f" },
 	{ 'f', "file", "FILE", "read the data from a file; - is standard input" },
 	FORCE_SET_OPTION,
+	PLAINTEXT_OPTION,
 	{ 's', "stat", NULL, "print the new Stat" },
 	{ 'v', "version", "N", "only if the node has this version" },
 	{ 0 },
 };
-static const struct opt edit_opts[] = { FORCE_SET_OPTION, { 0 } };
+static const struct opt edit_opts[] = { FORCE_SET_OPTION, PLAINTEXT_OPTION, { 0 } };
 const struct opt node_create_opts[] = {
 	{ 'c', "container", NULL, "container node: deleted after its last child is" },
 	{ 'e', "ephemeral", NULL, "ephemeral node: deleted at Ctrl-C, or when COMMAND exits" },

@@ -10,7 +10,9 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/tree/node.h"
+#include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/walk.h"
+#include "tools/pando/tree/quota.h"
 
 #define ROOT "/zookeeper/quota"
 #define LIMITS "/zookeeper_limits"
@@ -56,6 +58,32 @@ static int whole_tree(struct app *a, const char *path, struct link **ret_link, c
 	*ret_path = rt_alloc(size);
 	snprintf(*ret_path, size, "%s%s", chroot, strcmp(path, "/") == 0 ? "" : path);
 	return OK;
+}
+
+int quota_find_within(struct app *a, const char *path, char **ret)
+{
+	struct link *l;
+	char *whole;
+	*ret = NULL;
+	int r = whole_tree(a, path, &l, &whole);
+	if (r != OK)
+		return r;
+	struct rt_buf top;
+	rt_buf_init(&top, SIZE_MAX);
+	rt_buf_fmt(&top, ROOT "%s%c", whole, '\0');
+	struct walk *w = walk_new(a, l, (const char *)top.p, 0, WALK_ALL_DEPTHS);
+	const struct walk_node *n;
+	int fd = app_mute(a);
+	while (*ret == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
+		if (tree_is_limits(n->path))
+			*ret = rt_strdup(n->path + top.len - 1 - strlen(path));
+	app_unmute(a, fd);
+	if (*ret != NULL)
+		path_up(*ret);
+	walk_free(w);
+	rt_buf_done(&top);
+	rt_free(whole);
+	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
 }
 
 /* The text of a node below ROOT; NO_NODE is not said. */

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 
 struct name {
@@ -41,11 +42,9 @@ static const struct name *find(const struct name *names, const char *text)
 }
 
 /* word: if FIELD PATH OPERATOR VALUE */
-static int add_comparison(
-	struct app *a, struct pando_multi *multi, const char *path, char *const *word, int line)
+static int read_comparison(struct app *a, char *const *word, int line, struct condition *c)
 {
 	const struct name *field = find(fields, word[1]), *relation = find(relations, word[3]);
-	int64_t number;
 	if (field == NULL && strcmp(word[1], "data") != 0)
 		return app_fail(a, USAGE,
 			"line %d: %s: expected data, version, cversion, aversion, czxid, mzxid, pzxid, "
@@ -54,20 +53,18 @@ static int add_comparison(
 	if (relation == NULL)
 		return app_fail(
 			a, USAGE, "line %d: %s: expected =, !=, <, <=, > or >=", line, word[3]);
+	c->relation = (enum pando_relation)relation->value;
 	if (field == NULL)
-		pando_multi_if_data(multi, path, (enum pando_relation)relation->value, word[4],
-			strlen(word[4]));
-	else if (text_number(word[4], INT64_MIN, INT64_MAX, &number))
-		pando_multi_if(multi, path, (enum pando_field)field->value,
-			(enum pando_relation)relation->value, number);
+		c->data = rt_strdup(word[4]);
+	else if (text_number(word[4], INT64_MIN, INT64_MAX, &c->number))
+		c->field = (enum pando_field)field->value;
 	else
 		return app_fail(a, USAGE, "line %d: %s: expected a number, as shown by `stat`",
 			line, word[4]);
 	return OK;
 }
 
-int condition_add(
-	struct app *a, struct pando_multi *multi, const struct words *w, int line, char **ret_path)
+int condition_read(struct app *a, const struct words *w, int line, struct condition *ret)
 {
 	bool exists = w->n == 3 && strcmp(w->word[1], "exists") == 0;
 	bool absent = w->n == 3 && strcmp(w->word[1], "absent") == 0;
@@ -81,11 +78,28 @@ int condition_add(
 		return app_fail(a, USAGE, "line %d: %s: paths must begin with /", line, path);
 	bool of_children = strcmp(w->word[1], "children") == 0 ||
 			   strcmp(w->word[1], "cversion") == 0 || strcmp(w->word[1], "pzxid") == 0;
-	int r = of_children ? spelling_find(a, &a->main, path, CMD_SUBTREE, ret_path)
-			    : spelling_find_key(a, path, true, ret_path);
-	if (r == OK && (exists || absent))
-		pando_multi_if(multi, *ret_path, PANDO_FIELD_EXISTS, PANDO_EQUAL, exists);
-	else if (r == OK)
-		r = add_comparison(a, multi, *ret_path, w->word, line);
+	struct condition c = { NULL, PANDO_FIELD_EXISTS, PANDO_EQUAL, .number = exists };
+	int r = of_children ? spelling_find(a, &a->main, path, CMD_SUBTREE, &c.path)
+			    : spelling_find_key(a, path, true, &c.path);
+	if (r == OK && !exists && !absent)
+		r = read_comparison(a, w->word, line, &c);
+	if (r == OK)
+		*ret = c;
+	else
+		condition_done(&c);
 	return r;
+}
+
+void condition_add(const struct condition *c, struct pando_multi *multi)
+{
+	if (c->data != NULL)
+		pando_multi_if_data(multi, c->path, c->relation, c->data, strlen(c->data));
+	else
+		pando_multi_if(multi, c->path, c->field, c->relation, c->number);
+}
+
+void condition_done(struct condition *c)
+{
+	rt_free(c->path);
+	rt_free(c->data);
 }

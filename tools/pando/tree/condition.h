@@ -4,9 +4,18 @@
 
 #include "tools/pando/cli/app.h"
 
-/* Adds the comparison of a line whose first word is `if`, and sets *ret_path to its node, for rt_free
- * also after a failure. OK, or a status after a message. */
-int condition_add(
-	struct app *a, struct pando_multi *multi, const struct words *w, int line, char **ret_path);
+struct condition {
+	char *path;
+	enum pando_field field;
+	enum pando_relation relation;
+	int64_t number;
+	char *data; /* to compare with instead of a field, or NULL */
+};
+
+/* Reads a line whose first word is `if`. OK and condition_done, or a status after a message. */
+int condition_read(struct app *a, const struct words *w, int line, struct condition *ret);
+/* Adds it to a multi. */
+void condition_add(const struct condition *c, struct pando_multi *multi);
+void condition_done(struct condition *c);
 
 #endif

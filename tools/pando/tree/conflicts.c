@@ -1,5 +1,6 @@
 #include "tools/pando/tree/conflicts.h"
 
+#include "common/secrets/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/record.h"
 #include "tools/pando/lib/tree/keyspaces.h"
@@ -8,7 +9,7 @@
 enum { NAMED_MAX = 20 };
 
 /* A node is read in these steps, each with its own callback, until one of them decides. */
-static pando_done_fn on_stat, on_data, on_flags, on_acl;
+static pando_done_fn on_stat, on_replaced, on_data, on_flags, on_acl;
 
 static void finish(struct put_one *o)
 {
@@ -48,6 +49,11 @@ static void note_existing(struct conflicts *c, const char *path, const struct pa
 	c->newest_czxid = stat->czxid;
 }
 
+static bool may_expose(const struct conflicts *c, const struct pando_stat *stat)
+{
+	return !c->is_plaintext && stat->data_length >= (int32_t)strlen(CIPHER_PREFIX);
+}
+
 static void on_stat(struct pando *client, const struct pando_reply *reply, void *arg)
 {
 	struct put_one *o = arg;
@@ -64,13 +70,29 @@ static void on_stat(struct pando *client, const struct pando_reply *reply, void 
 		finish(o);
 	} else if (c->policy == KEEP_NOTHING) {
 		found(c, o, NULL);
-	} else if (tree_is_stats(o->path) ||
-		   (c->policy == REPLACE &&
-			   !node_is_held(tree_class(o->put->link, o->path, reply->stat)))) {
+	} else if (tree_is_stats(o->path)) {
 		finish(o);
-	} else {
+	} else if (c->policy != REPLACE ||
+		   node_is_held(tree_class(o->put->link, o->path, reply->stat))) {
 		put_sent(o, pando_get_async(client, o->path, NULL, 0, on_data, o));
+	} else if (may_expose(c, reply->stat)) {
+		put_sent(o, pando_get_async(client, o->path, NULL, 0, on_replaced, o));
+	} else {
+		finish(o);
 	}
+}
+
+static void on_replaced(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct put_one *o = arg;
+	struct conflicts *c = goes_on(o, reply->result);
+	if (c == NULL)
+		return;
+	struct set_verdict verdict = item_verdict(o->own, false, reply, 0);
+	c->exposed += verdict.exposes_secret;
+	if (verdict.exposes_secret && c->count++ < NAMED_MAX)
+		(void)exposure_fail(c->app, o->path, verdict.property);
+	finish(o);
 }
 
 static void on_data(struct pando *client, const struct pando_reply *reply, void *arg)
@@ -109,9 +131,12 @@ static void on_acl(struct pando *client, const struct pando_reply *reply, void *
 		finish(o);
 }
 
-void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy)
+void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy, bool is_plaintext)
 {
-	*c = (struct conflicts){ .app = a, .policy = policy, .put = put_new(a, &a->main) };
+	*c = (struct conflicts){ .app = a,
+		.policy = policy,
+		.is_plaintext = is_plaintext,
+		.put = put_new(a, &a->main) };
 	c->put->own = c;
 }
 
@@ -122,7 +147,8 @@ int conflicts_see(struct conflicts *c, const struct item *item)
 		return OK;
 	struct put_one *o = put_begin(c->put, item->path, item->data_len);
 	if (o != NULL) {
-		o->own = item_copy(item);
+		struct item *copy = o->own = item_copy(item);
+		copy->path = o->path;
 		int accepted =
 			pando_exists_async(c->put->link->client, o->path, NULL, 0, on_stat, o);
 		if (accepted == PANDO_TOO_LARGE)
@@ -145,7 +171,10 @@ int conflicts_end(struct conflicts *c, int status)
 	rt_free(c->newest);
 	if (r != OK || c->count == 0)
 		return r;
-	return app_fail(c->app, c->policy == REPLACE ? BAD_VERSION : NODE_EXISTS,
+	return app_fail(c->app,
+		c->exposed > 0         ? FAILED
+		: c->policy == REPLACE ? BAD_VERSION
+				       : NODE_EXISTS,
 		"%llu node%s in conflict, so nothing was written", (unsigned long long)c->count,
 		c->count == 1 ? " is" : "s are");
 }

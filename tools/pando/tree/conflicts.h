@@ -8,17 +8,18 @@
 struct conflicts {
 	struct app *app;
 	enum policy policy;
-	struct put *put; /* of reads */
-	char *absent;    /* the root of a subtree that the destination lacks, or NULL */
-	uint64_t count;
-	uint64_t history_bytes; /* that the copy will take */
+	struct put *put;         /* of reads */
+	char *absent;            /* the root of a subtree that the destination lacks, or NULL */
+	bool is_plaintext;       /* plain values may replace secrets */
+	uint64_t count, exposed; /* the second are among the first */
+	uint64_t history_bytes;  /* that the copy will take */
 	/* The newest of the nodes that exist already, which an interrupted run may have created; or NULL. */
 	char *newest;
 	int64_t newest_czxid;
 };
 
 /* For the main link, whose keyspaces have been loaded. *c must stay where it is until conflicts_end. */
-void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy);
+void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy, bool is_plaintext);
 /* Starts to compare an item. OK, or a status after a message. */
 int conflicts_see(struct conflicts *c, const struct item *item);
 /* Waits for the answers if `status` is OK, and cleans up. OK if the copy may begin, or a status after a message. */

@@ -17,6 +17,7 @@
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/write_rules.h"
+#include "tools/pando/tree/quota.h"
 
 enum {
 	OPT_SPLIT = OPT_LONG,
@@ -37,6 +38,7 @@ struct copy {
 	struct app *app;
 	bool moves, splits, resumes;
 	bool has_children;
+	bool has_begun;             /* the destination exists */
 	bool is_snapshot;           /* the source was read from the history */
 	bool continues_record;      /* the destination was made by the command that is resumed */
 	size_t budget;              /* bytes of one transaction */
@@ -292,6 +294,7 @@ static int find_paths(struct copy *x, const struct call *c)
 		(past_is_system_node(x->to) || (x->moves && past_is_system_node(x->from))))
 		return app_fail(a, USAGE, "/zookeeper is the server's own; name other nodes");
 	r = tree_stat(a, &a->main, x->to, &result, NULL);
+	x->has_begun = result == PANDO_OK;
 	if (r == OK && result == PANDO_OK && (!x->resumes || path_is_below(x->from, x->to)))
 		return app_fail(a, NODE_EXISTS,
 			"%s already exists; give the whole new path, or delete it first", x->to);
@@ -435,12 +438,13 @@ static int write_all(struct copy *x)
 
 /* ---- The commands ---- */
 
-static bool has_secret(const struct copy *x)
+/* The first node with one, or NULL. */
+static const char *find_secret(const struct copy *x)
 {
 	for (size_t i = 0; i < x->count; i++)
 		if (item_has_secret(x->nodes[i].item))
-			return true;
-	return false;
+			return x->nodes[i].from;
+	return NULL;
 }
 
 static void warn_if_large(const struct copy *x)
@@ -451,24 +455,35 @@ static void warn_if_large(const struct copy *x)
 	record_check_size(x->app, bytes);
 }
 
-static int warn_of_quota(const struct copy *x)
+/* Secrets and quotas are bound to their paths. A move that has begun must be able to finish. */
+static int check_bound(const struct copy *x, bool is_forced)
 {
-	struct rt_buf path;
-	int result = PANDO_NO_NODE;
-	rt_buf_init(&path, SIZE_MAX);
-	rt_buf_fmt(&path, "/zookeeper/quota%s%c", x->from, 0);
-	int r = tree_stat(x->app, &x->app->main, (const char *)path.p, &result, NULL);
-	rt_buf_done(&path);
-	if (r == OK && result == PANDO_OK)
-		app_warn(x->app, "quotas stay at %s; see `quota get`, and set them for %s", x->from,
+	struct app *a = x->app;
+	const char *secret = find_secret(x);
+	bool may_move = is_forced || x->has_begun;
+	char *quota;
+	int r = quota_find_within(a, x->from, &quota);
+	if (r == OK && secret != NULL && !may_move)
+		r = app_fail(a, FAILED,
+			"%s has a secret, which would not decrypt at the new path, so nothing was moved; "
+			"add --force, and then run `pando key rebind %s --from %s`",
+			secret, x->to, x->from);
+	if (quota != NULL && !may_move)
+		r = app_fail(a, FAILED,
+			"%s has a quota, which would stay behind, so nothing was moved; "
+			"add --force, and then use `quota set` and `quota delete`",
+			quota);
+	else if (quota != NULL)
+		app_warn(a, "quotas stay at %s; see `quota get`, and set them for %s", x->from,
 			x->to);
+	rt_free(quota);
 	return r;
 }
 
 static void report(const struct copy *x, bool dry_run)
 {
 	struct out *o = &x->app->out;
-	if (has_secret(x))
+	if (find_secret(x) != NULL)
 		app_warn(x->app,
 			"secrets do not decrypt at another path; run `pando key rebind %s --from %s`",
 			x->to, x->from);
@@ -511,7 +526,7 @@ static int run(struct app *a, const struct call *c, bool moves)
 	if (r == OK)
 		warn_if_large(&x);
 	if (r == OK && moves)
-		r = warn_of_quota(&x);
+		r = check_bound(&x, call_has(c, 'f'));
 	if (r == OK && !call_has(c, 'n'))
 		r = write_all(&x);
 	for (size_t i = 0; i < x.count; i++)
@@ -543,6 +558,7 @@ const struct opt cp_opts[] = {
 	{ 0 },
 };
 const struct opt mv_opts[] = {
+	{ 'f', "force", NULL, "also if secrets would not decrypt, or quotas stay behind" },
 	{ 'n', "dry-run", NULL, "only say what would be done" },
 	{ OPT_RESUME, "resume", NULL, "continue a --split that has stopped" },
 	{ OPT_SPLIT, "split", NULL, "use several transactions if one is too small" },

@@ -7,6 +7,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The key of the line that ends a dump which has stopped early. */
+#define DUMP_INCOMPLETE "incomplete"
+
 /* Checks the types of the known keys, and that no unknown key looks like a misspelling of one. Returns false and
  * describes the first problem in ret_error. */
 bool dump_check(json_t *line, char *ret_error, size_t size);

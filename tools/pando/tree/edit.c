@@ -13,6 +13,7 @@
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/container.h"
+#include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/lib/tree/write_rules.h"
@@ -101,8 +102,15 @@ static int require_mzxid(struct app *a, struct pando_multi *m, const char *path,
 		       : r;
 }
 
-static int save(struct app *a, const char *path, const struct pando_stat *old, struct rt_slice text)
+static int save(
+	struct app *a, const struct call *c, const struct pando_reply *node, struct rt_slice text)
 {
+	const char *path = c->args[0];
+	const struct pando_stat *old = node->stat;
+	const struct guarded_set set = { path, text, old->version, call_has(c, OPT_PLAINTEXT) };
+	const struct set_verdict verdict = set_verdict_on(&set, node, 0);
+	if (verdict.exposes_secret)
+		return exposure_fail(a, path, verdict.property);
 	struct pando_multi *m = pando_multi_new(a->main.client);
 	struct ask *k = ask_new_quiet();
 	int r = require_mzxid(a, m, path, old->mzxid);
@@ -110,15 +118,15 @@ static int save(struct app *a, const char *path, const struct pando_stat *old, s
 		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
 	else
 		pando_multi_set(m, path, text.p, text.len, old->version);
-	if (old->container)
+	if (verdict.persists)
 		container_amend(m, path);
 	if (r == OK)
 		r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
 	if (k->result == PANDO_BAD_VERSION || (r == OK && k->reply->number != 0))
 		r = refuse_conflict(a, path);
 	else if (k->result != PANDO_OK)
-		r = old->container ? container_refused(a, k->result, path)
-				   : app_refused(a, k->result, path);
+		r = verdict.persists ? container_refused(a, k->result, path)
+				     : app_refused(a, k->result, path);
 	ask_free(k);
 	pando_multi_free(m);
 	return r;
@@ -141,8 +149,9 @@ static void report(struct out *o, const char *path, bool is_saved)
 	layout_wrap(o, 2);
 }
 
-static int edit_node(struct app *a, const char *path, const struct pando_reply *node)
+static int edit_node(struct app *a, const struct call *c, const struct pando_reply *node)
 {
+	const char *path = c->args[0];
 	struct rt_slice old = rt_slice_of(node->data ?: "", node->data_len);
 	if (memchr(old.p, '\0', old.len) != NULL || !utf8_valid(old.p, old.len))
 		return app_fail(
@@ -160,7 +169,7 @@ static int edit_node(struct app *a, const char *path, const struct pando_reply *
 	struct rt_slice text = without_added_newline(&draft, old);
 	bool is_unchanged = reading == OK && rt_slice_eq(text, old);
 	if (r == OK && !is_unchanged)
-		r = reading ?: save(a, path, node->stat, text);
+		r = reading ?: save(a, c, node, text);
 	if (r == OK)
 		report(&a->out, path, !is_unchanged);
 	if (r == OK || is_unchanged)
@@ -183,9 +192,9 @@ int edit_run(struct app *a, const struct call *c)
 	if (r == OK && names_a_key(path))
 		r = keyspaces_load(a, &a->main);
 	if (r == OK && !call_has(c, OPT_FORCE_SET))
-		r = write_check_holders(a, path, WRITE_SET);
+		r = write_check_holders(a, path, WRITE_SET, NULL);
 	if (r == OK)
-		r = edit_node(a, path, k->reply);
+		r = edit_node(a, c, k->reply);
 	ask_free(k);
 	return r;
 }

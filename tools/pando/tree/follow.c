@@ -238,7 +238,8 @@ static int check_source(struct app *a, const char *path)
 	return r;
 }
 
-int follow(struct app *a, const char *path, const char *interval, const char *rescan)
+int follow(
+	struct app *a, const char *path, bool deletes_all, const char *interval, const char *rescan)
 {
 	struct follower f = { .app = a, .report_ms = REPORT_MS, .zxid = -1, .worst_lag_ms = -1 };
 	int r = read_period(a, "--interval", interval, &f.report_ms);
@@ -250,7 +251,7 @@ int follow(struct app *a, const char *path, const char *interval, const char *re
 		return r;
 	f.watch = pando_watch_new(a->other.client, on_event, &f);
 	f.timer = pando_timer_new(a->other.client, on_timer, &f);
-	mirror_init(&f.mirror, a, path);
+	mirror_init(&f.mirror, a, path, deletes_all);
 	if (f.watch == NULL || f.timer == NULL) {
 		r = app_refused(a, PANDO_NO_MEMORY, NULL);
 	} else {

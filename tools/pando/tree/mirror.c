@@ -5,25 +5,28 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/keyspaces.h"
-#include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/tree/builtin.h"
+#include "tools/pando/tree/closed_parents.h"
+#include "tools/pando/tree/new_parents.h"
 #include "tools/pando/tree/surplus.h"
 
 enum { BATCH = 128 }; /* paths read at once; each reply may hold a megabyte */
 
-void mirror_init(struct mirror *m, struct app *a, const char *root)
+void mirror_init(struct mirror *m, struct app *a, const char *root, bool deletes_all)
 {
 	*m = (struct mirror){ .app = a, .root = root, .needs_scan = true };
 	m->losses.had_stats = true;
 	m->losses.modes_hidden = !link_is_pandod(&a->other);
 	rt_set_init(&m->dirty.set);
+	bystanders_init(&m->bystanders, a, root, deletes_all);
 }
 
 void mirror_done(struct mirror *m)
 {
 	path_set_clear(&m->dirty);
 	losses_done(&m->losses);
+	bystanders_done(&m->bystanders);
 }
 
 void mirror_mark(struct mirror *m, const char *path, bool parent)
@@ -47,15 +50,19 @@ static bool has_mode(const struct mirror *m, const struct item *item, const stru
 	return item_has_mode(item, copy, !m->losses.modes_hidden && link_is_pandod(&m->app->main));
 }
 
+/* Whether a node that the source lacks stays all the same. */
+static bool is_spared(struct mirror *m, const char *path)
+{
+	return surplus_spares(m->app, path) || bystanders_have(&m->bystanders, path);
+}
+
 /* ---- Scanning ---- */
 
 /* Either node may be NULL. An ephemeral node counts as absent: it belongs to a client of its own ensemble. */
-static bool differs(
-	const struct mirror *m, const struct walk_node *from, const struct walk_node *to)
+static bool differs(struct mirror *m, const struct walk_node *from, const struct walk_node *to)
 {
 	if (from == NULL || !node_is_durable(from->class))
-		return to != NULL && node_is_durable(to->class) &&
-		       !surplus_spares(m->app, to->path);
+		return to != NULL && node_is_durable(to->class) && !is_spared(m, to->path);
 	if (to == NULL || to->result != PANDO_OK)
 		return true;
 	if (tree_is_stats(from->path))
@@ -102,7 +109,8 @@ static bool is_other_root(
 	return same;
 }
 
-static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
+static int scan_walks(
+	struct mirror *m, struct walk *source, struct walk *copy, struct closed_parents *closed)
 {
 	const struct walk_node *from = NULL, *to = NULL;
 	int r = walk_next(source, &from);
@@ -117,8 +125,12 @@ static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
 			return app_fail(m->app, USAGE,
 				"the source and the destination overlap, so the copy would feed on itself; "
 				"choose a chroot or a path that keeps them apart");
-		if (order <= 0 && node_is_durable(from->class))
+		if (order <= 0 && node_is_durable(from->class)) {
+			bystanders_see(&m->bystanders, path);
 			r = tree_readable(m->app, from);
+			if (!m->has_scanned)
+				closed_parents_see(closed, m->app, from);
+		}
 		if (r == OK && differs(m, order <= 0 ? from : NULL, order >= 0 ? to : NULL))
 			mirror_mark(m, path, false);
 		if (r == OK && order <= 0)
@@ -140,7 +152,10 @@ int mirror_scan(struct mirror *m)
 	struct walk *copy = walk_new(a, &a->main, m->root, WALK_WHOLE, WALK_ALL_DEPTHS);
 	walk_may_miss(source);
 	walk_may_miss(copy);
-	r = scan_walks(m, source, copy);
+	struct closed_parents closed = { 0 };
+	r = scan_walks(m, source, copy, &closed);
+	closed_parents_done(&closed);
+	m->has_scanned |= r == OK;
 	walk_free(source);
 	walk_free(copy);
 	/* Close the extra connections, whose servers may be lagging by the next scan. */
@@ -163,6 +178,7 @@ struct applying {
 	struct mirror *mirror;
 	struct transfer transfer;
 	struct builtins builtins;
+	struct new_parents parents;
 	struct surplus to_delete;
 	const char *last_to_delete; /* the root of the last subtree in it, or NULL */
 	bool replaces;              /* a deleted node is to come back as another kind of node */
@@ -213,7 +229,7 @@ static int mark_for_deletion(struct applying *x, const struct probe *p)
 {
 	struct app *a = x->mirror->app;
 	const struct pando_stat *stat = p->copy->reply->stat;
-	if (surplus_spares(a, p->path))
+	if (is_spared(x->mirror, p->path))
 		return OK;
 	x->last_to_delete = p->path;
 	if (stat->num_children == 0) {
@@ -256,6 +272,7 @@ static int apply_probe(struct applying *x, const struct probe *p)
 		.has_flags = p->flags != NULL && p->flags->result == PANDO_OK,
 		.flags = p->flags != NULL ? (uint64_t)p->flags->reply->number : 0 };
 	struct item item = item_of_node(&node);
+	bystanders_see(&m->bystanders, p->path);
 	if (copy != NULL && !has_mode(m, &item, copy)) {
 		x->replaces = true;
 		return mark_for_deletion(x, p);
@@ -264,7 +281,7 @@ static int apply_probe(struct applying *x, const struct probe *p)
 		return OK;
 	int r = tree_readable(m->app, &node);
 	if (r == OK && copy == NULL && strcmp(p->path, m->root) == 0)
-		r = node_parents(m->app, &m->app->main, p->path);
+		r = new_parents_create(m->app, &item, &x->parents);
 	item.exists = copy != NULL;
 	builtins_keep(&x->builtins, &item);
 	return r == OK ? transfer_put(&x->transfer, &item) : r;
@@ -302,13 +319,13 @@ int mirror_apply(struct mirror *m)
 	surplus_init(&x.to_delete, a);
 	transfer_init(&x.transfer, a, &a->main, REPLACE, 0, &m->losses);
 	x.transfer.keeps_paths = strcmp(link_chroot(&a->main), link_chroot(&a->other)) == 0;
-	x.transfer.replaces_source = true;
+	x.transfer.replaces_source = x.transfer.is_plaintext = true;
 	x.transfer.conflict = on_conflict;
 	x.transfer.conflict_arg = m;
 	for (size_t i = 0; i < list.count && r == OK; i += BATCH)
 		r = apply_batch(
 			&x, list.paths + i, list.count - i < BATCH ? list.count - i : BATCH);
-	r = transfer_end(&x.transfer, r);
+	r = new_parents_close(a, &x.parents, &a->other, transfer_end(&x.transfer, r));
 	m->created += x.transfer.created;
 	m->replaced += x.transfer.replaced;
 	/* Delete even after a refusal, since that may free the space that was missing. */

@@ -7,20 +7,22 @@
 #define PANDO_MIRROR_H
 
 #include "tools/pando/lib/tree/losses.h"
-#include "tools/pando/lib/tree/path_set.h"
+#include "tools/pando/tree/bystanders.h"
 
 struct mirror {
 	struct app *app;
 	const char *root; /* the caller's */
 	struct path_set dirty;
-	bool needs_scan;  /* more may differ than `dirty` names */
+	bool needs_scan; /* more may differ than `dirty` names */
+	bool has_scanned;
 	bool has_applied; /* mirror_apply has succeeded at least once */
 	uint64_t created, replaced, deleted;
 	struct losses losses;
+	struct bystanders bystanders;
 };
 
 /* Starts out in need of a scan. Both links are open. */
-void mirror_init(struct mirror *m, struct app *a, const char *root);
+void mirror_init(struct mirror *m, struct app *a, const char *root, bool deletes_all);
 void mirror_done(struct mirror *m);
 
 /* Marks a path below the root as dirty; with `parent` also the node above it, whose counter may have moved. */

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "common/policy/acl_list.h"
 #include "common/settings/settings_acl.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/keyspaces.h"
@@ -28,14 +29,6 @@ int new_parents_create(struct app *a, const struct item *top, struct new_parents
 	return r;
 }
 
-static bool has_admin(const struct pando_acl *acl)
-{
-	for (; acl != NULL && acl->scheme != NULL; acl++)
-		if ((acl->perms & PANDO_ADMIN) != 0)
-			return true;
-	return false;
-}
-
 /* NULL if the server does not show it. The ACL belongs to *ret, which is for ask_free. */
 static const struct pando_acl *read_acl(
 	struct app *a, struct link *l, const char *path, struct ask **ret)
@@ -45,18 +38,24 @@ static const struct pando_acl *read_acl(
 	return r == OK && !acl_is_masked(k->reply->acl) ? k->reply->acl : NULL;
 }
 
-static int close_parent(
-	struct app *a, const char *path, const struct pando_acl *top, struct link *source)
+static bool is_more_open(struct app *a, const char *path, const struct pando_acl *than)
 {
-	struct ask *original = NULL, *own = NULL, *k = NULL;
+	struct ask *k;
+	int perms = acl_perms_of(read_acl(a, &a->main, path, &k), NULL);
+	ask_free(k);
+	return (perms & ~acl_perms_of(than ?: OPEN_TO_ALL, NULL)) != 0;
+}
+
+/* Sets *inout_open to its path if it keeps an inherited ACL that is more open than the top node's. */
+static int close_parent(struct app *a, const char *path, const struct item *top,
+	struct link *source, char **inout_open)
+{
+	struct ask *original = NULL, *k = NULL;
 	const struct pando_acl *acl = source != NULL ? read_acl(a, source, path, &original) : NULL;
-	/* An inherited ACL stays, and a guess must be one that somebody can change. */
-	if (acl == NULL && has_admin(top)) {
-		const struct pando_acl *present = read_acl(a, &a->main, path, &own);
-		acl = present != NULL && acl_is_open(present) ? top : NULL;
-	}
-	/* A keyspace's directories have inherited their ACL. */
 	int r = OK;
+	if (acl == NULL && *inout_open == NULL && is_more_open(a, path, top->acl))
+		*inout_open = rt_strdup(path);
+	/* A keyspace's directories have inherited their ACL. */
 	if (acl != NULL && !acl_is_open(acl) && keyspace_of(&a->main, path) == NULL) {
 		k = ask_new();
 		r = ask_wait(a, k,
@@ -65,7 +64,6 @@ static int close_parent(
 			path);
 	}
 	ask_free(original);
-	ask_free(own);
 	ask_free(k);
 	return r;
 }
@@ -73,9 +71,16 @@ static int close_parent(
 /* They were open until now, because an ACL need not let this client create the nodes below. */
 int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status)
 {
+	char *open = NULL;
 	int r = OK;
 	for (size_t i = 0; r == OK && i < parents->count; i++, path_up(parents->deepest))
-		r = close_parent(a, parents->deepest, parents->top->acl, source);
+		r = close_parent(a, parents->deepest, parents->top, source, &open);
+	if (open != NULL)
+		app_warn(a,
+			"%s was missing, and is more open than the copy below it; a parent's ACL decides who "
+			"may delete its children, so restrict it with `acl set` if you need to",
+			open);
+	rt_free(open);
 	rt_free(parents->deepest);
 	rt_free(parents->top);
 	return status ?: r;

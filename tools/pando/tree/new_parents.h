@@ -1,5 +1,4 @@
-/* The missing ancestors of a subtree that load or import creates. A parent's ACL decides who may delete and replace
- * its children, so they must not stay open above a closed node. */
+/* The missing ancestors of a subtree that load or import creates. */
 #ifndef PANDO_TOOL_NEW_PARENTS_H
 #define PANDO_TOOL_NEW_PARENTS_H
 
@@ -15,7 +14,8 @@ struct new_parents {
 /* Creates the missing ancestors of the subtree's top node. OK, or a status after a message. */
 int new_parents_create(struct app *a, const struct item *top, struct new_parents *ret);
 /* Call it after the subtree has been written, or has failed with `status`. Gives each the ACL that it has in `source`,
- * or else, if it is open, the top node's, and frees *parents. Returns `status`, or else its own. */
+ * which may be NULL, or else warns if it is more open than the top node. Frees *parents. Returns `status`, or else its
+ * own. */
 int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status);
 
 #endif

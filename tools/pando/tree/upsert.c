@@ -3,57 +3,50 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/keyspace/ports.h"
 #include "tools/pando/lib/keyspace/spelling.h"
-#include "tools/pando/lib/tree/container.h"
+#include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/write_rules.h"
 
-enum { ATTEMPTS_MAX = 16 };
+enum { ATTEMPTS_MAX = 8 };
 
 /* Says nothing of a refusal, but sets *ret_result. */
-static int write_once(struct app *a, const char *path, const struct pando_node *node, bool creates,
-	int *ret_result)
+static int create_once(struct app *a, const struct guarded_set *set, int *ret_result)
 {
-	bool is_key = keyspace_of(&a->main, path) != NULL;
-	bool is_container = false;
-	int r = is_key    ? OK
-		: creates ? node_parents(a, &a->main, path)
-			  : container_test(a, path, &is_container);
+	const struct pando_node node = { .data = set->data.p, .data_len = set->data.len };
+	bool is_key = keyspace_of(&a->main, set->path) != NULL;
+	int r = is_key ? OK : node_parents(a, &a->main, set->path);
 	if (r != OK)
 		return r;
 	struct pando_multi *m = pando_multi_new(a->main.client);
-	if (creates && is_key)
-		pando_multi_create_key(m, path, node->data, node->data_len, NULL, NULL);
-	else if (creates)
-		pando_multi_create(m, path, node);
-	else if (is_key)
-		pando_multi_set_key(m, path, node->data, node->data_len, PANDO_ANY_VERSION, NULL);
+	if (is_key)
+		pando_multi_create_key(m, set->path, node.data, node.data_len, NULL, NULL);
 	else
-		pando_multi_set(m, path, node->data, node->data_len, PANDO_ANY_VERSION);
-	if (is_container)
-		container_amend(m, path);
+		pando_multi_create(m, set->path, &node);
 	struct ask *k = ask_new_quiet();
-	r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
+	r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), set->path);
 	*ret_result = k->result;
 	ask_free(k);
 	pando_multi_free(m);
-	if (is_container && *ret_result != PANDO_OK && *ret_result != PANDO_NO_NODE)
-		return container_refused(a, *ret_result, path);
 	return *ret_result != PANDO_OK ? OK : r;
 }
 
 /* Others may create and delete the node meanwhile, so a set and a create take turns. */
-static int upsert(struct app *a, const char *path, const struct pando_node *node)
+static int upsert(struct app *a, const struct guarded_set *set)
 {
+	const char *path = set->path;
 	int r = OK, result = PANDO_NODE_EXISTS;
 	bool creates = false;
 	for (int i = 0; r == OK && i < ATTEMPTS_MAX &&
 			(result == PANDO_NODE_EXISTS || result == PANDO_NO_NODE);
 		i++) {
-		creates = result == PANDO_NO_NODE;
-		r = write_once(a, path, node, creates, &result);
+		struct pando_stat stat;
+		result = PANDO_OK;
+		r = set_guarded(a, set, &creates, &stat);
+		if (creates)
+			r = create_once(a, set, &result);
 	}
 	if (r == OK && result != PANDO_OK)
-		return creates ? app_refused_place(a, result, path) : app_refused(a, result, path);
+		return app_refused_place(a, result, path);
 	if (r == OK && a->out.json) {
 		js_open(&a->out, '{');
 		js_put_str(&a->out, "path", path);
@@ -72,8 +65,10 @@ int upsert_run(struct app *a, const struct call *c)
 	int r = set_read(a, c, &file, &node.data, &node.data_len) ?: keyspaces_load(a, &a->main);
 	r = r ?: port_prepare_put(a, c->args[0]) ?: spelling_find_key(a, c->args[0], false, &path);
 	if (r == OK && !call_has(c, OPT_FORCE_SET))
-		r = write_check_holders(a, path, WRITE_SET);
-	r = r ?: upsert(a, path, &node);
+		r = write_check_holders(a, path, WRITE_SET, NULL);
+	const struct guarded_set set = { path, rt_slice_of(node.data, node.data_len),
+		PANDO_ANY_VERSION, call_has(c, OPT_PLAINTEXT) };
+	r = r ?: upsert(a, &set);
 	rt_free(path);
 	rt_buf_done(&file);
 	return r;
@@ -82,5 +77,6 @@ int upsert_run(struct app *a, const struct call *c)
 const struct opt upsert_opts[] = {
 	{ 'f', "file", "FILE", "read the data from a file; - is standard input" },
 	FORCE_SET_OPTION,
+	PLAINTEXT_OPTION,
 	{ 0 },
 };

@@ -81,6 +81,8 @@ const EXPLANATIONS = {
   no_node: ['No such node'],
   node_exists: ['The node exists already', 'Choose another name.'],
   changed: ['The node has changed', 'Nothing was written. Look at it again first.'],
+  encrypted: ['This would store a secret as plain text',
+    'Nothing was written. To keep it encrypted, use pando set --encrypt, or for a layer pando config set --encrypt.'],
   history_off: ['No history', 'This member keeps none.'],
   history_pruned: ['Too old', 'This member’s history does not reach back so far.'],
   history_gap: ['A gap in the history', 'This member lacks some of the changes since then. Another may have them.'],

@@ -24,6 +24,7 @@ export function beginDraft(node) {
 export class Editor {
   #path; #draft; #hooks; #failure; #saving = false;
   #current; // the node as last read; null if it is gone
+  #failedOver; // the node that the failed save was to replace
   #head = h('header');
   #messages = h('div');
   #conflict = h('div.conflict');
@@ -82,8 +83,9 @@ export class Editor {
   }
 
   // `over` is the node to replace; null creates it.
-  async #write(over) {
-    const options = { method: 'PUT', verb: 'set', body: this.#draft.form.encode(this.#draft.text) };
+  async #write(over, plaintext) {
+    const body = this.#draft.form.encode(this.#draft.text);
+    const options = { method: 'PUT', verb: 'set', body, query: { plaintext } };
     const { value, failure } = await attempt(over ? writeIfUnchanged(over, options)
       : write(urlOf('nodes', this.#path), { ...options, query: { create: true } }));
     await this.#hooks.reload();
@@ -93,16 +95,17 @@ export class Editor {
     offerUndo(`Saved ${this.#path}.`, this.#path, value?.zxid);
   }
 
-  async #save(over) {
+  async #save(over, plaintext = false) {
     if (this.#saving) return;
     this.#saving = this.#input.readOnly = true;
     this.#render();
-    const { text } = this.#draft, { failure } = await attempt(this.#write(over));
+    const { text } = this.#draft, { failure } = await attempt(this.#write(over, plaintext));
     this.#saving = this.#input.readOnly = false;
     if (this.#draft.text !== text) return; // the user has left, come back and typed on
     if (!failure) return this.#close(over === this.#draft.base ? null : over);
     const explained = this.#inConflict && ['changed', 'node_exists'].includes(failure.code);
     this.#failure = explained ? null : failure;
+    this.#failedOver = over;
     this.#render();
   }
 
@@ -125,7 +128,9 @@ export class Editor {
       button('Cancel', () => this.#cancel(), { disabled: this.#saving }),
       button('Save', () => this.#save(base),
         { kind: 'primary', title: 'Shortcut: Ctrl+Enter', disabled: this.#saving || this.#inConflict }));
-    patch(this.#messages, this.#failure && problem(this.#failure), this.#current?.isOfLock
+    const asPlainText = this.#failure?.code === 'encrypted' && button('Save as plain text',
+      () => this.#save(this.#failedOver, true), { kind: 'danger', disabled: this.#saving });
+    patch(this.#messages, this.#failure && problem(this.#failure), asPlainText, this.#current?.isOfLock
       && h('p.warning', 'This is part of a lock in use. Others may take your value for that of its holder.'));
     // The event of one's own write may arrive before its reply.
     if (!this.#saving) patch(this.#conflict, this.#inConflict && this.#conflictView());

@@ -65,8 +65,11 @@ def test_every_format(t, server):
 
 def test_only_below_the_roots(t, server):
     for root, decrypts in (("/teams", True), ("/teams/a/b", True), ("/teams2", False), ("/other/config", False)):
-        value = server.carol.get(fill(server, root) + "&format=json")["pw"]
-        t.ok(value == CLEAR if decrypts else value.startswith("{cipher}pando:"), f"{root}: {value}")
+        target = fill(server, root)
+        said, rendered = str(server.carol.get(target).json), server.carol.get(target + "&format=json")
+        t.eq((CLEAR in said, "{cipher}pando:" in said), (decrypts, not decrypts), f"{root}: {said}")
+        t.eq(rendered["pw"] if decrypts else rendered.code, CLEAR if decrypts else "bad_config",
+             f"{root}: a file, in which one value has the secret inside it")
     t.eq(server.api.get("/config/mail/default?root=/teams2").status, 200, "elsewhere no login is needed")
 
 

@@ -140,6 +140,15 @@ def test_undo(t, server):
     t.eq([api.post(target + wrong).outcome for wrong in ("x", "0xfffffff")], [BAD, (404, "no_node")], "wrong ids")
 
 
+def test_a_restore_reopens_only_if_told_to(t, server):
+    api = server.api
+    target = "/history/restore/reopened?at=%d" % api.put("/nodes/reopened", b"v").index
+    api.put("/nodes/reopened?acl", {"acl": ["ip:127.0.0.1:cdrwa"]})
+    t.eq([step["action"] for step in api.post(target + "&dry-run")["steps"]], ["skip-reopen"], "the plan")
+    t.eq([api.post(target + option).status for option in ("", "&reopen")], [412, 200], "a conflict")
+    t.eq(api.get("/nodes/reopened?acl")["acl"], ["world:anyone:cdrwa"], "the old ACL")
+
+
 def test_a_restore_leaves_a_locked_key(t, _):
     consul = consul_cluster.Client()
     with httpapi.serve(t, {"consulAddress": consul.address}) as server:

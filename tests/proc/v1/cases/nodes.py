@@ -393,6 +393,17 @@ def test_a_written_container_becomes_persistent(t, server):
     t.eq((api.put("/nodes/foreign", b"new").status, api.get("/nodes/foreign")["data"]), (401, "old"), "without admin")
 
 
+def test_a_plain_value_does_not_replace_a_secret(t, server):
+    api, stored = server.api, b"{cipher}pando:1:key:" + b"A" * 88
+    tag = api.put("/nodes/password", stored).etag
+    t.eq([api.put("/nodes/password", b"v", headers).outcome for headers in (None, {"If-Match": tag})],
+         [(409, "encrypted")] * 2, "refused")
+    failed = api.txn({"op": "check", "path": "/"}, {"op": "set", "path": "/password", "data": "v"})
+    t.eq((failed.code, failed["error"]["operation"]), ("encrypted", 1), "in a transaction")
+    t.eq(api.put("/nodes/password", stored).status, 200, "another secret")
+    t.eq((api.put("/nodes/password?plaintext", b"v").status, api.get("/nodes/password")["data"]), (200, "v"), "told to")
+
+
 def test_a_transaction_makes_a_container_persistent(t, server):
     api = server.api
     sets = [{"op": "set", "path": "/in-txn-" + name, "data": "kept"} for name in "abc"]

@@ -1,30 +1,14 @@
 #include "tools/pando/lib/tree/container.h"
 
-struct ask *container_ask(struct app *a, const char *path)
-{
-	struct ask *k = ask_new_quiet();
-	if (!link_is_pandod(&a->main) ||
-		pando_exists_async(a->main.client, path, NULL, 0, ask_done, k) != PANDO_OK) {
-		ask_free(k);
-		return NULL;
-	}
-	return k;
-}
-
-int container_wait(struct app *a, struct ask *k, bool *ret)
-{
-	*ret = false;
-	if (k == NULL)
-		return OK;
-	int r = ask_wait(a, k, PANDO_OK, NULL), result = k->result;
-	*ret = r == OK && k->reply->stat->container;
-	ask_free(k);
-	return result != PANDO_OK ? OK : r;
-}
+#include "tools/pando/lib/tree/tree.h"
 
 int container_test(struct app *a, const char *path, bool *ret)
 {
-	return container_wait(a, container_ask(a, path), ret);
+	struct pando_stat stat = { 0 };
+	int result,
+		r = link_is_pandod(&a->main) ? tree_stat(a, &a->main, path, &result, &stat) : OK;
+	*ret = stat.container;
+	return r;
 }
 
 void container_amend(struct pando_multi *m, const char *path)
@@ -36,11 +20,8 @@ int container_refused(struct app *a, int result, const char *path)
 {
 	if (result != PANDO_NO_AUTH && result != PANDO_UNIMPLEMENTED)
 		return app_refused(a, result, path);
-	return app_fail(a, status_of(result),
-		"%s is a container, which is deleted with its data and ACL once it is empty; "
-		"making it persistent needs %s",
-		path,
-		result == PANDO_NO_AUTH ? "the read, write and admin permissions on it"
+	return app_fail(a, status_of(result), "%s" CONTAINER_NEEDS "%s", path,
+		result == PANDO_NO_AUTH ? CONTAINER_PERMISSIONS
 					: "feature version 8 on all members");
 }
 

@@ -8,15 +8,14 @@
 
 #include "tools/pando/cli/app.h"
 
-/* Asks whether the node is a container. Many such requests may be on their way; each is for container_wait. */
-struct ask *container_ask(struct app *a, const char *path);
-/* Frees the request. *ret is false for a node that is missing or may not be read. */
-int container_wait(struct app *a, struct ask *k, bool *ret);
-/* Both in one. */
+/* *ret is false for a node that is missing or may not be read. */
 int container_test(struct app *a, const char *path, bool *ret);
 
 /* Makes the set of this path that was added last leave a persistent node. */
 void container_amend(struct pando_multi *m, const char *path);
+#define CONTAINER_NEEDS                                                                            \
+	" is a container, which is deleted with its data and ACL once it is empty; making it persistent needs "
+#define CONTAINER_PERMISSIONS "the read, write and admin permissions on it"
 /* Reports why the server has refused a multi with that. */
 int container_refused(struct app *a, int result, const char *path);
 

@@ -320,8 +320,10 @@ static bool is_there(struct app *a, struct link *l, const char *path)
 {
 	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_exists_async(l->client, path, NULL, 0, ask_done, k), path);
+	/* Only a node that exists has an ACL to refuse with. */
+	bool is_closed = k->result == PANDO_NO_AUTH;
 	ask_free(k);
-	return r == OK;
+	return r == OK || is_closed;
 }
 
 bool link_has_transactions(struct link *l)

@@ -6,6 +6,7 @@
 
 #include "common/secrets/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/lib/tree/container.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -21,6 +22,8 @@ struct sent {
 	bool maybe;   /* a create whose outcome is unknown: what is found may be ours */
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
+	struct set_verdict verdict; /* if the data differ */
+	unsigned attempt;           /* at setting them */
 	bool is_held; /* in the destination, by a lock or a lease */
 	bool is_key; /* in the destination; it then has no counters to raise */
 	bool is_directory; /* of a keyspace, where a plain create cannot give it the open ACL */
@@ -88,6 +91,16 @@ struct item item_of_node(const struct walk_node *n)
 	return item;
 }
 
+struct set_verdict item_verdict(const struct item *item, bool is_plaintext,
+	const struct pando_reply *node, unsigned attempt)
+{
+	const struct guarded_set set = { item->path, rt_slice_of(item->data, item->data_len),
+		PANDO_ANY_VERSION, is_plaintext };
+	struct set_verdict verdict = set_verdict_on(&set, node, attempt);
+	verdict.persists &= !item->container && item->ttl_ms == 0;
+	return verdict;
+}
+
 bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal)
 {
 	return stat->ephemeral_owner == 0 &&
@@ -96,8 +109,9 @@ bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool 
 }
 
 /* Unlike an ordinary write, this takes a value of any size that a key can have. */
-static int send_key(struct put_one *o, const struct item *i, enum stage stage)
+static int send_key(struct put_one *o, const struct sent *s, enum stage stage)
 {
+	const struct item *i = &s->item;
 	struct pando *c = o->put->link->client;
 	struct pando_multi *m = pando_multi_new(c);
 	const struct pando_key_attributes flags = { .flags = i->flags };
@@ -107,8 +121,24 @@ static int send_key(struct put_one *o, const struct item *i, enum stage stage)
 			attributes);
 	} else {
 		pando_multi_if(m, o->path, PANDO_FIELD_OWNER, PANDO_EQUAL, 0);
-		pando_multi_set_key(m, o->path, i->data, i->data_len, PANDO_ANY_VERSION, attributes);
+		pando_multi_set_key(
+			m, o->path, i->data, i->data_len, s->verdict.version, attributes);
 	}
+	int accepted = pando_multi_run_async(c, m, 0, put_done, o);
+	pando_multi_free(m);
+	return accepted;
+}
+
+static int send_data(struct put_one *o, const struct sent *s)
+{
+	struct pando *c = o->put->link->client;
+	const struct item *i = &s->item;
+	if (!s->verdict.persists)
+		return pando_set_async(
+			c, o->path, i->data, i->data_len, s->verdict.version, 0, put_done, o);
+	struct pando_multi *m = pando_multi_new(c);
+	pando_multi_set(m, o->path, i->data, i->data_len, s->verdict.version);
+	container_amend(m, o->path);
 	int accepted = pando_multi_run_async(c, m, 0, put_done, o);
 	pando_multi_free(m);
 	return accepted;
@@ -120,7 +150,7 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 	const struct item *i = &s->item;
 	s->stage = stage;
 	if (stage == CREATE ? s->is_key || s->is_directory : stage == SET_DATA && s->is_key)
-		return send_key(o, i, stage);
+		return send_key(o, s, stage);
 	switch (stage) {
 	case CREATE: {
 		struct pando_node node = { .data = i->data,
@@ -137,8 +167,7 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 	case COMPARE_ACL:
 		return pando_get_acl_async(c, o->path, 0, put_done, o);
 	case SET_DATA:
-		return pando_set_async(
-			c, o->path, i->data, i->data_len, PANDO_ANY_VERSION, 0, put_done, o);
+		return send_data(o, s);
 	case SET_ACL:
 		return pando_set_acl_async(c, o->path, i->acl, PANDO_ANY_VERSION, 0, put_done, o);
 	case RAISE:
@@ -162,8 +191,9 @@ bool item_has_data(const struct item *item, const void *data, size_t len)
 
 bool item_has_secret(const struct item *item)
 {
-	return item->data != NULL &&
-	       memmem(item->data, item->data_len, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) != NULL;
+	const char *data = item->data;
+	struct cipher_text secret;
+	return data != NULL && cipher_text_find(data, data + item->data_len, &secret);
 }
 
 bool item_has_acl(const struct item *item, const struct pando_acl *acl)
@@ -245,6 +275,10 @@ static int compared(
 		losses_add(t->losses, LOSS_HELD, o->path);
 		return PANDO_OK;
 	}
+	if (s->other_data && s->verdict.exposes_secret) {
+		o->put->status = exposure_fail(t->app, o->path, s->verdict.property);
+		return PANDO_BAD_VERSION;
+	}
 	s->changed = true;
 	enum stage stage = s->other_data ? SET_DATA : SET_ACL;
 	if (s->other_data)
@@ -262,9 +296,11 @@ static int examined(
 		bool both_reveal = link_is_pandod(o->put->link) && !t->losses->modes_hidden;
 		enum node_class class = tree_class(o->put->link, o->path, r->stat);
 		s->is_held = node_is_held(class);
-		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal))
-			losses_add(t->losses, LOSS_MODE, o->path);
 		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
+		s->verdict = item_verdict(&s->item, t->is_plaintext, r, s->attempt);
+		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal) &&
+			!(s->other_data && s->verdict.persists) && s->attempt == 0)
+			losses_add(t->losses, LOSS_MODE, o->path);
 		return next(o, s, s->item.has_flags ? COMPARE_FLAGS : COMPARE_ACL);
 	}
 	if (s->stage == COMPARE_FLAGS) {
@@ -275,7 +311,7 @@ static int examined(
 		return next(o, s, COMPARE_DATA);
 	if (s->stage == COMPARE_ACL)
 		s->other_acl = !item_has_acl(&s->item, r->acl);
-	return compared(o, s, t, r->stat);
+	return compared(o, s, t, (r->parts_count > 0 ? r->parts : r)->stat);
 }
 
 static int advance(struct put_one *o, const struct pando_reply *r)
@@ -292,6 +328,12 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 		s->maybe = s->maybe || s->stage == CREATE;
 		return next(o, s, s->stage);
 	}
+	if (s->stage == SET_DATA && r->result == PANDO_BAD_VERSION) {
+		s->attempt++;
+		return next(o, s, COMPARE_DATA);
+	}
+	if (s->stage == SET_DATA && r->result == PANDO_NO_AUTH && s->verdict.persists)
+		o->put->status = container_refused(t->app, r->result, o->path);
 	if (s->stage == RAISE)
 		return raised(o, s, t, r);
 	if (s->stage == CREATE && r->result == PANDO_OK) {
@@ -473,6 +515,7 @@ static int put_item(struct transfer *t, const struct item *one)
 			one->path);
 	}
 	struct sent *s = o->own = keep(one);
+	s->item.path = o->path;
 	s->is_key = is_in_keyspace && names_a_key(one->path);
 	s->item.has_flags = one->has_flags && keyspace_has_flags(t->put->link, one->path);
 	if (one->flags != 0 && !s->item.has_flags)

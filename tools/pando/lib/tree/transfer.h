@@ -4,6 +4,7 @@
 #define PANDO_TRANSFER_H
 
 #include "tools/pando/lib/tree/bulk.h"
+#include "tools/pando/lib/tree/guarded_set.h"
 #include "tools/pando/lib/tree/numbers.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/put.h"
@@ -35,6 +36,9 @@ struct item item_of_node(const struct walk_node *n);
 bool item_has_data(const struct item *item, const void *data, size_t len);
 /* Whether they hold an encrypted value, which is bound to its path. */
 bool item_has_secret(const struct item *item);
+/* The guard's verdict on giving its data to this node. */
+struct set_verdict item_verdict(const struct item *item, bool is_plaintext,
+	const struct pando_reply *node, unsigned attempt);
 /* Whether a node with this Stat is of the item's kind. both_reveal: both sides show containers and TTLs. */
 bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal);
 
@@ -64,6 +68,7 @@ struct transfer {
 	bool is_moved; /* set by the caller if full paths change, which secrets are bound to; until the warning */
 	bool keeps_paths;      /* set by the caller if they do not; only then is a keyspace created */
 	bool replaces_source;  /* set by the caller if clients are to move, so that no revision may fall */
+	bool is_plaintext; /* set by the caller if plain values may replace secrets */
 	bool can_raise;        /* until the destination says otherwise */
 	/* Set for a mirror, which prints no progress or totals, and whose destination may change under it. Called for a
 	 * node that was skipped because it or its parent has just gone. */
@@ -74,9 +79,8 @@ struct transfer {
 /* The options that choose a policy, as rows of a table, and their choice. */
 #define TRANSFER_POLICY_OPTS                                                                       \
 	{ 'r', "resume", NULL, "accept existing nodes whose data and ACL match" },                 \
-	{                                                                                          \
-		'R', "replace", NULL, "overwrite the data and ACL of existing nodes"               \
-	}
+		{ 'R', "replace", NULL, "overwrite the data and ACL of existing nodes" },          \
+		PLAINTEXT_OPTION
 
 enum policy policy_of(const struct call *c);
 

@@ -18,6 +18,7 @@ struct holders {
 	char *owned;            /* the first other ephemeral node, or NULL */
 	int64_t owner;
 	size_t owned_count;
+	size_t seen; /* nodes; 0 if the walk has failed */
 };
 
 struct ask *node_class_begin(struct app *a, const struct walk_node *n)
@@ -58,6 +59,7 @@ static int see_node(struct app *a, const struct walk_node *n, bool asks, struct 
 	int r = node_class_wait(a, n, node_class_begin(a, n), &class);
 	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
 	const char *objection = live_node_objection(&node, class);
+	h->seen++;
 	if (objection != NULL && (asks || live_node_guards_subtree(n->path, h->top))) {
 		h->lock = rt_strdup(n->path);
 		h->lock_class = objection;
@@ -80,13 +82,27 @@ static int find_holders(
 	int r = OK, fd = app_mute(a);
 	while (r == OK && h->lock == NULL && (r = walk_next(w, &n)) == OK && n != NULL)
 		r = see_node(a, n, asks, h);
+	h->seen = r == OK ? h->seen : 0;
 	app_unmute(a, fd);
 	walk_free(w);
 	return r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
 }
 
-int write_check_holders(struct app *a, const char *path, enum write_kind write)
+static char *objection_text(const struct holders *h, enum write_kind write, bool asks)
 {
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	rt_buf_fmt(&text, "%s is %s; %s%s%c", h->lock, h->lock_class,
+		write == WRITE_SET ? "others may take its value for the holder's"
+				   : "deleting it can give the lock two holders",
+		asks ? "" : ", so that needs --force", '\0');
+	return (char *)text.p;
+}
+
+int write_examine_holders(
+	struct app *a, const char *path, enum write_kind write, struct holder_check *ret)
+{
+	*ret = (struct holder_check){ 0 };
 	if (write == WRITE_SET && rc_may_be_curators_latch(strrchr(path, '/') + 1))
 		app_warn(a,
 			"%s may be the node of a Curator LeaderLatch; once it is written, the next in line "
@@ -103,21 +119,45 @@ int write_check_holders(struct app *a, const char *path, enum write_kind write)
 	struct holders h = { 0 };
 	r = find_holders(a, path, is_recursive ? WALK_ALL_DEPTHS : 0, asks, &h);
 	bool is_in_use = h.lock != NULL || (is_recursive && h.owned != NULL);
-	if (r == OK && h.lock != NULL)
-		r = app_fail(a, asks ? OK : BAD_VERSION, "%s is %s; %s%s", h.lock, h.lock_class,
-			write == WRITE_SET ? "others may take its value for the holder's"
-					   : "deleting it can give the lock two holders",
-			asks ? "" : ", so that needs --force");
-	else if (r == OK && is_in_use)
+	char *objection = r == OK && h.lock != NULL ? objection_text(&h, write, asks) : NULL;
+	if (objection != NULL && asks)
+		app_fail(a, OK, "%s", objection);
+	else if (r == OK && is_in_use && asks)
 		app_warn(a,
 			"live sessions own %zu node%s in %s, such as %s of session 0x%llx; "
 			"no undo takes back what their applications do when it vanishes",
 			h.owned_count, h.owned_count == 1 ? "" : "s", path, h.owned,
 			(unsigned long long)h.owner);
-	if (r == OK && is_in_use)
+	if (r == OK && is_in_use && asks)
 		r = confirm(a, write == WRITE_SET ? "Change it anyway?" : "Delete it anyway?");
+	*ret = (struct holder_check){ asks ? NULL : objection, is_in_use ? 0 : h.seen };
+	rt_free(asks ? objection : NULL);
 	rt_free(h.lock);
 	rt_free(h.owned);
+	return r;
+}
+
+int write_check_holders(struct app *a, const char *path, enum write_kind write, size_t *ret_seen)
+{
+	struct holder_check check;
+	int r = write_examine_holders(a, path, write, &check);
+	if (check.refusal != NULL)
+		r = app_fail(a, BAD_VERSION, "%s", check.refusal);
+	if (ret_seen != NULL)
+		*ret_seen = check.seen;
+	rt_free(check.refusal);
+	return r;
+}
+
+int write_spare_lock(struct app *a, const char *top, const struct walk_node *n)
+{
+	struct holders h = { .top = top };
+	int r = see_node(a, n, false, &h);
+	char *objection = h.lock != NULL ? objection_text(&h, WRITE_DELETE_SUBTREE, false) : NULL;
+	if (objection != NULL)
+		r = app_fail(a, BAD_VERSION, "%s", objection);
+	rt_free(objection);
+	rt_free(h.lock);
 	return r;
 }
 

@@ -15,8 +15,17 @@ int node_class_wait(
 	struct app *a, const struct walk_node *n, struct ask *lease, enum node_class *ret);
 
 enum write_kind { WRITE_SET, WRITE_DELETE, WRITE_DELETE_SUBTREE };
-/* OK if a write may go ahead: no lock or running client is in the way, or the user accepts that. */
-int write_check_holders(struct app *a, const char *path, enum write_kind write);
+struct holder_check {
+	char *refusal; /* the message, if a lock is in the way and nobody can be asked; for rt_free */
+	size_t seen;   /* for guard_delete_limit; 0 if the user has accepted what is in the way */
+};
+/* Looks whether a lock or a running client is in the way of a write, and if so asks the user, if there is one. */
+int write_examine_holders(
+	struct app *a, const char *path, enum write_kind write, struct holder_check *ret);
+/* The same, and reports the refusal: OK if the write may go ahead. ret_seen may be NULL. */
+int write_check_holders(struct app *a, const char *path, enum write_kind write, size_t *ret_seen);
+/* The same for one node of a subtree that is deleted node by node. It never asks. */
+int write_spare_lock(struct app *a, const char *top, const struct walk_node *n);
 /* Reports that a delete has found children, and advises -r only if they are no lock that is in use. */
 int write_refuse_parent(struct app *a, const char *path);
 

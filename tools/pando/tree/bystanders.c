@@ -1,0 +1,55 @@
+#include "tools/pando/tree/bystanders.h"
+
+#include "common/history/past_rule.h"
+#include "schema/runtime/rt_mem.h"
+
+void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all)
+{
+	b->app = strcmp(path, "/") == 0 && !deletes_all ? a : NULL;
+	rt_set_init(&b->seen.set);
+	rt_set_init(&b->reported.set);
+}
+
+void bystanders_done(struct bystanders *b)
+{
+	path_set_clear(&b->seen);
+	path_set_clear(&b->reported);
+}
+
+/* The child of the root that has the node, or that a node of a quota is about; for rt_free. NULL for the root and the
+ * server's other nodes. */
+static char *top_of(const char *path)
+{
+	if (path_is_below(path, PAST_QUOTA_ROOT))
+		path += strlen(PAST_QUOTA_ROOT);
+	if (path[1] == '\0' || past_is_system_node(path))
+		return NULL;
+	char *top = rt_strdup(path);
+	*strchrnul(top + 1, '/') = '\0';
+	return top;
+}
+
+/* A quota may exist without its node, and then shows nothing about the node of that name here. */
+void bystanders_see(struct bystanders *b, const char *path)
+{
+	if (b->app == NULL)
+		return;
+	char *top = past_is_system_node(path) ? rt_strdup(path) : top_of(path);
+	if (top != NULL)
+		path_set_add(&b->seen, top);
+	rt_free(top);
+}
+
+bool bystanders_have(struct bystanders *b, const char *path)
+{
+	char *top = b->app != NULL && !path_set_has(&b->seen, path) ? top_of(path) : NULL;
+	bool is_other = top != NULL && !path_set_has(&b->seen, top);
+	if (is_other && !path_set_has(&b->reported, top)) {
+		path_set_add(&b->reported, top);
+		app_warn(b->app,
+			"%s is not in the source, and is left as it is; --delete would remove it",
+			top);
+	}
+	rt_free(top);
+	return is_other;
+}

@@ -1,0 +1,22 @@
+/* The other applications at the destination of an import of the whole tree: the children of the root that the import
+ * has never seen in its source, with their descendants and quotas. They are no part of the copy. */
+#ifndef PANDO_TOOL_BYSTANDERS_H
+#define PANDO_TOOL_BYSTANDERS_H
+
+#include "tools/pando/cli/app.h"
+#include "tools/pando/lib/tree/path_set.h"
+
+struct bystanders {
+	struct app *app; /* NULL if there can be none */
+	struct path_set seen, reported;
+};
+
+/* There are none unless the import's path is the root, and the user has not asked to delete what the source lacks. */
+void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all);
+void bystanders_done(struct bystanders *b);
+/* Takes a path that the source has. */
+void bystanders_see(struct bystanders *b, const char *path);
+/* Whether a path of the destination belongs to one. Reports each once. */
+bool bystanders_have(struct bystanders *b, const char *path);
+
+#endif
