@@ -184,6 +184,7 @@ foreach name, args : {
   'lock-metrics': files('test_lock_metrics.py'),
   'http-interop': files('test_monitoring_tools.py'),
   'http-probes-zookeeper': [files('../proc/monitoring/test_probes.py'), '--zookeeper'],
+  'write-guards-zookeeper': [files('../proc/command/test_write_guards.py'), '--zookeeper'],
   'secrets-zookeeper': [files('../proc/security/test_secrets.py'), '--zookeeper'],
   'zkcli-habits-java': [files('../proc/command/test_zkcli_habits.py'), '--only', 'agrees'],
   'container-java': [files('../container/test_entrypoint.py'), '--only', 'java'],

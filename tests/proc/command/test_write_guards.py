@@ -1,0 +1,306 @@
+#!/usr/bin/env python3
+"""What test_write_model.py cannot try: other writers between a guard and its write, input that stops early, other
+applications at the destination of an import, and what the refusals say. With --zookeeper, what holds there too."""
+
+import json
+import pathlib
+import signal
+import subprocess
+import sys
+import threading
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import command  # noqa: E402
+import httpapi  # noqa: E402
+import pandotest  # noqa: E402
+import roles  # noqa: E402
+from command import Tool, expect, pando  # noqa: E402
+from interloper import Interloper  # noqa: E402
+from zkwire import ALL, CONTAINER, NONODE, OPEN_ACL, WRITE  # noqa: E402
+
+FAILED, USAGE, NO_NODE, CONFLICT = 1, 2, 3, 5
+SECRET = "{cipher}pando:1:key:" + "A" * 88
+CLOSED, ELSEWHERE = [(ALL, "ip", "127.0.0.1")], [(ALL, "ip", "10.0.0.1")]
+
+
+def data_of(client, path):
+    return client.must("get", path)[0].decode()
+
+
+def run_against(t, server, act, op, *words, data=None):
+    """Runs a command, whose first request of this kind comes just after `act`."""
+    with Interloper(server, act, op=op) as proxy:
+        status, _, said = Tool(t, server).run("-s", proxy.hosts, *words, data=data)
+    return status, said.decode()
+
+
+# ---- Between a guard and its write ----
+
+def a_secret_that_arrives_meanwhile_stays(t, tool, client):
+    line = json.dumps({"path": "/race", "data": "mine"}).encode()
+    for op, words, data in (("set", ("set", "/race", "mine"), None), ("set", ("put", "/race", "mine"), None),
+                            ("multi", ("multi",), b"set /race mine\n"), ("set", ("load", "--replace"), line)):
+        for value, status, left in (SECRET, FAILED, SECRET), ("theirs", 0, "mine"):
+            client.call("delete", "/race")
+            client.must("create", "/race", b"old")
+            result = run_against(t, tool.server, lambda value=value: client.must("set", "/race", value.encode()), op,
+                                 *words, data=data)
+            expect(t, result, status, *["--encrypt", "--plaintext"] * bool(status))
+            t.eq(data_of(client, "/race"), left, words)
+    client.must("delete", "/race")
+    expect(t, run_against(t, tool.server, lambda: client.must("create", "/race", SECRET.encode()), "set", "put",
+                          "/race", "mine"), FAILED, "--plaintext")
+    tool.must("config", "set", "--root", "/raced", "mail", "password=old")
+    layer = b"password=" + SECRET.encode()
+    expect(t, run_against(t, tool.server, lambda: client.must("set", "/raced/layers/mail", layer),
+                          "multi", "config", "set", "--root", "/raced", "mail", "password=mine"),
+           FAILED, "mail: password is encrypted", "config set --encrypt")
+
+
+def a_busy_node_can_be_set(t, tool, client):
+    client.must("create", "/busy")
+    ends = threading.Event()
+
+    def keep_setting():
+        with tool.server.client() as writer:
+            while not ends.is_set():
+                for _ in [writer.send("set", "/busy", b"theirs") for _ in range(20)]:
+                    writer.recv()
+    thread = threading.Thread(target=keep_setting)
+    thread.start()
+    try:
+        tool.must("set", "/busy", "mine")
+        tool.must("multi", data=b"set /busy mine\nset /busy again\n")
+        if not t.real:
+            t.eq(tool.server.api.put("/nodes/busy", b"mine").status, 200, "over HTTP")
+            t.eq(tool.server.api.txn({"op": "set", "path": "/busy", "data": "mine"}).status, 200, "in a transaction")
+    finally:
+        ends.set()
+        thread.join()
+
+
+def a_lock_that_arrives_meanwhile_stays(t, tool, client):
+    ways = [("delete", ("delete", "-r", "/idle"), None)] if t.real else [
+        ("multi", ("delete", "-r", "/idle"), None), ("multi", ("multi",), b"delete -r /idle\n")]
+    for op, words, data in ways:
+        client.must("create", "/idle")
+        status, _ = run_against(t, tool.server, lambda: client.must("create", "/idle/x-lock-", flags=3), op, *words,
+                                data=data)
+        t.eq((status != 0, len(client.must("children", "/idle"))), (True, 1), words)
+        tool.must("delete", "-rf", "/idle")
+        if not t.real:
+            client.must("create", "/idle")
+            result = run_against(t, tool.server, lambda: client.must("create", "/idle/data"), op, *words, data=data)
+            expect(t, result, 0)
+
+
+def only_the_branch_that_runs_is_refused(t, tool, client):
+    t.only_pandod()
+    client.must("create", "/held", SECRET.encode())
+    client.must("create", "/held/x-lock-", flags=3)
+    for line, op, code in (("delete -r /held", {"op": "delete", "recursive": True}, "in_use"),
+                           ("set /held v", {"op": "set", "data": "v"}, "encrypted")):
+        tool.fails(CONFLICT, "does not hold", "multi", data=f"if children /held = 0\n{line}\n".encode())
+        replies = [tool.server.api.post("/txn", {"if": [{"path": "/held", "numChildren": count}],
+                                                 "ops": [{**op, "path": "/held"}]}) for count in (0, 1)]
+        t.eq([reply.outcome for reply in replies], [200, (409, code)], line)
+
+
+def a_multi_sees_its_own_writes(t, tool, client):
+    t.only_pandod()
+    client.must("create", "/own", SECRET.encode())
+    client.must("create_container", "/parent", b"", OPEN_ACL, CONTAINER)
+    results = tool.json("multi", data=b"delete /own\ncreate /own a\nset /own b\nset /parent a\nset /parent b\n")
+    t.eq([one.get("version") for one in results[2:]], [1, 1, 2], "the versions")
+    t.eq(client.must("exists", "/parent").version, 2, "no second write")
+    client.must("create_container", "/kept", b"", OPEN_ACL, CONTAINER)
+    reply = tool.server.api.put("/nodes/kept?acl&version=7", {"acl": ["world:anyone:r"]})
+    t.eq((reply.code, tool.server.api.get("/nodes/kept")["stat"].get("container")), ("changed", True), "a refused ACL")
+
+
+def a_writer_need_not_read(t, tool, client):
+    client.must("create", "/drop", SECRET.encode(), [(WRITE, "world", "anyone")])
+    tool.must("set", "/drop", "v")
+    tool.must("multi", data=b"set /drop v\n")
+    if not t.real:
+        client.must("set", "/drop", SECRET.encode())
+        t.eq(tool.server.api.put("/nodes/drop", b"v").status, 200, "over HTTP")
+
+
+# ---- Scripts ----
+
+def a_script_ends_where_it_cannot_be_read(t, tool, client):
+    client.must("create", "/old")
+    for line, status in (("create -p /new/db x #moved", USAGE), ("create '/new", USAGE), ("craete /new", USAGE),
+                         ("create new", USAGE), ("cd /missing", NO_NODE)):
+        tool.fails(status, "stopped at line 2", "shell", data=f"sync\n{line}\ndelete /old\n".encode())
+    tool.fails(0, "no such node", "shell", data=b"get /missing\ndelete /old\n")
+    t.eq(client.err("exists", "/old"), NONODE, "it goes on after other failures")
+
+
+def zkcli_is_told_of_inheritance(t, tool, client):
+    t.only_pandod()
+    client.must("create", "/zk")
+    lines = (b"create /zk/open # a note\nsetAcl /zk world:anyone:r,ip:127.0.0.1:cdrwa  # it's closed\n"
+             b"create /zk/own x world:anyone:cdrwa\ncreate /zk/kafka\ncreate /zk/hash #\n")
+    for words in ("shell", "--zkcli"), ("-server", tool.server.hosts):
+        status, _, said = tool.run(*words, data=lines)
+        t.eq((status, said.count(b"\n"), b"/zk/kafka has inherited" in said), (0, 1, True), said)
+        t.eq((client.must("get", "/zk/open")[0], data_of(client, "/zk/hash")), (None, "#"), "the values")
+        tool.must("delete", "-r", "/zk")
+        client.must("create", "/zk")
+    client.must("set_acl", "/zk", CLOSED)
+    tool.fails(0, "zkCli would have left it open", "-server", tool.server.hosts, "create", "/zk/single")
+    tool.must("create", "/zk/own")
+
+
+def parents_are_made_below_a_closed_node(t, tool, client):
+    """It matters on ZooKeeper 3.9, which is taken node by node and refuses exists; see PANDO_ZOOKEEPER_JARS."""
+    for path in "/far", "/far/closed", "/far/closed/open":
+        client.must("create", path)
+    client.must("set_acl", "/far/closed", ELSEWHERE)
+    client.must("set_acl", "/far", ELSEWHERE)
+    deep = "/far/closed/open/a/b/c"
+    tool.must("create", "-p", deep, "v")
+    t.eq(data_of(client, deep), "v", "the node")
+
+
+# ---- Dumps and imports ----
+
+def a_dump_that_stops_early_says_so(t, tool, client):
+    client.must("multi", [("create", "/part", b""), ("create", "/part/a", b""), ("create", "/part/b", b"", ELSEWHERE)])
+    part = tool.fails(7, "/part/b", "dump", "/part")
+    pathlib.Path(tool.server.folder, "part").write_bytes(part)
+    tool.fails(FAILED, "nothing was loaded; dump again, or accept the part with --partial", "load", "-a", "/a", "part")
+    t.eq(client.err("exists", "/a"), NONODE, "a file is checked first")
+    tool.fails(FAILED, "the earlier lines were loaded", "load", "--as", "/b", data=part)
+    tool.fails(0, "nodes are missing", "load", "--partial", "--as", "/a", "part")
+    t.eq(client.must("children", "/a"), ["a"], "the part")
+    for empty in b"", b"\n \r\n":
+        tool.fails(FAILED, "is empty", "load", data=empty)
+
+
+def a_dump_outlives_its_server(t, *_):
+    with t.server() as server, server.client() as client:
+        for depth in range(40):  # nested, so that the dump cannot ask for all before it has to wait for its reader
+            client.must("create", "/big" + "/n" * depth, b"x" * 900000)
+        with subprocess.Popen([command.TOOL, "--timeout", "200ms", "dump", "/big"], stdout=subprocess.PIPE,
+                              stderr=subprocess.DEVNULL, env=command.environment(server)) as dump:
+            first = dump.stdout.readline()
+            server.kill9()
+            lines = [first, *dump.stdout]
+        t.eq((dump.returncode, json.loads(lines[-1])), (command.NO_SERVER, {"incomplete": True}), "its last line")
+
+
+def a_load_leaves_new_parents_open(t, tool, client):
+    line = json.dumps({"path": "/apps/billing", "acl": ["ip:127.0.0.1:cdrwa"]}).encode()
+    tool.fails(0, "/apps was missing, and is more open", "load", data=line)
+    t.eq([tuple(entry) for entry in client.must("get_acl", "/apps")[0]], OPEN_ACL, "the parent")
+
+
+def an_import_spares_other_applications(t, *_):
+    t.only_pandod()
+    with t.server() as old, t.server(command.AHEAD) as new, old.client() as source, new.client() as copy:
+        for path in "/app", "/app/a", "/brief":
+            source.must("create", path)
+        for words in ("put", "/other/db", "v"), ("quota", "set", "-n", "9", "/other"):
+            expect(t, pando(new, *words), 0)
+        expect(t, pando(new, "import", old.hosts), 0, "/other is not in the source")
+        copy.must("create", "/app/stale")
+        with subprocess.Popen([command.TOOL, "import", "--follow", old.hosts], stdout=subprocess.DEVNULL,
+                              stderr=subprocess.PIPE, env=command.environment(new)) as follow:
+            t.eventually(lambda: copy.err("exists", "/app/stale") == NONODE, "a node that the source lacks goes")
+            source.must("delete", "/brief")
+            t.eventually(lambda: copy.err("exists", "/brief") == NONODE, "so does a child of the root that it had")
+            follow.send_signal(signal.SIGTERM)
+            t.eq(follow.stderr.read().count(b"/other is not in the source"), 1, "the report")
+        source.must("delete", "/app/a")
+        expect(t, pando(new, "import", "--final", old.hosts), 0, "1 nodes verified")
+        expect(t, pando(new, "quota", "get", "/other"), 0, "nodes 2, soft limit 9")
+        expect(t, pando(new, "import", "--replace", "--delete", old.hosts), 0)
+        t.eq(sorted(copy.must("children", "/")), ["app", "zookeeper"], "with --delete")
+
+
+def an_import_names_closed_parents(t, tool, client):
+    if not t.real:
+        t.skip("the source must be ZooKeeper")
+    client.must("create", "/teams", b"", CLOSED)
+    client.must("create", "/teams/shop", b"", CLOSED + ELSEWHERE)
+    pandotest.Pandod.path = pandotest.find_pandod()
+    for path in "/teams", "/teams/shop":
+        with pandotest.Pandod() as new:
+            expect(t, pando(new, "import", tool.server.hosts, path), 0, "/teams is closed to some", "existsNeedsRead")
+
+
+# ---- Messages ----
+
+def a_move_says_what_is_bound_to_its_path(t, tool, client):
+    tool.must("put", "/vault/password", SECRET)
+    tool.must("quota", "set", "-N", "9", "/vault/password")
+    for text in "/vault/password has a secret", "/vault/password has a quota":
+        tool.fails(FAILED, text, "mv", "/vault", "/safe")
+    expect(t, pando("-s", tool.server.hosts + "/vault", "mv", "/password", "/safe"), FAILED, " /password has a quota")
+    tool.fails(0, "key rebind /safe --from /vault", "mv", "--force", "/vault", "/safe")
+    t.eq(data_of(client, "/safe/password"), SECRET, "with --force")
+
+
+def a_rollback_names_its_layers(t, tool, _):
+    for layer in "mail", "shop", "mail,prod", "shop":
+        tool.must("config", "set", layer, "k=" + tool.must("count", "/").strip())
+    tool.fails(USAGE, "(mail,prod; shop)", "config", "rollback", "2")
+    t.eq(tool.must("config", "rollback", "-a", "mail", "0"),
+         "mail: rolled back\nmail,prod: rolled back\nchange 5\n", "-a")
+    t.eq(tool.json("config", "rollback", "--all", "2"), {"change": 6, "layers": ["mail", "shop"]}, "--all")
+
+
+def no_secret_is_rendered_inside_a_value(t, tool, _):
+    root = "--root", "/rendered"
+    tool.must("config", "set", *root, "application", "password=" + SECRET, "same=${password}")
+    t.eq(tool.fails(0, "stay encrypted", "config", "render", *root).decode().count("{cipher}"), 2, "whole secrets")
+    tool.must("config", "set", *root, "application", "url=pg://mail:${password}@db")
+    for words in ("render",), ("get", "url"):
+        t.eq(tool.fails(FAILED, "url: its value has a secret inside", "config", *words, *root), b"", words)
+    t.eq(tool.must("config", "get", "password", *root), SECRET + "\n", "the secret itself")
+    if not t.real:
+        t.eq(tool.server.api.get("/config/mail/default?root=/rendered&format=json").code, "bad_config", "over HTTP")
+
+
+def a_restore_says_how_to_go_on(t, tool, client):
+    t.only_pandod()
+    for path in "/state/keep", "/jobs/keep":
+        tool.must("put", path, "v")
+    client.must("create", "/jobs/job", b"17")
+    before = str(client.call("sync", "/").zxid)
+    client.must("multi", [("delete", "/jobs/job"), ("create", "/state/status", b"ok")])
+    expect(t, pando(tool.server, "restore", "--at", before, "/jobs"), CONFLICT, "the same length",
+           "if the two are unrelated, go on with --skip-conflicts")
+    expect(t, pando(tool.server, "restore", "--skip-conflicts", "--at", before, "/jobs"), 0)
+    before = str(client.call("sync", "/").zxid)
+    tool.must("acl", "set", "-R", "/jobs", "ip:127.0.0.1:cdrwa")
+    tool.fails(CONFLICT, "--reopen", "restore", "--at", before, "/jobs")
+    t.ok("--reopen" not in tool.must("restore", "--at", str(client.call("sync", "/").zxid), "/jobs"), "nothing to open")
+    t.ok("?reopen" in str(tool.server.api.post("/history/restore/jobs?at=" + before).json), "over HTTP")
+    tool.must("undo", "-y", tool.json("history", "-n", "1", "/jobs")["id"])
+    t.eq([tuple(entry) for entry in client.must("get_acl", "/jobs/job")[0]], OPEN_ACL, "an undo of the ACL reopens")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    with t.server() if t.real else httpapi.serve(t, {**roles.SETTINGS, "entryLevel": 11}) as server:
+        with server.client(timeout=600000) as client:
+            for case in (a_secret_that_arrives_meanwhile_stays, a_busy_node_can_be_set,
+                         a_lock_that_arrives_meanwhile_stays, only_the_branch_that_runs_is_refused,
+                         a_multi_sees_its_own_writes, a_writer_need_not_read, a_script_ends_where_it_cannot_be_read,
+                         zkcli_is_told_of_inheritance, parents_are_made_below_a_closed_node,
+                         a_dump_that_stops_early_says_so, a_dump_outlives_its_server, a_load_leaves_new_parents_open,
+                         an_import_spares_other_applications, an_import_names_closed_parents,
+                         a_move_says_what_is_bound_to_its_path, a_rollback_names_its_layers,
+                         no_secret_is_rendered_inside_a_value, a_restore_says_how_to_go_on):
+                t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
