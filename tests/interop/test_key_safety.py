@@ -172,6 +172,8 @@ def a_held_key_is_not_overwritten(t, server):
                               stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode
 
     t.ok("/leader=" in tool.must("-s", server.hosts + "/consul", "dump", "/leader="), "a dump in a chroot has it")
+    server.consul.put("flagged", b"x", flags=42)
+    t.ok('"42"' in tool.must("-s", server.hosts + "/consul", "dump", "/flagged="), "and a key's flags")
     for path in "/consul/leader=", "/etcd/vote/%s=" % lease.lstrip("0"):
         tool.fails(CONFLICT, "--force", "set", path, "two")
         expect(t, tool.answering("n", "set", path, "two"), FAILED, "not confirmed")

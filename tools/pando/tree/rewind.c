@@ -6,8 +6,10 @@
 #include "common/history/past_undo.h"
 #include "common/policy/accounts.h"
 #include "common/policy/acl_list.h"
+#include "common/text/key_spelling.h"
 #include "common/text/path.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -156,9 +158,9 @@ static struct pando_history_query query_for(const struct rewind *r, const char *
 		.zxid = r->zxid };
 }
 
-static void hold_parents(struct rewind *r, struct path_set *parents)
+static void hold_states(struct rewind *r, struct path_set *paths)
 {
-	struct path_list list = path_set_take(parents);
+	struct path_list list = path_set_take(paths);
 	for (size_t i = 0; i < list.count && !app_interrupted(); i++) {
 		for (size_t k = i; i % HISTORY_PREFETCH_MAX == 0 && k < list.count &&
 				   k < i + HISTORY_PREFETCH_MAX;
@@ -191,10 +193,26 @@ static void follow_history(struct rewind *r, int64_t to_zxid)
 	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL)
 		take_change(r, change, &parents);
 	history_scan_done(&scan);
-	hold_parents(r, &parents);
+	hold_states(r, &parents);
 	app_unmute(r->app, fd);
 	r->is_lost = status != OK;
 	r->seen_zxid = to_zxid;
+}
+
+/* To a client that cannot see the keyspaces, only the history tells a key's flags, and a lock from a lease. */
+static void hold_keys(struct rewind *r, const struct held_nodes *live)
+{
+	struct path_set keys;
+	rt_set_init(&keys.set);
+	for (size_t i = 0; i < live->count; i++) {
+		const struct walk_node *n = &live->all[i]->node;
+		if ((n->class == NODE_LEASED || names_a_key(n->path)) && is_news(r, n->path))
+			path_set_add(&keys, n->path);
+	}
+	out_flush(&r->app->err);
+	int fd = app_mute(r->app);
+	hold_states(r, &keys);
+	app_unmute(r->app, fd);
 }
 
 /* ---- Merging ---- */
@@ -253,6 +271,8 @@ int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
 		return status;
 	if (zxid != r->seen_zxid)
 		follow_history(r, zxid);
+	if (!r->is_lost && keyspaces_are_hidden(&r->app->main))
+		hold_keys(r, inout);
 	if (app_interrupted())
 		return app_stopped(r->app, INTERRUPTED);
 	rt_free(r->passed);
