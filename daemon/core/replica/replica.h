@@ -34,8 +34,8 @@ struct replica_shard {
 	atomic_llong quiet_until_ms;
 	atomic_llong ran_us; /* when its own thread last made progress */
 	atomic_ullong lasting_watches;
-	uint32_t
-		idle_watchers; /* for the last flush, if that iteration had no other work; else 0 */
+	/* For the last flush, if that iteration had no other work; else 0. */
+	uint32_t idle_watchers;
 	struct {
 		int64_t ran_us;
 		uint32_t misses;
@@ -66,8 +66,8 @@ struct replica_hooks {
 	void (*to_driver)(struct replica_shard *sh, struct srv_message *m); /* only borrows it */
 	void (*read_lock)(struct replica_shard *sh, bool locked);
 	struct srv_socket (*probe_socket)(const struct srv_conn *c);
-	/* Sends output and closes finished connections, as srv_next_due gives them for that many watchers. Inline it may do
-	 * less. Returns false if something is left. */
+	/* Sends output and closes finished connections, as srv_next_due gives them for that many watchers. Inline it
+	 * may do less. Returns false if something is left. */
 	bool (*flush)(struct replica_shard *sh, bool is_inline, uint32_t watchers);
 };
 

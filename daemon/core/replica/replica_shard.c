@@ -76,8 +76,8 @@ static void drain_feed(struct replica_shard *sh)
 			note_progress(sh);
 			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
 			srv_shed(sh->srv);
-			(void)r->hooks.flush(sh, false,
-				SRV_ALL_WATCHERS); /* closes those, and frees their memory */
+			/* This closes those, and frees their memory. */
+			(void)r->hooks.flush(sh, false, SRV_ALL_WATCHERS);
 		}
 		if (fed + 1 < tail)
 			note_progress(sh);

@@ -1,5 +1,6 @@
 server_sources = files(
-  'srv_conn.c', 'srv_dirty.c', 'srv_contact.c', 'srv_feed.c', 'srv_handshake.c', 'srv_list.c', 'admit/srv_memory.c', 'srv_read.c',
+  'srv_conn.c', 'srv_dirty.c', 'srv_contact.c', 'srv_feed.c', 'srv_handshake.c', 'srv_list.c',
+  'admit/srv_memory.c', 'srv_read.c',
   'srv_reconfig.c', 'srv_renew.c', 'srv_reply.c', 'srv_request.c', 'srv_sync.c', 'srv_write.c',
   'srv_access.c', 'srv_accounts.c', 'srv_copies.c', 'srv_visibility.c', 'keys/srv_keys_past.c', 'srv_audit.c',
   'srv_auth.c', 'srv_backup.c', 'srv_watch.c', 'srv_word.c',

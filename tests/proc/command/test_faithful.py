@@ -95,7 +95,8 @@ def a_dump_is_of_one_moment(t, _):
 def a_dump_is_the_same_beside_any_writes(t, tool):
     """Each dump, with its Stats, must equal one that was taken just before."""
     draw = random.Random(1)
-    paths = ["/work"] + [f"/work/{i:02}" + leaf for i in range(60) for leaf in ("", *(f"/{k}" for k in range(ITEMS // 60)))]
+    paths = ["/work"] + [f"/work/{i:02}" + leaf for i in range(60)
+                         for leaf in ("", *(f"/{k}" for k in range(ITEMS // 60)))]
     tool.must("load", data="".join(json.dumps({"path": path, "data": "x" * 200}) + "\n" for path in paths).encode())
     with tool.server.client() as client:
         def write():

@@ -341,7 +341,8 @@ def a_tree_that_began_with_logins(t):
     """What the chart's pod for accounts asks."""
     for began, now in ("true", "false"), ("false", "true"):
         port = web.Port()
-        with t.server({**SETTINGS, "db.autocreate": "false", "httpAddress": port.address, "enforce.auth.schemes": "user",
+        with t.server({**SETTINGS, "db.autocreate": "false", "httpAddress": port.address,
+                       "enforce.auth.schemes": "user",
                        "enforce.auth.enabled": began}, start=False) as server:
             pathlib.Path(server.data).mkdir()
             pathlib.Path(server.data, "initialize").touch()

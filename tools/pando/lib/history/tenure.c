@@ -64,8 +64,8 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 	const struct pando_change *change = NULL;
 	int64_t began_ms = t.joined_ms;
 	bool is_known = false;
-	int older =
-		-1; /* of the nodes that it found there, those that are left; negative while unknown */
+	/* Of the nodes that it found there, those that are left; negative while unknown. */
+	int older = -1;
 	int fd = app_mute(a);
 	for (int i = 0; i < CHANGES_MAX && !is_known && history_next(a, &scan, &change) == OK;
 		i++) {
