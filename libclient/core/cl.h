@@ -72,7 +72,8 @@ struct cl_config {
 	 * later with cl_login_step or cl_login_failed. Any other result is the server's refusal. */
 	void (*login_fn)(void *arg, int result, const struct rt_slice *challenge);
 	/* With it, every connection begins with an addauth, after any SASL login. It is called with PANDO_OK for the
-	 * present SCHEME:ID, which is copied at once, and with any other result for the server's refusal. */
+	 * present SCHEME:ID, which is copied at once, or NULL if cl_login_identity will supply it. Any other result is
+	 * the server's refusal. */
 	const char *(*identity_fn)(void *arg, int result);
 	void *login_arg;
 	/* Asked before a callback runs that is not `guarded`, with the post of its watch or timer, or NULL for a
@@ -137,6 +138,8 @@ void cl_probed(struct cl *cl, bool can_write, int64_t now_ms);
 
 /* The next token of the login, which is copied; complete: the mechanism has no more after it. */
 void cl_login_step(struct cl *cl, struct rt_slice token, bool complete, int64_t now_ms);
+/* The SCHEME:ID that identity_fn could not give at once. It is copied, or ignored if that login is over. */
+void cl_login_identity(struct cl *cl, const char *identity, int64_t now_ms);
 /* The mechanism cannot go on. */
 void cl_login_failed(struct cl *cl, int64_t now_ms);
 /* After cl_lost: every server has refused the client's certificate for CL_REFUSAL_MS. */

@@ -341,6 +341,7 @@ struct cl_settle {
 struct cl_login {
 	bool awaits_reply;
 	bool sent_last; /* the reply only says whether the server agrees */
+	bool awaits_identity; /* from the driver */
 	bool sent_identity;
 	bool succeeded_once;
 	bool is_refused;   /* other threads read it */

@@ -40,9 +40,8 @@ static bool step_begin(
 	return true;
 }
 
-static void send_identity(struct cl *cl)
+static void send_identity(struct cl *cl, const char *scheme)
 {
-	const char *scheme = cl->config.identity_fn(cl->config.login_arg, PANDO_OK);
 	const char *colon = strchr(scheme, ':');
 	ASSERT(colon != NULL);
 	struct wire_request_header h = { WIRE_XID_AUTH, WIRE_OP_AUTH };
@@ -54,22 +53,40 @@ static void send_identity(struct cl *cl)
 		wire_auth_packet_encode(&w, &b);
 }
 
+static void ask_for_identity(struct cl *cl)
+{
+	const char *identity = cl->config.identity_fn(cl->config.login_arg, PANDO_OK);
+	cl->login.awaits_identity = identity == NULL;
+	if (identity != NULL)
+		send_identity(cl, identity);
+}
+
+void cl_login_identity(struct cl *cl, const char *identity, int64_t now_ms)
+{
+	cl->now_ms = now_ms;
+	if (cl->phase != CL_LOGIN || !cl->login.awaits_identity)
+		return;
+	cl->login.awaits_identity = false;
+	send_identity(cl, identity);
+}
+
 void login_begin(struct cl *cl)
 {
 	cl->phase = CL_LOGIN;
 	cl->phase_until_ms = cl->now_ms + cl->timeout_ms - cl->timeout_ms / 3;
 	cl->login.awaits_reply = cl->login.sent_last = cl->login.sent_identity = false;
+	cl->login.awaits_identity = false;
 	if (cl->config.login_fn != NULL)
 		cl->config.login_fn(cl->config.login_arg, PANDO_OK, NULL);
 	else
-		send_identity(cl);
+		ask_for_identity(cl);
 }
 
 static void succeed(struct cl *cl)
 {
 	ASSERT(cl->phase == CL_LOGIN && !cl->login.awaits_reply);
 	if (cl->config.identity_fn != NULL && !cl->login.sent_identity) {
-		send_identity(cl);
+		ask_for_identity(cl);
 		return;
 	}
 	cl->phase = CL_LIVE;

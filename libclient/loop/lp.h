@@ -82,8 +82,10 @@ struct lp {
 	struct lp_secret *sasl_password, *identity; /* owned; NULL unless they come from files */
 	struct lp_rotation {
 		struct lp_job *proof; /* of the identity in the file, or NULL */
-		int64_t look_ms;      /* when the file is read next; 0 while there is no session to move */
+		int64_t look_ms;      /* when the file is read next, or a login stops waiting; or 0 */
 		int64_t retry_ms, pause_ms;
+		bool is_pandod;  /* the server of the latest session */
+		bool is_awaited; /* a login waits for the proof */
 	} rotation;
 	struct lp_exchange *exchange;       /* of this connection's login */
 	bool login_starved;                 /* of memory or a thread */
@@ -161,7 +163,7 @@ void lp_login_cancel(struct lp *lp);
 
 /* --- a changed password (lp_rotation.c) */
 
-/* The identity for a login. It is the one that the session has, or else the file's. */
+/* The identity for a login. NULL if the file has changed: then lp_rotation_follow supplies it, after a proof. */
 const char *lp_rotation_identity(struct lp *lp);
 /* Lets the next login take the file's. */
 void lp_rotation_forget(struct lp *lp);
@@ -179,6 +181,7 @@ struct lp_job {
 	int wake_fd; /* a copy, since the client may be gone */
 	bool probe;  /* ask the server, instead of looking up its name */
 	bool has_succeeded;
+	bool is_account; /* the identity that was accepted is an account's, whose password can be revoked */
 	char *identity; /* SCHEME:ID, for a probe of whether it accepts that; empty for whether it can write */
 	struct tls_config *tls_config; /* a reference, for the probe */
 	int err; /* of getaddrinfo */
@@ -192,7 +195,7 @@ struct lp_job {
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
 	const struct lp_address *probe, const char *identity);
 /* Runs a probe, and returns its answer. */
-bool lp_ask(const struct lp_job *job);
+bool lp_ask(struct lp_job *job);
 bool lp_job_done(const struct lp_job *job);
 /* Also while it runs. NULL is fine. */
 void lp_job_free(struct lp_job *job);

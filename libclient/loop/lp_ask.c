@@ -4,10 +4,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/policy/accounts.h"
 #include "libclient/loop/lp.h"
 #include "schema/wire_gen.h"
 
-enum { PATIENCE_MS = 5000, FRAME_BYTES = 2 * TLS_PASSWORD_BYTES + 256, SESSION_MS = 10000 };
+enum { PATIENCE_MS = 5000, FRAME_BYTES = 16 << 10, SESSION_MS = 10000 };
 
 struct spare {
 	int fd;
@@ -62,10 +63,34 @@ static bool exchange(
 	return len < FRAME_BYTES && receive_bytes(c, frame, len);
 }
 
+/* A server takes any password for a name that has no account, so only the identities tell. */
+static bool is_account(const struct spare *c, const char *identity, uint8_t frame[FRAME_BYTES])
+{
+	struct rt_reader reply;
+	struct wire_reply_header h;
+	struct wire_who_am_i_response who;
+	struct rt_writer w = rt_writer_of(frame + 4, FRAME_BYTES - 4);
+	wire_request_header_encode(&w, &(struct wire_request_header){ 1, WIRE_OP_WHO_AM_I });
+	if (!exchange(c, frame, &w, &reply) || wire_reply_header_decode(&reply, &h) != 0 ||
+		h.err != 0 || wire_who_am_i_response_decode(&reply, &who) != 0)
+		return false;
+	const char *name = strchr(identity, ':') + 1;
+	struct rt_reader list = rt_reader_of_vec(who.client_info);
+	for (int32_t i = 0; i < who.client_info.count; i++) {
+		struct wire_client_info one;
+		if (wire_client_info_decode(&list, &one) == 0 &&
+			rt_slice_eq(one.auth_scheme, rt_slice_str(ACCOUNT_SCHEME)) &&
+			rt_slice_eq(one.user, rt_slice_of(name, strcspn(name, ":"))))
+			return true;
+	}
+	return false;
+}
+
 /* A session for four-letter words counts towards no limit, so a team that has reached one can still move. */
-static bool accepts_login(const struct spare *c, const char *identity, uint8_t frame[FRAME_BYTES])
+static bool accepts_login(const struct spare *c, struct lp_job *job, uint8_t frame[FRAME_BYTES])
 {
 	static const uint8_t no_password[16];
+	const char *identity = job->identity;
 	struct rt_reader reply;
 	struct rt_writer w = rt_writer_of(frame + 4, FRAME_BYTES - 4);
 	wire_connect_request_encode(&w,
@@ -89,14 +114,15 @@ static bool accepts_login(const struct spare *c, const char *identity, uint8_t f
 	if (!exchange(c, frame, &w, &reply) || wire_reply_header_decode(&reply, &h) != 0 ||
 		h.xid != WIRE_XID_AUTH || h.err != 0)
 		return false;
+	job->is_account = is_account(c, identity, frame);
 
 	w = rt_writer_of(frame + 4, FRAME_BYTES - 4);
-	wire_request_header_encode(&w, &(struct wire_request_header){ 1, WIRE_OP_CLOSE_SESSION });
+	wire_request_header_encode(&w, &(struct wire_request_header){ 2, WIRE_OP_CLOSE_SESSION });
 	(void)exchange(c, frame, &w, &reply);
 	return true;
 }
 
-bool lp_ask(const struct lp_job *job)
+bool lp_ask(struct lp_job *job)
 {
 	const struct lp_address *a = &job->address[0];
 	struct spare c = { .until_ms = lp_now_ms() + PATIENCE_MS };
@@ -106,10 +132,9 @@ bool lp_ask(const struct lp_job *job)
 	if (c.fd < 0)
 		return false;
 	(void)connect(c.fd, (const struct sockaddr *)&a->to, a->len);
-	bool is_yes =
-		wait_for(&c, POLLOUT) &&
-		tls_stream_open(job->tls_config, c.fd, job->host, &c.tls, &ignored) &&
-		(*job->identity != '\0' ? accepts_login(&c, job->identity, frame) : can_write(&c));
+	bool is_yes = wait_for(&c, POLLOUT) &&
+		      tls_stream_open(job->tls_config, c.fd, job->host, &c.tls, &ignored) &&
+		      (*job->identity != '\0' ? accepts_login(&c, job, frame) : can_write(&c));
 	explicit_bzero(frame, sizeof frame);
 	tls_stream_free(c.tls);
 	close(c.fd);

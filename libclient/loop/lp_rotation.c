@@ -1,26 +1,45 @@
 /* Follows the file of pando_set_auth_file, so that a session outlasts the revocation of its old password.
  *
- * A session that is resumed with a wrong password ends. So a changed password is first proved on a spare connection,
- * and until that succeeds the session keeps the old one. It then moves by reconnecting, which pandod makes safe for
- * requests in flight, and which leaves no connection that the old password has opened. */
+ * A session that is resumed with a wrong password ends. So a changed login is first proved on a spare connection, and
+ * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, which
+ * pandod makes safe for requests in flight, and which leaves no connection that the old password has opened. Any other
+ * login may lack the session's rights, and its watches would fall silent. That one waits until a connection is lost. */
 #include <string.h>
 
 #include "libclient/loop/lp.h"
 
 enum { LOOK_MS = 1000, RETRY_MS_MAX = 16000 }; /* each try costs the server a slow hash */
 
-static void take_file(struct lp_secret *identity)
+static void take(struct lp_secret *identity, const char *text)
 {
-	memcpy(identity->in_use, identity->value, sizeof identity->in_use);
+	memcpy(identity->in_use, text, strlen(text) + 1);
 }
 
+static void start_proof(struct lp *lp)
+{
+	const struct lp_server *s = &lp->servers[lp->current->server];
+	lp_job_free(lp->rotation.proof);
+	lp->rotation.proof =
+		lp->current->address < s->addresses
+			? lp_job_new(lp, s, &s->address[lp->current->address], lp->identity->value)
+			: NULL;
+}
+
+/* An earlier refusal may be out of date: the super user's password changes with the server's restart. */
 const char *lp_rotation_identity(struct lp *lp)
 {
-	if (lp->identity->in_use[0] == '\0') {
-		(void)lp_secret_refresh(lp->identity);
-		take_file(lp->identity);
+	const char *in_file = lp_secret_refresh(lp->identity);
+	if (lp->identity->in_use[0] == '\0' || !lp->rotation.is_pandod)
+		take(lp->identity, in_file);
+	lp->rotation.is_awaited = false;
+	if (strcmp(in_file, lp->identity->in_use) != 0) {
+		start_proof(lp);
+		lp->rotation.is_awaited = lp->rotation.proof != NULL;
+		lp->rotation.look_ms =
+			lp_now_ms() +
+			LOOK_MS; /* servers delay refusals, and the session must not wait */
 	}
-	return lp->identity->in_use;
+	return lp->rotation.is_awaited ? NULL : lp->identity->in_use;
 }
 
 void lp_rotation_forget(struct lp *lp)
@@ -35,16 +54,30 @@ static void prove(struct lp *lp, int64_t now_ms)
 	bool is_repeated = r->proof != NULL && strcmp(r->proof->identity, lp->identity->value) == 0;
 	if (is_repeated && now_ms < r->retry_ms)
 		return;
-	r->pause_ms = !is_repeated                 ? LOOK_MS
-		      : r->pause_ms < RETRY_MS_MAX ? 2 * r->pause_ms
-						   : RETRY_MS_MAX;
+	r->pause_ms = !is_repeated || r->pause_ms == 0 ? LOOK_MS
+		      : r->pause_ms < RETRY_MS_MAX     ? 2 * r->pause_ms
+						       : RETRY_MS_MAX;
 	r->retry_ms = now_ms + r->pause_ms;
-	const struct lp_server *s = &lp->servers[lp->current->server];
-	lp_job_free(r->proof);
-	r->proof =
-		lp->current->address < s->addresses
-			? lp_job_new(lp, s, &s->address[lp->current->address], lp->identity->value)
-			: NULL;
+	start_proof(lp);
+}
+
+/* Both are SCHEME:NAME:PASSWORD. */
+static bool have_same_name(const char *a, const char *b)
+{
+	const char *name = strchr(a, ':') + 1;
+	return strncmp(a, b, (size_t)(name - a) + strcspn(name, ":") + 1) == 0;
+}
+
+/* Returns whether the session should move to the login that has been accepted. */
+static bool take_proof(struct lp *lp)
+{
+	struct lp_job *proof = lp->rotation.proof;
+	bool should_move = proof->is_account &&
+			   have_same_name(proof->identity, lp->identity->in_use);
+	take(lp->identity, proof->identity);
+	lp_job_free(proof);
+	lp->rotation.proof = NULL;
+	return should_move;
 }
 
 void lp_rotation_follow(struct lp *lp, struct cl *cl)
@@ -56,25 +89,28 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 		lp_rotation_forget(lp); /* there is nothing to lose */
 	bool is_up = cl_state(cl) == PANDO_STATE_CONNECTED ||
 		     cl_state(cl) == PANDO_STATE_RECONNECTED;
-	if (!is_up || lp->current == NULL || lp->identity->in_use[0] == '\0') {
+	if (is_up)
+		r->is_pandod = cl_features(cl) & PANDO_EXACTLY_ONCE;
+	int64_t now_ms = lp_now_ms();
+	bool is_answered = (is_up || r->is_awaited) && r->proof != NULL && lp_job_done(r->proof);
+	if (is_answered && r->proof->has_succeeded && take_proof(lp) && is_up) {
+		cl_lost(cl, cl_slot(cl), now_ms);
+		return;
+	}
+	if (r->is_awaited && !is_answered && now_ms < r->look_ms)
+		return;
+	if (r->is_awaited && lp->identity->in_use[0] != '\0')
+		cl_login_identity(cl, lp->identity->in_use, now_ms);
+	r->is_awaited = false;
+	/* ZooKeeper checks no password, and revokes none. */
+	if (!is_up || !r->is_pandod || lp->current == NULL || lp->identity->in_use[0] == '\0') {
 		r->look_ms = 0;
 		return;
 	}
-	if (r->proof != NULL && lp_job_done(r->proof) && r->proof->has_succeeded) {
-		memcpy(lp->identity->in_use, r->proof->identity, strlen(r->proof->identity) + 1);
-		lp_job_free(r->proof);
-		r->proof = NULL;
-		cl_lost(cl, cl_slot(cl), lp_now_ms());
-		return;
-	}
-	int64_t now_ms = lp_now_ms();
 	if (now_ms < r->look_ms)
 		return;
 	r->look_ms = now_ms + LOOK_MS;
-	if (strcmp(lp_secret_refresh(lp->identity), lp->identity->in_use) == 0)
-		return;
-	if ((cl_features(cl) & PANDO_EXACTLY_ONCE) == 0)
-		take_file(lp->identity); /* ZooKeeper checks no password, and revokes none */
-	else if (r->proof == NULL || lp_job_done(r->proof))
+	if (strcmp(lp_secret_refresh(lp->identity), lp->identity->in_use) != 0 &&
+		(r->proof == NULL || lp_job_done(r->proof)))
 		prove(lp, now_ms);
 }

@@ -9,7 +9,7 @@
  *     still log in, and ends with its first other request or its connection
  * T5  a refused session's connection stays open until the session's end is applied; a client that
  *     heard of it earlier would attach at another member first, where it is never refused
- * T6  a session that is only for four-letter commands does not count, so that a team can look at
+ * T6  a session that is only for four-letter commands and whoAmI does not count, so that a team can look at
  *     its usage without changing it; any other request makes it an ordinary new session */
 #include "daemon/core/server/srv_int.h"
 
@@ -260,7 +260,7 @@ bool limits_delay_request(struct srv *s, struct srv_conn *c, int32_t op, size_t 
 	const struct op_def *def = op_def(op);
 	if (l->only_words) { /* T6 */
 		if (def->route == OP_ROUTE_LOGIN || def->route == OP_ROUTE_WORD ||
-			op == WIRE_OP_CLOSE_SESSION)
+			op == WIRE_OP_WHO_AM_I || op == WIRE_OP_CLOSE_SESSION)
 			return false;
 		l->only_words = false;
 		l->over = !count_session(s, c, is_refusable(c));
