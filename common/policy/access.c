@@ -116,7 +116,7 @@ enum policy_verdict access_to_monitor(const struct policy *p, struct rt_vec iden
 bool access_reaches(const struct policy *p, struct rt_vec identities, struct rt_slice path)
 {
 	struct access_caller who = caller_under(p, identities);
-	return access_begin(&who, POLICY_LOOKUP, path).grant != NULL;
+	return who.is_super || access_begin(&who, POLICY_LOOKUP, path).grant != NULL;
 }
 
 bool access_may_decrypt(const struct policy *p, struct rt_vec identities, struct rt_slice path)

@@ -74,13 +74,12 @@ static void on_monitors_identities(struct call *call, struct reply *reply)
 /* Monitoring is needed most when nothing else works, so a login that fails or cannot be checked counts as none. */
 static void check_monitors_login(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "format", NULL };
 	struct api *api = arg;
-	if (!api->tree.checks_logins(api->tree.arg) || http_unknown_query(req, known) != NULL) {
+	if (!api->tree.checks_logins(api->tree.arg)) {
 		http_pass_on(req, (struct rt_vec){ 0 });
 		return;
 	}
-	struct call *call = call_new(api, req, sizeof *call, known);
+	struct call *call = call_new(api, req, sizeof *call, NULL);
 	if (call == NULL)
 		return;
 	call->on_failure = pass_on_without_login;

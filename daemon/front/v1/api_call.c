@@ -65,7 +65,7 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
 	call->on_close = call_abort;
 	port_wait_init(&call->waiting, api->base, req, on_closed, call);
-	const char *unknown = http_unknown_query(req, known);
+	const char *unknown = known != NULL ? http_unknown_query(req, known) : NULL;
 	if (unknown != NULL)
 		call_refuse(call, "unknown query parameter \"%s\"", unknown);
 	else if (has_idle_condition(req))

@@ -132,7 +132,8 @@ struct call {
 /* ---- api_call.c ---- */
 
 /* Allocates a call in `size` zeroed bytes. Refuses the request and returns NULL if it has a query parameter that is not
- * in `known`, which ends with NULL, or a condition that its route cannot have. */
+ * in `known`, which ends with NULL, or a condition that its route cannot have. A NULL `known` leaves the query to
+ * another handler. */
 void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known);
 /* Frees a call whose request is finished. */
 void call_free(struct call *call);

@@ -4,7 +4,9 @@
 A row names those who are admitted: S a stranger, T the team whose data it is, O another team, M a monitor, B a backup
 host, A an administrator, and R one who has just been removed. A row's caller is refused unless it is named."""
 
+import base64
 import contextlib
+import hashlib
 import json
 import pathlib
 import re
@@ -21,6 +23,7 @@ from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
 from command_lines import SUPER_USER, TEAM  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from grpc_wire import Connection, decode, framed  # noqa: E402
+from logins import SUPER_DIGEST  # noqa: E402
 from roles import SETTINGS  # noqa: E402
 from teams import TeamServer  # noqa: E402
 
@@ -46,7 +49,7 @@ def ensemble(t, more=None):
         for line in f"access load {path}", "create /app", "create /other", "admin add ann", "admin add removed":
             s.run(line)
         s.run("access close --force")
-        s.run("user list", who=CALLERS["R"])
+        t.ok("user:ann: no role" not in s.run("user list", who=CALLERS["R"]), "an administrator needs no other role")
         s.run("admin remove removed", who=CALLERS["A"])
         yield s
 
@@ -144,6 +147,9 @@ def http(t):
                 s.http, method, url, {**basic(login), **JSON}, body if url == "/v1/txn" else None) not in refusals)
         for name, row in {**dict.fromkeys(PUBLIC, ALL), **MONITORS}.items():
             judge(t, name, row, lambda login, name=name: s.http.get("/commands/" + name, basic(login)).status == 200)
+        for query in "limit=100", "from=0x1&limit=5":
+            judge(t, query, MONITORS["sessions"],
+                  lambda login, query=query: s.http.get("/commands/sessions?" + query, basic(login)).status == 200)
 
 
 # ---- Consul
@@ -322,6 +328,50 @@ def gradual_change(t):
             t.eq(leader.returncode, 0, "its status")
 
 
+@contextlib.contextmanager
+def leader_by_file(t, s, login):
+    """Yields the file and the process."""
+    file = pathlib.Path(s.server.folder, "auth")
+    file.touch(0o600)
+    file.write_text("digest:" + login)
+    with subprocess.Popen([TOOL, "elect", "/app/e", "--", "sh", "-c", "echo leads; cat"], text=True,
+                          env=environment(s.server, PANDO_AUTH_FILE=str(file)),
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as leader:
+        t.eq(leader.stdout.readline(), "leads\n", "at first")
+        yield file, leader
+
+
+def another_login_in_the_file(t):
+    """A session that moved to it could not see its lock any more."""
+    s = TeamServer(t)
+    with s.server:
+        own, other = s.team("app"), s.team("other")
+        s.run("access close")
+        with leader_by_file(t, s, own) as (file, leader), client(s.server, "root:secret") as root:
+            def zxid():
+                return int(re.search(r"Zxid: (\w+)", s.server.word("srvr"))[1], 16)
+            before = zxid()
+            file.write_text("digest:" + other)
+            t.eventually(lambda: zxid() >= before + 2, "the spare session has come and gone")
+            s.run("sessions", " app\n")
+            root.must("delete", "/app/e/" + s.run("ls /app/e").strip(), -1)
+            t.ok(leader.wait(PATIENCE) != 0, "it notices its loss")
+
+
+def the_super_users_new_password(t):
+    """No server accepts it before a restart, and none the old one afterwards."""
+    s = TeamServer(t)
+    with s.server:
+        s.team("app")
+        with leader_by_file(t, s, "root:secret") as (file, leader):
+            file.write_text("digest:root:second")
+            s.server.settings[SUPER_DIGEST] = "root:" + base64.b64encode(hashlib.sha1(b"root:second").digest()).decode()
+            s.server.restart()
+            t.eventually(lambda: "sid=" in s.server.word("cons"), "it is back")
+            s.run("ls /app/e", "_", who="root:second")
+            t.eq((leader.communicate("still\n")[0], leader.returncode), ("still\n", 0), "the service")
+
+
 def when_it_is_needed(t):
     with t.server({"maxSessions": 1}) as server, server.client() as only:
         expect(t, pando(server, "sessions"), 0, hex(only.session.id))
@@ -362,7 +412,8 @@ def strict_without_conf(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for test in (commands, http, consul, etcd, only_by_an_explicit_grant, below_the_feature_version, own_sessions,
-                 gradual_change, when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
+                 gradual_change, another_login_in_the_file, the_super_users_new_password,
+                 when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
 
