@@ -25,6 +25,9 @@ executable('churn', 'churn.c', dependencies: [rt_dep], include_directories: root
 # The load of crowd.py.
 executable('crowd', 'crowd.c', dependencies: [rt_dep, threads_dep], include_directories: root_inc)
 
+# The watchers of crowd_ports.py.
+executable('drain', 'drain.c')
+
 # The delays of the links and disks in surroundings.py.
 delay_line_exe = executable('delay_line', 'delay_line.c')
 executable('slow_syncs', 'slow_syncs.c', dependencies: threads_dep)

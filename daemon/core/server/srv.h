@@ -202,8 +202,10 @@ bool srv_may_take_output(struct srv *s, struct srv_conn *c);
 /* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has as its
  * offset where its frame begins in srv_output, which the driver must then take whole. */
 void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans);
-/* As srv_next_dirty, which never returns an internal connection. */
-struct srv_conn *srv_next_dirty_internal(struct srv *s);
+/* As srv_next_due, which never returns an internal connection. */
+struct srv_conn *srv_next_due_internal(struct srv *s, uint32_t *inout_watchers);
+/* How many of those have only events. */
+uint32_t srv_internal_watchers(const struct srv *s);
 void *srv_conn_user(const struct srv_conn *c);
 /* Whether its handshake is over, or waits for the log. */
 bool srv_has_session(const struct srv_conn *c);
@@ -247,10 +249,11 @@ struct srv_conn *srv_next_dirty(struct srv *s);
 struct srv_conn *srv_first_dirty(const struct srv *s);
 /* Whether any of those has more than events. They come first. */
 bool srv_has_replies(const struct srv *s);
-/* How many connections with only events a flush has to write to: at least `least`, and all if memory is short. */
+/* How many connections with only events a flush has to write to, and at least `least`. */
 #define SRV_ALL_WATCHERS UINT32_MAX
 uint32_t srv_watchers_due(const struct srv *s, uint32_t least);
-/* As srv_next_dirty, but counts those down in *inout_watchers, and then leaves them unless much has gathered. */
+/* As srv_next_dirty, but counts those down in *inout_watchers, and then leaves them unless much has gathered or
+ * memory is short. */
 struct srv_conn *srv_next_due(struct srv *s, uint32_t *inout_watchers);
 /* The watches that may report every change of a batch. */
 uint64_t srv_lasting_watches(const struct srv *s);

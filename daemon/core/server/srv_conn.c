@@ -43,9 +43,8 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->deferred.sliced);
 	rt_list_init(&s->deferred.paused);
 	rt_list_init(&s->deferred.syncing);
-	rt_list_init(&s->dirty);
-	rt_list_init(&s->gathered.conns);
-	rt_list_init(&s->dirty_internal);
+	dirty_init(&s->dirty);
+	dirty_init(&s->dirty_internal);
 	fair_init(s);
 	memory_shard_init(s);
 	carrier_shard_init(s);

@@ -12,11 +12,23 @@
 /* A flush serves at least this share of the waiting watchers, so that none starves behind replies. */
 #define WATCHERS_SHARE 32u
 
+static struct dirty_conns *dirty_of(struct srv *s, const struct srv_conn *c)
+{
+	return c->internal ? &s->dirty_internal : &s->dirty;
+}
+
+void dirty_init(struct dirty_conns *d)
+{
+	rt_list_init(&d->replies);
+	rt_list_init(&d->watchers);
+}
+
 void conn_unmark_dirty(struct srv *s, struct srv_conn *c)
 {
+	struct dirty_conns *d = dirty_of(s, c);
 	rt_list_remove(&c->dirty);
-	s->gathered.count -= c->gathered_bytes > 0;
-	s->gathered.bytes -= c->gathered_bytes;
+	d->watcher_count -= c->gathered_bytes > 0;
+	d->gathered_bytes -= c->gathered_bytes;
 	c->gathered_bytes = 0;
 }
 
@@ -24,60 +36,75 @@ void conn_mark_dirty(struct srv *s, struct srv_conn *c)
 {
 	if (c->gathered_bytes > 0)
 		conn_unmark_dirty(s, c);
-	if (!rt_list_empty(&c->dirty))
-		return;
-	if (!c->internal)
-		rt_list_append(&s->dirty, &c->dirty);
-	else
-		rt_list_append(
-			c == s->carrier.conn ? &s->carrier.dirty : &s->dirty_internal, &c->dirty);
+	if (rt_list_empty(&c->dirty))
+		rt_list_append(c == s->carrier.conn ? &s->carrier.dirty : &dirty_of(s, c)->replies,
+			&c->dirty);
 }
 
-void conn_mark_event(struct srv *s, struct srv_conn *c, size_t bytes)
+void conn_mark_event(struct srv *s, struct srv_conn *c)
 {
+	struct dirty_conns *d = dirty_of(s, c);
 	bool is_new = rt_list_empty(&c->dirty);
-	if (c->internal || conn_output_bytes(c) > GATHER_CONN_BYTES ||
+	size_t bytes = conn_output_bytes(c);
+	if (bytes > GATHER_CONN_BYTES || c == s->carrier.conn ||
 		(!is_new && c->gathered_bytes == 0)) {
 		conn_mark_dirty(s, c);
 		return;
 	}
+	ASSERT(bytes > 0);
 	if (is_new)
-		rt_list_append(&s->gathered.conns, &c->dirty);
-	s->gathered.count += is_new;
-	s->gathered.bytes += bytes;
-	c->gathered_bytes += (uint32_t)bytes;
+		rt_list_append(&d->watchers, &c->dirty);
+	d->watcher_count += is_new;
+	d->gathered_bytes = d->gathered_bytes - c->gathered_bytes + bytes;
+	c->gathered_bytes = (uint32_t)bytes;
 }
 
-struct srv_conn *srv_first_dirty(const struct srv *s)
+static struct srv_conn *first_of(const struct dirty_conns *d)
 {
-	const struct rt_list *list = rt_list_empty(&s->dirty) ? &s->gathered.conns : &s->dirty;
+	const struct rt_list *list = rt_list_empty(&d->replies) ? &d->watchers : &d->replies;
 	return rt_list_empty(list) ? NULL : rt_list_entry(list->next, struct srv_conn, dirty);
 }
 
-struct srv_conn *srv_next_dirty(struct srv *s)
+static struct srv_conn *take_due(struct srv *s, struct dirty_conns *d, uint32_t *inout_watchers)
 {
-	struct srv_conn *c = srv_first_dirty(s);
+	bool is_watcher = rt_list_empty(&d->replies);
+	if (is_watcher && *inout_watchers == 0 && d->gathered_bytes <= GATHER_BYTES &&
+		pool_level(s->config.pool) == POOL_AMPLE)
+		return NULL;
+	*inout_watchers -= is_watcher && *inout_watchers > 0;
+	struct srv_conn *c = first_of(d);
 	if (c != NULL)
 		conn_unmark_dirty(s, c);
 	return c;
 }
 
-bool srv_has_replies(const struct srv *s) { return !rt_list_empty(&s->dirty); }
+struct srv_conn *srv_first_dirty(const struct srv *s) { return first_of(&s->dirty); }
 
-uint32_t srv_watchers_due(const struct srv *s, uint32_t least)
+struct srv_conn *srv_next_dirty(struct srv *s)
 {
-	if (s->gathered.count <= least)
-		return least;
-	if (pool_level(s->config.pool) != POOL_AMPLE)
-		return SRV_ALL_WATCHERS;
-	return s->gathered.count / WATCHERS_SHARE > least ? s->gathered.count / WATCHERS_SHARE
-							  : least;
+	return take_due(s, &s->dirty, &(uint32_t){ SRV_ALL_WATCHERS });
 }
 
 struct srv_conn *srv_next_due(struct srv *s, uint32_t *inout_watchers)
 {
-	if (!srv_has_replies(s) && *inout_watchers == 0 && s->gathered.bytes <= GATHER_BYTES)
-		return NULL;
-	*inout_watchers -= !srv_has_replies(s) && *inout_watchers > 0;
-	return srv_next_dirty(s);
+	return take_due(s, &s->dirty, inout_watchers);
+}
+
+struct srv_conn *srv_next_due_internal(struct srv *s, uint32_t *inout_watchers)
+{
+	return take_due(s, &s->dirty_internal, inout_watchers);
+}
+
+uint32_t srv_internal_watchers(const struct srv *s) { return s->dirty_internal.watcher_count; }
+
+bool srv_has_replies(const struct srv *s)
+{
+	return !rt_list_empty(&s->dirty.replies) || !rt_list_empty(&s->dirty_internal.replies);
+}
+
+uint32_t srv_watchers_due(const struct srv *s, uint32_t least)
+{
+	uint32_t share =
+		(s->dirty.watcher_count + s->dirty_internal.watcher_count) / WATCHERS_SHARE;
+	return share > least ? share : least;
 }

@@ -126,8 +126,8 @@ struct frame_queue {
 struct srv_conn {
 	struct rt_list
 		ready; /* in srv.ready, or one of its lists that begin with want_, or in none */
-	struct rt_list dirty; /* in srv.dirty, in srv.gathered, or in none */
-	uint32_t gathered_bytes; /* of its events; 0 unless it is in srv.gathered */
+	struct rt_list dirty; /* in a list of dirty_conns, or in none */
+	uint32_t gathered_bytes; /* its output; 0 unless it is among those watchers */
 	uint32_t slot;
 	uint32_t slot_life;
 	enum conn_phase phase;
@@ -333,6 +333,14 @@ struct event {
 #define POOL_BUFFERS 256u
 #define NOTICES 64u
 
+/* Connections that the driver has to look at (srv_dirty.c). */
+struct dirty_conns {
+	struct rt_list replies;
+	struct rt_list watchers; /* whose only news is events */
+	uint32_t watcher_count;
+	uint64_t gathered_bytes;
+};
+
 struct srv {
 	struct srv_config config;
 	struct digest_names digest_names;
@@ -356,13 +364,7 @@ struct srv {
 		struct rt_list due, sliced, syncing, paused;
 		uint64_t bytes;
 	} deferred;
-	struct rt_list dirty;
-	struct rt_list dirty_internal;
-	struct {
-		struct rt_list conns;
-		uint32_t count;
-		uint64_t bytes;
-	} gathered; /* those whose only news is events (srv_dirty.c) */
+	struct dirty_conns dirty, dirty_internal;
 	uint32_t level;          /* of apply, as of the last batch fed */
 	struct srv_conn **conns; /* by slot */
 	uint32_t *lives;
@@ -441,8 +443,9 @@ void conn_index_session(struct srv *s, struct srv_conn *c);
 /* Detaches the connection from its session, and reports the client as gone, with its last contact. */
 void conn_forget_session(struct srv *s, struct srv_conn *c);
 void conn_mark_dirty(struct srv *s, struct srv_conn *c);
-/* The same after an event of that size, which may wait a little for others. */
-void conn_mark_event(struct srv *s, struct srv_conn *c, size_t bytes);
+/* The same after an event, which may wait a little for others. */
+void conn_mark_event(struct srv *s, struct srv_conn *c);
+void dirty_init(struct dirty_conns *d);
 void conn_unmark_dirty(struct srv *s, struct srv_conn *c);
 void conn_mark_ready(struct srv *s, struct srv_conn *c);
 /* Nothing more from this connection; what is in its output still goes out. */

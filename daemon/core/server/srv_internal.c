@@ -103,15 +103,6 @@ bool srv_has_written(const struct srv_conn *c) { return c->writes.number != 0; }
 
 bool srv_is_internal(const struct srv_conn *c) { return c->internal; }
 
-struct srv_conn *srv_next_dirty_internal(struct srv *s)
-{
-	if (rt_list_empty(&s->dirty_internal))
-		return NULL;
-	struct srv_conn *c = rt_list_entry(s->dirty_internal.next, struct srv_conn, dirty);
-	rt_list_remove(&c->dirty);
-	return c;
-}
-
 /* A read that names a session runs as that session's. */
 static int32_t enter_session(
 	struct srv_conn *c, const struct wire_delegation *d, const struct state *view)

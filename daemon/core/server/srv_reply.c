@@ -84,8 +84,8 @@ struct rt_writer reply_begin(
 		c->memory.event_bytes += 4 + frame;
 	if (c->out.cap != old_cap)
 		conn_weigh(s, c);
-	if (xid == WIRE_XID_NOTIFICATION)
-		conn_mark_event(s, c, 4 + frame);
+	if (xid == WIRE_XID_NOTIFICATION || xid == WIRE_XID_KEYS_NOTICE)
+		conn_mark_event(s, c);
 	else
 		conn_mark_dirty(s, c);
 	return w;

@@ -459,15 +459,16 @@ static bool hook_flush(struct replica_shard *sh, bool is_inline, uint32_t watche
 	p->feed_parts += sh->fed < p->replica.tail && srv_first_dirty(sh->srv) != NULL;
 	if (watchers != SRV_ALL_WATCHERS)
 		watchers = (watchers + 31) / 32; /* so that a few clients are a crowd */
+	uint32_t internal_watchers = watchers;
 	struct srv_conn *dirty;
 	while ((dirty = srv_next_due(sh->srv, &watchers)) != NULL ||
-		(dirty = srv_next_dirty_internal(sh->srv)) != NULL) {
+		(dirty = srv_next_due_internal(sh->srv, &internal_watchers)) != NULL) {
 		struct inproc_client *c = srv_conn_user(dirty);
 		bool was_reading = c->want_read;
 		p->did |= client_flush(p, c);
 		is_all = is_all && !c->want_write && c->want_read == was_reading;
 	}
-	return (is_all || !is_inline) && srv_first_dirty(sh->srv) == NULL;
+	return (is_all || !is_inline) && srv_first_dirty(sh->srv) == NULL && srv_internal_watchers(sh->srv) == 0;
 }
 
 static struct srv_socket hook_probe_socket(const struct srv_conn *conn)

@@ -403,13 +403,29 @@ static void link_output(struct channel *ch, struct link *l, bool client_left)
 	}
 }
 
-void channel_flush(struct channel *ch)
+enum { SLICE_WATCHERS = 32 };
+
+/* The client's thread writes all that it is given before it reads again. So a crowd's events go in slices, the next
+ * when the last has been taken, and gather in the shard meanwhile. */
+static void mark_due(struct channel *ch, bool is_complete)
+{
+	uint32_t watchers = is_complete ? SRV_ALL_WATCHERS
+					: srv_watchers_due(ch->shard, SLICE_WATCHERS);
+	if (srv_internal_watchers(ch->shard) > watchers) {
+		pthread_mutex_lock(&ch->mutex);
+		watchers = ch->client_left ? SRV_ALL_WATCHERS : ch->undelivered > 0 ? 0 : watchers;
+		pthread_mutex_unlock(&ch->mutex);
+	}
+	for (struct srv_conn *c; (c = srv_next_due_internal(ch->shard, &watchers)) != NULL;)
+		mark_pending(ch, srv_conn_user(c));
+}
+
+void channel_flush(struct channel *ch, bool is_complete)
 {
 	if (ch == NULL)
 		return;
-	for (struct srv_conn *c; (c = srv_next_dirty_internal(ch->shard)) != NULL;)
-		mark_pending(ch, srv_conn_user(c));
-	if (rt_list_empty(&ch->pending))
+	mark_due(ch, is_complete);
+	if (rt_list_empty(&ch->pending) && srv_internal_watchers(ch->shard) == 0)
 		return;
 	pthread_mutex_lock(&ch->mutex);
 	bool client_left = ch->client_left;
@@ -426,7 +442,7 @@ void channel_flush(struct channel *ch)
 		link_output(ch, rt_list_entry(ch->pending.next, struct link, pending), client_left);
 
 	pthread_mutex_lock(&ch->mutex);
-	ch->shard_waits = !rt_list_empty(&ch->pending);
+	ch->shard_waits = !rt_list_empty(&ch->pending) || srv_internal_watchers(ch->shard) > 0;
 	ch->undelivered += ch->replies.len + ch->lent_bytes;
 	if (ch->replies.len > POOL_SMALL_BYTES && !client_left) {
 		ch->charged += ch->replies.len * SRV_CALLER_EXPANSION;
