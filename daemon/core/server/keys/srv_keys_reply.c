@@ -16,6 +16,9 @@ struct rt_writer pass_reply(
 	if (c->out.p == NULL && xid == WIRE_XID_KEYS_NOTICE)
 		(void)rt_buf_reserve(&c->out, 4 + WIRE_REPLY_HEADER_BYTES + bytes);
 	struct rt_writer w = reply_begin(pass->s, c, xid, pass->s->zxid, ZK_OK, bytes);
+	/* A blocking query ends with its first event, so nothing could gather. */
+	if (xid == WIRE_XID_KEYS_NOTICE && pass->space->dialect == KEYS_DIALECT_CONSUL)
+		conn_mark_dirty(pass->s, c);
 	keys_header_encode(&w, &header);
 	return w;
 }

@@ -72,7 +72,8 @@ struct channel {
 	struct rt_list pending;
 	struct rt_buf receiving, replies;
 	struct rt_list reply_loans;
-	uint64_t lent_bytes; /* of those */
+	uint64_t lent_bytes;   /* of those */
+	uint32_t quiet_slices; /* of watchers, since the client last sent anything */
 };
 
 int channel_new(struct srv *shard, uint32_t shard_count, void (*wake)(void *arg), void *wake_arg,
@@ -353,6 +354,8 @@ void channel_receive(struct channel *ch)
 	pthread_mutex_lock(&ch->mutex);
 	move_batch(&ch->receiving, &ch->to_shard);
 	pthread_mutex_unlock(&ch->mutex);
+	if (ch->receiving.len > 0)
+		ch->quiet_slices = 0;
 	struct rt_reader batch = rt_reader_of(ch->receiving.p, ch->receiving.len);
 	struct message m;
 	struct rt_slice bytes;
@@ -403,18 +406,22 @@ static void link_output(struct channel *ch, struct link *l, bool client_left)
 	}
 }
 
-enum { SLICE_WATCHERS = 32 };
+enum { BUSY_SLICE = 32, QUIET_SLICE = 1024, SLICES_UNTIL_QUIET = 8 };
 
 /* The client's thread writes all that it is given before it reads again. So a crowd's events go in slices, the next
- * when the last has been taken, and gather in the shard meanwhile. */
+ * when the last has been taken, and gather in the shard meanwhile. While no requests come, a slice is large enough
+ * for that thread to share it with another. */
 static void mark_due(struct channel *ch, bool is_complete)
 {
-	uint32_t watchers = is_complete ? SRV_ALL_WATCHERS
-					: srv_watchers_due(ch->shard, SLICE_WATCHERS);
+	bool is_quiet = ch->quiet_slices == SLICES_UNTIL_QUIET;
+	uint32_t watchers =
+		is_complete ? SRV_ALL_WATCHERS
+			    : srv_watchers_due(ch->shard, is_quiet ? QUIET_SLICE : BUSY_SLICE);
 	if (srv_internal_watchers(ch->shard) > watchers) {
 		pthread_mutex_lock(&ch->mutex);
 		watchers = ch->client_left ? SRV_ALL_WATCHERS : ch->undelivered > 0 ? 0 : watchers;
 		pthread_mutex_unlock(&ch->mutex);
+		ch->quiet_slices += watchers > 0 && !is_quiet;
 	}
 	for (struct srv_conn *c; (c = srv_next_due_internal(ch->shard, &watchers)) != NULL;)
 		mark_pending(ch, srv_conn_user(c));
