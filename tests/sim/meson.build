@@ -73,6 +73,10 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'resynced-holder', 'deaf-former-member', 'lost-answers', 'late-restart', 'rebooted-host', 'orderly-restart']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
+# A follower stalls in the middle of a snapshot, and the log moves on.
+test('sim outdated snapshot', sim_exe, args: ['--seed', '900000571', '--count', '1'], suite: 'big', timeout: 300)
+test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--count', '1'], suite: ['big', 'slow'],
+  timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
   timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',

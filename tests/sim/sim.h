@@ -437,6 +437,7 @@ struct sim_client {
 	int32_t xid;
 	struct client_op ops[CLIENT_OPS];
 	uint32_t op_first, op_count;
+	uint32_t connections; /* that libpando has opened */
 	int64_t armed[SIM_PATHS]; /* zxid as of which it watches; 0 when it does not */
 	uint64_t writes;          /* made: each has a value of its own */
 	uint32_t unreachable;     /* mask of servers */

@@ -65,6 +65,7 @@ static void follow(struct sim_client *c, struct cl *cl, uint32_t slot, int64_t n
 		return;
 	rt_buf_init(&s->in, INPUT_BYTES);
 	s->conn = tap_connect(c, c->only != 0 ? c->only : link.server + 1);
+	c->connections += s->conn != NULL;
 	if (s->conn == NULL)
 		cl_lost(cl, slot, now_ms);
 	else if (!s->conn->dead)

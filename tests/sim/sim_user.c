@@ -16,6 +16,7 @@
 #include "tests/sim/sim_load.h"
 
 #define ONE_NODE "/k0"
+#define DOCUMENTED_TRIES 20 /* connections that may break under one request */
 
 struct user {
 	struct cl *cl;
@@ -40,6 +41,7 @@ struct user_op {
 	struct load_request request;
 	int64_t floor;
 	int64_t asked_us;
+	uint32_t connections; /* of its client, by then */
 };
 
 enum kind { USER_WRITE = 1, USER_READ, USER_WATCH };
@@ -122,6 +124,9 @@ static void check_write(const struct user_op *o, const struct pando_reply *reply
 		check_answered(sim, name, number);
 	if (reply->result == PANDO_UNKNOWN && reply->cause == PANDO_SESSION_EXPIRED &&
 		results_forgotten(sim, o->c->user))
+		return;
+	if (reply->result == PANDO_UNKNOWN && reply->cause == PANDO_CONNECTION_LOST &&
+		o->c->connections - o->connections + 1 >= DOCUMENTED_TRIES)
 		return;
 	if (reply->result == PANDO_UNKNOWN)
 		sim_fail(sim, "client %u: what became of its write %llu is unknown", o->c->id,
@@ -272,6 +277,7 @@ static void submit(struct sim_client *c, struct cl_request *r, struct user_op o)
 	*op = o;
 	op->c = c;
 	op->asked_us = c->sim->now_us;
+	op->connections = c->connections;
 	rt_list_append(&c->user->ops, &op->link);
 	c->user->asked++;
 	cl_request_set(r, 0, done, op);

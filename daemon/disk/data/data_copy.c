@@ -192,7 +192,7 @@ bool copy_is_open(const struct run_copy *c) { return c->copy != NULL; }
 
 bool copy_can_serve(const struct run_copy *c, const struct raft_want *q)
 {
-	if (c->copy != NULL && (q->transfer == c->transfer || copy_is_fresh(c, q)))
+	if (c->copy != NULL && copy_is_fresh(c, q))
 		return true;
 	struct store_db_status st;
 	store_db_status(c->data->db, &st);
@@ -204,7 +204,7 @@ int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_
 	int64_t now_ms = run_now_ms();
 	struct rt_err err;
 	int rc = 0;
-	if (c->copy != NULL && q->transfer != c->transfer && !copy_is_fresh(c, q)) {
+	if (c->copy != NULL && !copy_is_fresh(c, q)) {
 		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
 			tell_no_piece(c, q->peer);
 			return 0;
