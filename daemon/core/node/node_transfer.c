@@ -117,7 +117,7 @@ static void try_transfer(struct node *n, enum transfer_reason reason)
 {
 	struct node_transfer *t = &n->transfer;
 	struct transfer_retry *retry = &t->retries[reason];
-	if (n->now_ms < retry->at_ms || !start(n, reason))
+	if (n->now_ms < retry->at_ms || n->claims.unconfirmed /* K4 */ || !start(n, reason))
 		return;
 	ASSERT(!raft_accepts(n->raft)); /* so a less urgent reason cannot replace this one */
 	int64_t pause_ms = 0;

@@ -534,6 +534,30 @@ def several_imports(t, p):
             t.eq(c.must("exists", "/a/own").owner, SESSION, "a member that was filled has the session")
 
 
+def only_the_importer_leads(t, p):
+    """Member 3 joins and stalls, so two of five have the tree. Member 2 cannot know that, and must not take over."""
+    h, empty = small()
+    with ensemble.Ensemble(t.server_class, 5, {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS},
+                           start=False) as e:
+        p.succeeds("--data", e[1].data, "--import-zookeeper", p.source(empty, h.log()))
+        e[2].own["leaderPriority"] = 10
+        e[1].start()
+        e[3].start()
+        wait_until(lambda: os.path.exists(os.path.join(e[3].data, "log")), "member 3 to join")
+        time.sleep(1)  # to say so; if it has not, the test proves less
+        e[3].pause()
+        e[2].start()
+        for _ in range(2):
+            deadline = time.monotonic() + 4
+            while time.monotonic() < deadline:
+                t.ok(e[2].mode() != "leader", "member 2 does not lead")
+                time.sleep(0.2)
+            e[1].terminate()
+            e[1].start()
+        e[3].resume()
+        wait_until(lambda: all(e[number].probe() for number in (1, 2, 3)), "three of five to serve")
+
+
 def too_large(t, place):
     history = History(digests=False)
     empty = history.snapshot()
@@ -578,6 +602,7 @@ def main():
             ("an export imports as the same tree", round_trip),
             ("an export leaves the role policy out", lost_in_an_export),
             ("a ZooKeeper that is still writing is noticed", still_running),
+            ("only the importer leads before a majority has the tree", only_the_importer_leads),
             ("of several imports only the one with a majority serves", several_imports)):
         with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
             runner.run(name, case, Place(runner, directory))
