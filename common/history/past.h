@@ -225,6 +225,7 @@ struct past_step {
 	const struct pando_past_node *then, *now; /* one may be NULL */
 	bool follows_interim; /* an earlier step has given the node a temporary ACL */
 	bool inherits_acl;    /* a create: its old ACL is more open than its parent's is now */
+	bool narrows_acl;     /* likewise, but `then` keeps the identities that it names */
 	bool is_recorded;     /* it writes a layer of a configuration; see past_config.h */
 	/* For a create or a set. Clients fence with versions, so a deleted node must not start again at 0. */
 	bool can_amend;
@@ -281,6 +282,8 @@ enum past_plan_flag {
 
 /* Whether the ACL gives everybody more than these permissions. */
 bool past_is_more_open(const struct pando_acl *acl, int perms);
+/* Makes a create give everybody no more than its parent, which gives `perms`. */
+void past_step_close(struct past_plan *plan, struct past_step *step, int perms);
 /* Whether a plan gives the node its old type without replacing it. */
 bool past_can_persist(
 	unsigned flags, const struct pando_past_node *then, const struct pando_past_node *now);

@@ -41,7 +41,7 @@ bool past_ceiling_next(struct past_ceiling *c, struct past_plan *plan)
 			c->path = rt_strdup(c->asked);
 			return true;
 		}
-		step->inherits_acl = past_is_more_open(step->then->acl, c->perms);
+		past_step_close(plan, step, c->perms);
 	}
 	return false;
 }

@@ -19,7 +19,7 @@ struct past_ceiling {
 	struct past_places created, given_acl; /* by the plan */
 };
 
-/* Sets inherits_acl in the plan's steps, as far as it can. True if it needs an answer to go on. */
+/* Calls past_step_close for the plan's steps, as far as it can. True if it needs an answer to go on. */
 bool past_ceiling_next(struct past_ceiling *c, struct past_plan *plan);
 /* Leaves it zeroed. */
 void past_ceiling_done(struct past_ceiling *c);

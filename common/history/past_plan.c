@@ -216,6 +216,33 @@ bool past_is_more_open(const struct pando_acl *acl, int perms)
 	return (acl_perms_of(acl, NULL) & ~perms) != 0;
 }
 
+/* Inheriting would drop the owners that the old ACL names, and must not give everybody what the old one did not. */
+void past_step_close(struct past_plan *plan, struct past_step *step, int perms)
+{
+	const struct pando_acl *old = step->then->acl;
+	if (!past_is_more_open(old, perms))
+		return;
+	size_t count = 0, named = 0;
+	for (; old[count].scheme != NULL; count++)
+		named += strcmp(old[count].scheme, "world") != 0;
+	if (named == 0) {
+		step->inherits_acl = (perms & ~acl_perms_of(old, NULL)) == 0;
+		return;
+	}
+	struct past_interim *m = rt_calloc(1, sizeof *m + (count + 1) * sizeof *m->acl);
+	for (struct pando_acl *to = m->acl; old->scheme != NULL; old++) {
+		int kept = strcmp(old->scheme, "world") == 0 ? old->perms & perms : old->perms;
+		if (kept != 0)
+			*to++ = (struct pando_acl){ kept, old->scheme, old->id };
+	}
+	m->node = *step->then;
+	m->node.acl = m->acl;
+	m->next = plan->interims;
+	plan->interims = m;
+	step->then = &m->node;
+	step->narrows_acl = true;
+}
+
 /* Plans as if the node had always had its present ACL, if the old one would open it. */
 static void keep_closed(struct planner *p, size_t i)
 {
@@ -375,8 +402,8 @@ static void add_step(struct planner *p, enum past_action action, size_t i)
 	if (action != PAST_CREATE && action != PAST_SET_DATA)
 		return;
 	const struct pando_acl *closed = p->entries[i].closed;
-	step->inherits_acl = action == PAST_CREATE && closed != NULL &&
-			     past_is_more_open(d->from->acl, acl_perms_of(closed, NULL));
+	if (action == PAST_CREATE && closed != NULL)
+		past_step_close(p->plan, step, acl_perms_of(closed, NULL));
 	step->can_amend = can_amend(p->flags, d->from, action == PAST_CREATE ? NULL : d->to);
 	int32_t reached = sequence_reached(p, i), needed = sequence_needed(p, i);
 	step->sequence = reached > needed ? reached : needed;
@@ -603,6 +630,8 @@ const char *past_step_reason(const struct past_step *step)
 	};
 	if (step->inherits_acl)
 		return "it gets its parent's ACL, since its old one is more open";
+	if (step->narrows_acl)
+		return "it gives everybody less than before, since its parent does";
 	if (past_is_consumed(step))
 		return "it was moved here, and somebody has since deleted it or moved it on";
 	if (step->action == PAST_KEEP_PARENT && step->then == NULL)

@@ -423,12 +423,14 @@ static void on_directory_changes(struct past_restore *x)
 	cap_keys(x);
 }
 
-/* An ACL that may not be read allows nothing. An undo brings back a key that was opened on purpose, which it was if its
- * directory has not changed since. */
+/* A team may not read the ACL above its prefix, which is no sign that it has been closed. An undo brings back a key
+ * that was opened on purpose, which it was if its directory has not changed since. */
 static void on_directory(struct past_restore *x)
 {
 	struct past_ceiling *c = &x->ceiling;
-	c->perms = x->result == PANDO_OK ? x->world_perms : 0;
+	c->perms = x->result == PANDO_OK        ? x->world_perms
+		   : x->result == PANDO_NO_AUTH ? PANDO_ALL
+						: 0;
 	if (x->result == PANDO_NO_NODE && c->path[1] != '\0') {
 		c->path[path_parent(rt_slice_str(c->path)).len] = '\0';
 		need(x, PAST_NEED_ACL, on_directory);
