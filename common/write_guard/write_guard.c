@@ -110,13 +110,16 @@ struct set_verdict guard_set(
 		verdict.persists = has(g, CREATED_CONTAINER, set->path);
 		return verdict;
 	}
+	bool is_ordinary = true;
 	if (target->state == TARGET_FOUND) {
+		is_ordinary = !target->is_container && !guard_sees_secret(set->path, target->data);
 		verdict.persists = is_first && target->is_container;
 		if (!set->is_plaintext && guard_sees_secret(set->path, target->data))
 			check_secrets(set, target->data, &verdict);
 	}
 	verdict.is_retried = is_first && set->version == GUARD_ANY_VERSION &&
-			     target->state != TARGET_UNREADABLE && g->attempt < GUARD_ATTEMPTS;
+			     target->state != TARGET_UNREADABLE &&
+			     g->attempt < (is_ordinary ? 1 : GUARD_ATTEMPTS);
 	if (verdict.is_retried)
 		verdict.version = target->state == TARGET_FOUND ? target->version
 								: GUARD_NO_VERSION;

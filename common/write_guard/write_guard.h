@@ -9,7 +9,8 @@
  * That needs nothing of the server, so the rule for secrets holds on ZooKeeper too.
  *
  * Such a write could fail for ever on a counter that others keep setting, or a subtree that keeps growing. So once it
- * has lost GUARD_ATTEMPTS races, each against a write that left the verdict as it was, it goes without a condition. */
+ * has lost GUARD_ATTEMPTS races, each against a write that left the verdict as it was, it goes without a condition.
+ * A set of a node that no rule concerns does so after one race, since each costs the ensemble a write. */
 #ifndef PANDO_WRITE_GUARD_H
 #define PANDO_WRITE_GUARD_H
 

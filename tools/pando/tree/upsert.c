@@ -7,7 +7,7 @@
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/write_rules.h"
 
-enum { ATTEMPTS_MAX = 8 };
+enum { ATTEMPTS_MAX = 100 }; /* each is lost only to another's create or delete */
 
 /* Says nothing of a refusal, but sets *ret_result. */
 static int create_once(struct app *a, const struct guarded_set *set, int *ret_result)
