@@ -2,8 +2,10 @@
 """What test_write_model.py cannot try: other writers between a guard and its write, input that stops early, other
 applications at the destination of an import, and what the refusals say. With --zookeeper, what holds there too."""
 
+import concurrent.futures
 import json
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -18,6 +20,7 @@ import pandotest  # noqa: E402
 import roles  # noqa: E402
 from command import Tool, expect, pando  # noqa: E402
 from interloper import Interloper  # noqa: E402
+from teams import TeamServer  # noqa: E402
 from zkwire import ALL, CONTAINER, NONODE, OPEN_ACL, WRITE  # noqa: E402
 
 FAILED, USAGE, NO_NODE, CONFLICT = 1, 2, 3, 5
@@ -151,6 +154,8 @@ def zkcli_is_told_of_inheritance(t, tool, client):
         t.eq((client.must("get", "/zk/open")[0], data_of(client, "/zk/hash")), (None, "#"), "the values")
         tool.must("delete", "-r", "/zk")
         client.must("create", "/zk")
+    tool.must("shell", "--zkcli", data=b"create /zk/data # world:anyone:r\n")
+    t.eq((data_of(client, "/zk/data"), client.must("get_acl", "/zk/data")[0][0][0]), ("#", 1), "a # before an ACL")
     client.must("set_acl", "/zk", CLOSED)
     tool.fails(0, "zkCli would have left it open", "-server", tool.server.hosts, "create", "/zk/single")
     tool.must("create", "/zk/own")
@@ -241,6 +246,8 @@ def a_move_says_what_is_bound_to_its_path(t, tool, client):
     tool.must("quota", "set", "-N", "9", "/vault/password")
     for text in "/vault/password has a secret", "/vault/password has a quota":
         tool.fails(FAILED, text, "mv", "/vault", "/safe")
+    tool.must("create", "/other")
+    tool.fails(FAILED, "has a secret", "mv", "--resume", "/vault", "/other")
     expect(t, pando("-s", tool.server.hosts + "/vault", "mv", "/password", "/safe"), FAILED, " /password has a quota")
     tool.fails(0, "key rebind /safe --from /vault", "mv", "--force", "/vault", "/safe")
     t.eq(data_of(client, "/safe/password"), SECRET, "with --force")
@@ -286,6 +293,34 @@ def a_restore_says_how_to_go_on(t, tool, client):
     t.eq([tuple(entry) for entry in client.must("get_acl", "/jobs/job")[0]], OPEN_ACL, "an undo of the ACL reopens")
 
 
+def a_key_returns_with_its_owner(t, *_):
+    t.only_pandod()
+    s = TeamServer(t)
+    with s.server:
+        s.run("keyspace create -y /etcd")
+        shop = s.team("shop")
+        s.run("access mode enforce")
+        for directory, wanted in (None, "user:shop:cdrwa\nworld:anyone:r\n"), ("user:shop:cdrwa", "user:shop:cdrwa\n"):
+            for line in "put /etcd/shop/k 1", "acl set -R /etcd/shop user:shop:cdrwa,world:anyone:r":
+                s.run(line, who=shop)
+            before = re.search(r"Zxid: (\w+)", s.server.word("srvr"))[1]
+            if directory:
+                s.run("put /etcd/shop/other 1", who=shop)
+                s.run(f"acl set /etcd/shop {directory},ip:10.0.0.1:r", who=shop)
+            s.run("delete -r /etcd/shop" + "/k=" * bool(directory), who=shop)
+            s.run(f"restore --at {before} /etcd/shop" + "/k=" * bool(directory), who=shop)
+            t.eq(s.run("acl get /etcd/shop/k", who=shop), wanted, directory)
+
+
+def racing_sets_cost_little(t, tool, client):
+    t.only_pandod()
+    client.must("create", "/hot")
+    before = client.call("sync", "/").zxid
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        t.eq(set(pool.map(lambda _: tool.server.api.put("/nodes/hot", b"v").status, range(200))), {200}, "the sets")
+    t.ok(client.call("sync", "/").zxid - before <= 2 * 200 + 10, "each has lost one race at most")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     with t.server() if t.real else httpapi.serve(t, {**roles.SETTINGS, "entryLevel": 11}) as server:
@@ -297,7 +332,8 @@ def main():
                          a_dump_that_stops_early_says_so, a_dump_outlives_its_server, a_load_leaves_new_parents_open,
                          an_import_spares_other_applications, an_import_names_closed_parents,
                          a_move_says_what_is_bound_to_its_path, a_rollback_names_its_layers,
-                         no_secret_is_rendered_inside_a_value, a_restore_says_how_to_go_on):
+                         no_secret_is_rendered_inside_a_value, a_restore_says_how_to_go_on,
+                         a_key_returns_with_its_owner, racing_sets_cost_little):
                 t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
     t.finish()
 

@@ -91,10 +91,22 @@ void zkcli_split(struct words *ret, const char *line, size_t len) { split(ret, l
 void prompt_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, true); }
 
 /* A final # alone may be a value. */
+/* To zkCli, `create PATH # ACL` and `set PATH # VERSION` are valid, and store a #. */
+static bool is_data(const struct words *words, int i)
+{
+	const char *next = words->word[i + 1];
+	return i + 2 == words->n && *words->word[i - 1] == '/' &&
+	       (strcmp(words->word[0], "create") == 0
+			       ? strchr(next, ':') != strrchr(next, ':')
+			       : strcmp(words->word[0], "set") == 0 &&
+					 next[strspn(next, "-0123456789")] == '\0');
+}
+
 void zkcli_drop_note(struct words *words)
 {
 	for (int i = 1; i + 1 < words->n; i++)
-		if (*words->source[i] == '#' && strcmp(words->word[i], "#") == 0) {
+		if (*words->source[i] == '#' && strcmp(words->word[i], "#") == 0 &&
+			!is_data(words, i)) {
 			words->word[i] = NULL;
 			words->n = i;
 			words->open = 0;

@@ -38,7 +38,6 @@ struct copy {
 	struct app *app;
 	bool moves, splits, resumes;
 	bool has_children;
-	bool has_begun;             /* the destination exists */
 	bool is_snapshot;           /* the source was read from the history */
 	bool continues_record;      /* the destination was made by the command that is resumed */
 	size_t budget;              /* bytes of one transaction */
@@ -294,7 +293,6 @@ static int find_paths(struct copy *x, const struct call *c)
 		(past_is_system_node(x->to) || (x->moves && past_is_system_node(x->from))))
 		return app_fail(a, USAGE, "/zookeeper is the server's own; name other nodes");
 	r = tree_stat(a, &a->main, x->to, &result, NULL);
-	x->has_begun = result == PANDO_OK;
 	if (r == OK && result == PANDO_OK && (!x->resumes || path_is_below(x->from, x->to)))
 		return app_fail(a, NODE_EXISTS,
 			"%s already exists; give the whole new path, or delete it first", x->to);
@@ -460,7 +458,7 @@ static int check_bound(const struct copy *x, bool is_forced)
 {
 	struct app *a = x->app;
 	const char *secret = find_secret(x);
-	bool may_move = is_forced || x->has_begun;
+	bool may_move = is_forced || x->continues_record;
 	char *quota;
 	int r = quota_find_within(a, x->from, &quota);
 	if (r == OK && secret != NULL && !may_move)
