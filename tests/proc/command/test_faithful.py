@@ -12,6 +12,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python
 
 import pandotest  # noqa: E402
 from command import TOOL, Tool, environment  # noqa: E402
+from roles import SETTINGS  # noqa: E402
 from zkwire import EPHEMERAL  # noqa: E402
 
 CONFLICT, DENIED = 5, 7
@@ -113,11 +114,29 @@ def a_dump_is_the_same_beside_any_writes(t, tool):
                  (0, len(before), []), "the status, the count, and the first difference")
 
 
+def a_dump_knows_which_accounts_exist(t, _):
+    with t.server(SETTINGS) as server, server.client() as client:
+        client.must("auth", "digest", b"root:secret")
+        tool = Tool(t, server)
+        for name in "ann", "bob":
+            tool.must("--auth", "digest:root:secret", "user", "add", "-g", name)
+        paths = ["/work", *(f"/work/{i:05}" for i in range(ITEMS)), "/work/z"]
+        tool.must("load", data="".join(json.dumps({"path": path, "data": "x" * 200}) + "\n" for path in paths).encode())
+        for path, name in ("/work/0", "ann"), ("/work/z/ann", "ann"), ("/work/z/bob", "bob"):
+            client.must("create", path, b"", [(1, "world", "anyone"), (31, "user", name)])
+        client.must("create", "/work/z/lock", b"", flags=EPHEMERAL)
+        nodes, status = dump_around(tool, lambda: client.must("delete", "/work/z/ann"))
+        t.eq((status, nodes[-2]["path"]), (0, "/work/z/ann"), "another node shows that its account exists")
+        tool.must("--auth", "digest:root:secret", "user", "delete", "bob")
+        nodes, status = dump_around(tool, lambda: client.must("set", "/work/z/bob", b"later"))
+        t.eq((status, "cdrwa" in str(nodes[-1])), (CONFLICT, False), "a deleted account gets nothing back")
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server() as server:
         for test in (a_written_container_stays, acls_are_read_as_printed, new_parents_get_their_acls,
-                     a_dump_is_of_one_moment, a_dump_is_the_same_beside_any_writes):
+                     a_dump_is_of_one_moment, a_dump_is_the_same_beside_any_writes, a_dump_knows_which_accounts_exist):
             runner.run(test.__name__.replace("_", " "), test, Tool(runner, server))
     runner.finish()
 

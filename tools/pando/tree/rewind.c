@@ -5,7 +5,6 @@
 
 #include "common/history/past_undo.h"
 #include "common/policy/accounts.h"
-#include "common/policy/acl_list.h"
 #include "common/text/key_spelling.h"
 #include "common/text/path.h"
 #include "schema/runtime/rt_mem.h"
@@ -23,6 +22,10 @@ struct rewind {
 	struct path_set changed;  /* of the paths after that one */
 	struct held_nodes ahead;  /* their old states, in no order */
 	struct path_set accounts; /* that are known to exist */
+	char *lost_path;          /* the first that has changed, and whose old state is of no use */
+	struct pando_history *page; /* of hold_keys */
+	size_t page_at;
+	bool has_read_all;
 };
 
 /* ---- Copies ---- */
@@ -81,43 +84,62 @@ void rewind_free(struct rewind *r)
 	path_set_clear(&r->accounts);
 	held_nodes_done(&r->ahead);
 	rt_free(r->passed);
+	rt_free(r->lost_path);
+	pando_history_free(r->page);
 	rt_free(r);
 }
 
+const char *rewind_lost_path(const struct rewind *r) { return r->lost_path; }
+
 /* ---- Following the history ---- */
 
-/* Whether the live node shows that the account of this entry still exists. */
-static bool has_live_account(struct app *a, const char *path, const struct pando_acl *entry)
+static bool is_account(const struct pando_acl *entry)
 {
-	struct ask *k = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
-	bool is_live = r == OK && acl_perms_of(k->reply->acl, entry) != 0;
-	ask_free(k);
-	return is_live;
+	return entry->perms != 0 && strcmp(entry->scheme, ACCOUNT_SCHEME) == 0;
+}
+
+/* In the live tree, the entries of a deleted account have no permissions. */
+static void learn_accounts(struct rewind *r, const struct pando_acl *live)
+{
+	for (; live != NULL && live->scheme != NULL; live++)
+		if (is_account(live) && !path_set_has(&r->accounts, live->id))
+			path_set_add(&r->accounts, live->id);
+}
+
+static bool knows_accounts(const struct rewind *r, const struct pando_acl *old)
+{
+	for (; old != NULL && old->scheme != NULL; old++)
+		if (is_account(old) && !path_set_has(&r->accounts, old->id))
+			return false;
+	return true;
 }
 
 /* The history shows a deleted account's permissions as they were, and elsewhere its namesake would get them. */
 static bool has_only_live_accounts(struct rewind *r, const struct pando_past_node *n)
 {
-	for (const struct pando_acl *one = n->acl; one != NULL && one->scheme != NULL; one++) {
-		if (one->perms == 0 || strcmp(one->scheme, ACCOUNT_SCHEME) != 0 ||
-			path_set_has(&r->accounts, one->id))
-			continue;
-		if (!has_live_account(r->app, n->path, one))
-			return false;
-		path_set_add(&r->accounts, one->id);
-	}
-	return true;
+	if (knows_accounts(r, n->acl))
+		return true;
+	struct app *a = r->app;
+	struct ask *k = ask_new_quiet();
+	if (ask_wait(a, k, pando_get_acl_async(a->main.client, n->path, 0, ask_done, k), n->path) ==
+		OK)
+		learn_accounts(r, k->reply->acl);
+	ask_free(k);
+	return knows_accounts(r, n->acl);
 }
 
-static void hold(struct rewind *r, const struct pando_past_node *n)
+/* False if the old state cannot be used. Nobody loads an ephemeral node, so its accounts do not matter. */
+static bool hold(struct rewind *r, const struct pando_past_node *n)
 {
-	if (n->unreadable || n->unknown != 0 || !has_only_live_accounts(r, n))
-		return;
+	if (n->unreadable || n->unknown != 0)
+		return false;
 	struct walk_node node = walk_node_of_past(n);
+	if (node_is_durable(node.class) && !has_only_live_accounts(r, n))
+		return false;
 	if (tree_is_own(n->path))
 		node.class = NODE_OWN;
 	held_nodes_add(&r->ahead, &node);
+	return true;
 }
 
 /* Whether this is the first change of a node that is still to come. */
@@ -137,10 +159,11 @@ static void take_change(
 	if (change->path == NULL)
 		return;
 	bool is_first = is_news(r, change->path);
-	if (is_first && change->before != NULL)
-		hold(r, change->before);
-	else if (is_first)
+	if (is_first && change->before == NULL)
 		held_nodes_add(&r->ahead, &(struct walk_node){ .path = change->path });
+	else if (is_first && !hold(r, change->before) && r->lost_path == NULL &&
+		 (change->before->stat == NULL || change->before->stat->ephemeral_owner == 0))
+		r->lost_path = rt_strdup(change->path);
 	if ((change->before != NULL && change->after != NULL) || strcmp(change->path, r->root) == 0)
 		return;
 	char *parent = rt_strdup(change->path);
@@ -158,9 +181,9 @@ static struct pando_history_query query_for(const struct rewind *r, const char *
 		.zxid = r->zxid };
 }
 
-static void hold_states(struct rewind *r, struct path_set *paths)
+static void hold_parents(struct rewind *r, struct path_set *parents)
 {
-	struct path_list list = path_set_take(paths);
+	struct path_list list = path_set_take(parents);
 	for (size_t i = 0; i < list.count && !app_interrupted(); i++) {
 		for (size_t k = i; i % HISTORY_PREFETCH_MAX == 0 && k < list.count &&
 				   k < i + HISTORY_PREFETCH_MAX;
@@ -169,7 +192,7 @@ static void hold_states(struct rewind *r, struct path_set *paths)
 		struct history_state old;
 		if (history_state(r->app, query_for(r, list.paths[i]), &old) == OK &&
 			old.state.count > 0)
-			hold(r, old.state.nodes[0]);
+			(void)hold(r, old.state.nodes[0]);
 		history_state_done(&old);
 	}
 	history_prefetch_done(r->app);
@@ -193,25 +216,47 @@ static void follow_history(struct rewind *r, int64_t to_zxid)
 	while ((status = history_next(r->app, &scan, &change)) == OK && change != NULL)
 		take_change(r, change, &parents);
 	history_scan_done(&scan);
-	hold_states(r, &parents);
+	hold_parents(r, &parents);
 	app_unmute(r->app, fd);
 	r->is_lost = status != OK;
 	r->seen_zxid = to_zxid;
 }
 
-/* To a client that cannot see the keyspaces, only the history tells a key's flags, and a lock from a lease. */
+/* NULL at the end of the subtree, and after a failure. */
+static const struct pando_past_node *peek_old_node(struct rewind *r)
+{
+	while (!r->has_read_all && (r->page == NULL || r->page_at == r->page->node_count)) {
+		struct pando_history_query query = query_for(r, r->root);
+		query.scope = PANDO_SCOPE_SUBTREE;
+		query.previous = r->page;
+		struct pando_history *next = NULL;
+		r->has_read_all = (r->page != NULL && r->page->stop != PANDO_STOP_MORE) ||
+				  history_nodes_page(r->app, query, &next) != OK || next == NULL;
+		pando_history_free(r->page);
+		r->page = next;
+		r->page_at = 0;
+	}
+	return r->has_read_all ? NULL : r->page->nodes[r->page_at];
+}
+
+/* To a client that cannot see the keyspaces, only the history tells a key's flags, and a lock from a lease. So
+ * it is read beside the walk, as far as the last key. */
 static void hold_keys(struct rewind *r, const struct held_nodes *live)
 {
-	struct path_set keys;
-	rt_set_init(&keys.set);
+	const char *last = NULL;
 	for (size_t i = 0; i < live->count; i++) {
 		const struct walk_node *n = &live->all[i]->node;
-		if ((n->class == NODE_LEASED || names_a_key(n->path)) && is_news(r, n->path))
-			path_set_add(&keys, n->path);
+		if (n->class == NODE_LEASED || names_a_key(n->path))
+			last = n->path;
 	}
+	if (last == NULL)
+		return;
 	out_flush(&r->app->err);
 	int fd = app_mute(r->app);
-	hold_states(r, &keys);
+	for (const struct pando_past_node *n;
+		(n = peek_old_node(r)) != NULL && path_order(n->path, last) <= 0; r->page_at++)
+		if (is_news(r, n->path))
+			(void)hold(r, n);
 	app_unmute(r->app, fd);
 }
 
@@ -269,6 +314,8 @@ int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last)
 	int status = r->is_lost ? OK : tree_zxid(r->app, &r->app->main, &zxid);
 	if (status != OK)
 		return status;
+	for (size_t i = 0; i < inout->count; i++)
+		learn_accounts(r, inout->all[i]->node.acl);
 	if (zxid != r->seen_zxid)
 		follow_history(r, zxid);
 	if (!r->is_lost && keyspaces_are_hidden(&r->app->main))

@@ -122,7 +122,12 @@ static int read_window(struct snapshot *s)
 			bytes += n->data_len;
 		}
 	}
-	return s->rewind != NULL ? rewind_apply(s->rewind, &s->window, s->has_walked_all) : OK;
+	if (s->rewind == NULL)
+		return OK;
+	int r = rewind_apply(s->rewind, &s->window, s->has_walked_all);
+	if (rewind_lost_path(s->rewind) != NULL)
+		note_changed(s, rewind_lost_path(s->rewind));
+	return r;
 }
 
 int snapshot_next(struct snapshot *s, const struct walk_node **ret)

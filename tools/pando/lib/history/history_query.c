@@ -624,9 +624,7 @@ void history_scan_done(struct history_scan *scan)
 	scan->page = NULL;
 }
 
-/* One page, after query.previous. *ret is NULL if the path did not exist. */
-static int history_nodes_page(
-	struct app *a, struct pando_history_query query, struct pando_history **ret)
+int history_nodes_page(struct app *a, struct pando_history_query query, struct pando_history **ret)
 {
 	struct question q = { .kind = ASK_NODES, .query = &query };
 	query.size = sizeof query;

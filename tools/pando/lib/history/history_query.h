@@ -83,6 +83,8 @@ struct history_pair {
 };
 int history_pair(struct app *a, const char *path, int64_t from_zxid, int64_t to_zxid,
 	struct history_pair *ret);
+/* One page of a state's nodes, after query.previous, for pando_history_free. *ret is NULL if the path did not exist. */
+int history_nodes_page(struct app *a, struct pando_history_query query, struct pando_history **ret);
 
 enum { HISTORY_PREFETCH_MAX = 5000 };
 /* Asks now for the first page of a later history_state or history_scan with the same query, so that many of them share
