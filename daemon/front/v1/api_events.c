@@ -6,10 +6,12 @@
 #include "daemon/front/v1/api_int.h"
 
 #define HEARTBEAT_MS 15000
+#define LAST_EVENTS_MS 500 /* that a stop waits for them */
 
 struct stream_call {
 	struct call call;
 	bool recursive, resumes, begun, paused;
+	bool awaits_ping, is_stopping;
 	bool missed; /* a `reset` is still to be sent */
 	struct api_event_id from, at;
 	struct rt_buf text; /* not written yet */
@@ -101,18 +103,23 @@ static void on_event(struct call *call, int32_t type, struct rt_slice path, int6
 	flush_text(stream);
 }
 
-static void send_heartbeat(struct call *call);
+static call_step_fn send_heartbeat, end_stream;
 
 /* An id without data is no event, but moves a quiet client's Last-Event-ID along with the history. */
 static void on_heartbeat(struct call *call, struct reply *reply)
 {
 	rt_buf_fmt(&stream_of(call)->text, "id: %lld\n\n", (long long)reply->zxid);
 	flush_text(stream_of(call));
-	call_set_timer(call, HEARTBEAT_MS, send_heartbeat);
+	stream_of(call)->awaits_ping = false;
+	if (stream_of(call)->is_stopping)
+		end_stream(call);
+	else
+		call_set_timer(call, HEARTBEAT_MS, send_heartbeat);
 }
 
 static void send_heartbeat(struct call *call)
 {
+	stream_of(call)->awaits_ping = true;
 	call_body(call);
 	call_read(call, WIRE_OP_PING, 0, on_heartbeat);
 }
@@ -121,6 +128,16 @@ static void end_stream(struct call *call)
 {
 	http_stream_end(call->req);
 	call_free(call);
+}
+
+/* Events may have gathered in the shard, and the reply to a ping comes after them. */
+static void stop_stream(struct call *call)
+{
+	struct stream_call *stream = stream_of(call);
+	stream->is_stopping = true;
+	call_set_timer(call, LAST_EVENTS_MS, call_abort);
+	if (!stream->awaits_ping)
+		send_heartbeat(call);
 }
 
 void api_begin_events(struct call *call, http_handler_fn *on_drain)
@@ -140,6 +157,7 @@ static void on_live(struct call *call, struct reply *reply)
 	rt_buf_fmt(&stream->text, "id: %lld\n", (long long)reply->zxid);
 	put_event(stream, "ready", rt_slice_str(call->path), reply->zxid);
 	flush_text(stream);
+	call->on_stop = stop_stream;
 	call_set_timer(call, HEARTBEAT_MS, send_heartbeat);
 }
 

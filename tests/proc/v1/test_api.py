@@ -2,6 +2,7 @@
 """The data API under /v1. Every exchange is checked against the OpenAPI file, and all that the file describes must
 occur. The cases of a module in cases/ share what its `fixture` makes, or else one standalone server."""
 
+import contextlib
 import inspect
 import os
 import re
@@ -50,9 +51,13 @@ def orderly_stop(t, server):
     left = [api.begin("PUT", "/locks/stop?wait=10m", None, waiter),
             api.begin("GET", "/nodes/stop?tree&wait=10m&index=%d" % api.get("/nodes/stop?tree").index),
             api.begin("GET", "/nodes/never?wait=10m&index=%d" % api.get("/nodes/never").index)]
-    with api.events("/stop"):
+    with contextlib.ExitStack() as stack, server.client() as client:
+        streams = [stack.enter_context(api.events("/last")) for _ in range(200)]
+        t.eq({stream.next() for stream in streams}, {("ready", "/last")}, "a crowd")
         pandotest.wait_until(lambda: api.get("/locks/stop")["numWaiters"] == 1, "a waiter")
+        client.must("create", "/last")
         t.eq(server.terminate(), 0, "exit status with requests waiting: " + server.stderr()[-3000:])
+        t.eq({stream.next() for stream in streams}, {("created", "/last")}, "its last event")
     for pending in left:
         pending.close()
 
