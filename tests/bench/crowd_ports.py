@@ -121,7 +121,8 @@ def measure(program, seconds, system):
 
 def main():
     options = figures.parser(__doc__, rounds=3, seconds=2).parse_args()
-    run, ports = figures.Run(options), {key: web.Port() for key in ("etcd", "http")} | {"consul": consul_cluster.Client()}
+    run = figures.Run(options)
+    ports = {"etcd": web.Port(), "http": web.Port(), "consul": consul_cluster.Client()}
     registries.prefer("etcd-3.7")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with pandotest.Pandod({f"{key}Address": port.address for key, port in ports.items()}), \
@@ -132,8 +133,8 @@ def main():
         sides = run.alternate("crowd", lambda system: measure(run.built("tests/bench/drain"), options.seconds, system),
                               systems, warm_up=False)
     units = {"events": "/s", "writes": "/s", "read": "ms"}
-    body = [[name, *(figures.amount(statistics.median(one[key] for one in rounds), unit) for key, unit in units.items())]
-            for name, rounds in zip(systems, sides) if rounds]
+    body = [[name, *(figures.amount(statistics.median(r[key] for r in rounds), unit) for key, unit in units.items())]
+            for name, rounds in zip(systems, sides, strict=True) if rounds]
     head = [f"{WATCHERS:,} watchers, one server", "Events", "Writes", "Another client's read, median"]
     run.finish([*figures.markdown(head, body), f"{options.rounds} rounds of {options.seconds:g} s."])
 

@@ -537,8 +537,8 @@ def several_imports(t, p):
 def only_the_importer_leads(t, p):
     """Member 3 joins and stalls, so two of five have the tree. Member 2 cannot know that, and must not take over."""
     h, empty = small()
-    with ensemble.Ensemble(t.server_class, 5, {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS},
-                           start=False) as e:
+    settings = {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS}
+    with ensemble.Ensemble(t.server_class, 5, settings, start=False) as e:
         p.succeeds("--data", e[1].data, "--import-zookeeper", p.source(empty, h.log()))
         e[2].own["leaderPriority"] = 10
         e[1].start()
