@@ -331,7 +331,8 @@ static bool take_path(const json_t *object, const struct api_txn *txn, bool sequ
 					   : text_of(json_object_get(object, "path"));
 	struct rt_slice path = rt_slice_str(*ret != NULL ? *ret : "");
 	path.len -= txn->given.are_short && path.len > 2 && path.p[path.len - 1] == '/';
-	return api_path_is_valid(path, sequential) ||
+	return (txn->given.are_short ? api_short_path_is_valid : api_path_is_valid)(
+		       path, sequential) ||
 	       REFUSE(ret_err, "\"path\" must be the absolute path of a node");
 }
 

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "daemon/front/v1/api_keyspaces.h"
+
 /* In the order of enum wire_history_scope. */
 static const char *const path_scopes[] = { "node", "children", "tree", NULL };
 static const char *const session_scopes[] = { "session", "all", NULL };
@@ -103,7 +105,9 @@ static void on_changes(struct call *call, struct reply *reply)
 	const struct pando_history *found = history_keep(call, reply);
 	if (found == NULL)
 		return;
-	call_list_begin(call, json_object(), "changes");
+	bool is_short = http_query(call->req, "short") != NULL;
+	call_list_begin(
+		call, is_short ? api_json_at(rt_slice_str(call->path)) : json_object(), "changes");
 	page_of(call)->found = found;
 	call_list_add_items(call, 0, found->change_count, change_json);
 	json_t *object = json_object();
@@ -145,13 +149,12 @@ static void ask_changes(struct call *call)
 	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_changes);
 }
 
-static const char *const change_parameters[] = { "scope", "from", "to", "order", "after", "limit",
-	"data", "consistency", NULL };
+#define CHANGE_PARAMETERS "scope", "from", "to", "order", "after", "limit", "data", "consistency"
 
-static void get_changes(struct page_call *page)
+static void get_changes(struct call *call)
 {
 	static const char *const orders[] = { "oldest", "newest", NULL };
-	struct call *call = &page->history.call;
+	struct page_call *page = page_of(call);
 	const char *after = http_query(call->req, "after");
 	struct api_event_id id;
 	if (!history_take_choice(call, "order", orders, &page->newest_first) ||
@@ -173,20 +176,22 @@ static void get_changes(struct page_call *page)
 
 void api_get_history_changes(struct http_request *req, void *arg)
 {
-	struct page_call *page = page_new(req, arg, change_parameters);
+	static const char *const known[] = { CHANGE_PARAMETERS, "short", NULL };
+	struct page_call *page = page_new(req, arg, known);
 	if (page != NULL && call_take_path(&page->history.call, false) &&
 		history_take_choice(&page->history.call, "scope", path_scopes, &page->scope))
-		get_changes(page);
+		call_respell(&page->history.call, http_subpath(req), SPELL_PAST, get_changes);
 }
 
 void api_get_history_session(struct http_request *req, void *arg)
 {
-	struct page_call *page = page_new(req, arg, change_parameters);
+	static const char *const known[] = { CHANGE_PARAMETERS, NULL };
+	struct page_call *page = page_new(req, arg, known);
 	if (page == NULL || !call_take_session_id(&page->history.call, &page->session_id) ||
 		!history_take_choice(&page->history.call, "scope", session_scopes, &page->scope))
 		return;
 	page->scope += WIRE_HISTORY_SCOPE_SESSION;
-	get_changes(page);
+	get_changes(&page->history.call);
 }
 
 /* ---- Nodes as they were ---- */

@@ -216,8 +216,10 @@ bool call_list_flush(struct call *call, call_step_fn *end_page, call_step_fn *th
 
 /* ---- api_params.c: each leaves its result alone if the parameter is absent ---- */
 
-/* Sets call.path from the URL. A trailing slash counts only for a sequential node. */
+/* Sets call.path from the URL. A trailing slash counts only for a sequential node. With ?short, call_respell must
+ * follow: a key may have any characters, so only that can tell whether the path is valid. */
 bool call_take_path(struct call *call, bool sequential);
+void call_fail_bad_path(struct call *call);
 /* A parameter without a value, or with true, false, 1 or 0. */
 bool call_flag(struct call *call, const char *name, bool *inout);
 /* A decimal number within bounds. */
@@ -341,7 +343,7 @@ void walk_free(struct walk *walk);
 
 /* ---- api_write.c ---- */
 
-/* Creates the node at the first `len` bytes of call.path and those above it, empty and open to all,
+/* Creates the node at the first `len` bytes of call.path and those above it, empty and with their parent's ACL,
  * as far as they are missing. */
 void call_make_path(struct call *call, size_t len, bool containers, call_step_fn *then);
 /* The error of the operation that failed in a multi's reply, and its place; ZK_OK if none did. */

@@ -1,6 +1,7 @@
 #include "daemon/front/v1/api_keyspaces.h"
 
 #include "common/text/path.h"
+#include "daemon/front/v1/api_history_int.h"
 
 /* ---- The list ---- */
 
@@ -92,14 +93,23 @@ static void refuse_ambiguous(struct call *call)
 		paths[choice.alternative]);
 }
 
+/* Only the characters remain to be checked, so the laxer rule for a sequential node's path does for all. */
+static void end_spelling(struct call *call)
+{
+	if (api_path_is_valid(rt_slice_str(call->path), true))
+		call->keyspaces->spelling.then(call);
+	else
+		call_fail_bad_path(call);
+}
+
 static void choose_spelling(struct call *call)
 {
 	struct api_keyspaces *list = call->keyspaces;
 	struct spellings *all = &list->spelling.all;
 	struct key_root root = call_keyspace_of(call, call->path)->root;
 	enum spelling_goal goal = list->spelling.goal;
-	struct spelling_choice choice =
-		key_spelling_choose(root, all, list->spelling.exists, goal != SPELL_SUBTREE);
+	struct spelling_choice choice = key_spelling_choose(
+		root, all, list->spelling.exists, goal == SPELL_NODE || goal == SPELL_KEY);
 	if (choice.alternative != 0) {
 		list->spelling.ambiguous = choice;
 		call_refuse_unless_applied(call, refuse_ambiguous);
@@ -107,35 +117,61 @@ static void choose_spelling(struct call *call)
 	}
 	rt_free(call->path);
 	if (choice.meant == 0 &&
-		(goal == SPELL_KEY || (goal == SPELL_NODE && !list->spelling.exists[0]))) {
+		(goal == SPELL_KEY || (goal == SPELL_NODE && !list->spelling.exists[0]) ||
+			!state_path_valid(rt_slice_str(all->path[0])))) {
 		call->path = key_spelling_of_new(root, list->spelling.given, true, false);
 	} else {
 		call->path = all->path[choice.meant];
 		all->path[choice.meant] = NULL;
 	}
-	list->spelling.then(call);
+	end_spelling(call);
 }
 
 static void try_spelling(struct call *call);
+
+static void note_spelling(struct call *call, bool exists)
+{
+	struct api_keyspaces *list = call->keyspaces;
+	list->spelling.exists[list->spelling.at++] = exists;
+	try_spelling(call);
+}
+
+/* If the history cannot be read, the request itself will say so. */
+static void on_past(struct call *call, struct reply *reply)
+{
+	struct pando_history *page = reply->err == ZK_OK ? history_decode(reply) : NULL;
+	bool has_past = page != NULL && (page->change_count > 0 || page->hidden_count > 0);
+	rt_free(page);
+	note_spelling(call, has_past);
+}
 
 static void on_spelling(struct call *call, struct reply *reply)
 {
 	struct api_keyspaces *list = call->keyspaces;
 	if (!call_expect_answer(call, reply))
 		return;
-	list->spelling.exists[list->spelling.at++] = reply->err == ZK_OK;
-	try_spelling(call);
+	if (reply->err != ZK_NO_NODE || list->spelling.goal != SPELL_PAST) {
+		note_spelling(call, reply->err == ZK_OK);
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE,
+		.flags = WIRE_HISTORY_FLAG_BACKWARDS | WIRE_HISTORY_FLAG_PARTIAL,
+		.path = rt_slice_str(list->spelling.all.path[list->spelling.at]), .limit = 1);
+	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_past);
 }
 
 static void try_spelling(struct call *call)
 {
 	const struct spellings *all = &call->keyspaces->spelling.all;
 	size_t at = call->keyspaces->spelling.at;
-	if (at < all->count)
+	if (at == all->count)
+		choose_spelling(call);
+	else if (state_path_valid(rt_slice_str(all->path[at])))
 		call_read_node(
 			call, WIRE_OP_EXISTS, rt_slice_str(all->path[at]), false, on_spelling);
 	else
-		choose_spelling(call);
+		note_spelling(call, false);
 }
 
 static void list_spellings(struct call *call)
@@ -146,7 +182,7 @@ static void list_spellings(struct call *call)
 	list->spelling.all =
 		key_spellings(call_keyspace_of(call, call->path)->root, list->spelling.given);
 	call->collected += SPELLINGS_MAX * strlen(call->path);
-	(list->spelling.all.count > 1 ? try_spelling : list->spelling.then)(call);
+	(list->spelling.all.count > 1 ? try_spelling : end_spelling)(call);
 }
 
 void call_respell(struct call *call, const char *given, enum spelling_goal goal, call_step_fn *then)

@@ -10,7 +10,8 @@
 enum spelling_goal {
 	SPELL_SUBTREE, /* a directory, or else a key */
 	SPELL_NODE,    /* a key, or else a directory */
-	SPELL_KEY
+	SPELL_KEY,
+	SPELL_PAST /* as SPELL_SUBTREE, among the nodes that exist or have a history */
 };
 
 struct api_keyspaces {
@@ -37,8 +38,9 @@ struct api_keyspaces {
 void call_load_keyspaces(struct call *call, call_step_fn *then);
 /* The keyspace that contains the path, or a zeroed one if there is none. It needs call_load_keyspaces first. */
 const struct api_keyspace *call_keyspace_of(const struct call *call, const char *path);
-/* With ?short, replaces call.path by that of the node which it means. Fails the call if it could mean two. `given`
- * is that path as the caller wrote it, with the slash with which a key may end; it must live until `then`. */
+/* With ?short, replaces call.path by that of the node which it means. Fails the call if it could mean two, or
+ * none. `given` is that path as the caller wrote it, with the slash with which a key may end; it must live until
+ * `then`. */
 void call_respell(
 	struct call *call, const char *given, enum spelling_goal goal, call_step_fn *then);
 /* NULL is fine. */

@@ -8,15 +8,8 @@
 
 #define KEY_MAX_BYTES 255
 
-bool call_take_path(struct call *call, bool sequential)
+void call_fail_bad_path(struct call *call)
 {
-	const char *path = *http_subpath(call->req) != '\0' ? http_subpath(call->req) : "/";
-	size_t len = strlen(path);
-	len -= len > 2 && path[len - 1] == '/' && !sequential;
-	call->path = rt_calloc(len + 1, 1);
-	memcpy(call->path, path, len);
-	if (api_path_is_valid(rt_slice_of(path, len), sequential))
-		return true;
 	call_fail(call,
 		(struct http_error){ .status = 400,
 			.code = "bad_path",
@@ -24,6 +17,22 @@ bool call_take_path(struct call *call, bool sequential)
 			.remedy =
 				"use names that are not empty, . or .., and that have no control, "
 				"private-use or supplementary characters" });
+}
+
+bool call_take_path(struct call *call, bool sequential)
+{
+	bool is_short = false;
+	if (!call_flag(call, "short", &is_short))
+		return false;
+	const char *path = *http_subpath(call->req) != '\0' ? http_subpath(call->req) : "/";
+	size_t len = strlen(path);
+	len -= len > 2 && path[len - 1] == '/' && !sequential;
+	call->path = rt_calloc(len + 1, 1);
+	memcpy(call->path, path, len);
+	if ((is_short ? api_short_path_is_valid : api_path_is_valid)(
+		    rt_slice_of(path, len), sequential))
+		return true;
+	call_fail_bad_path(call);
 	return false;
 }
 

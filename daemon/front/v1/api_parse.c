@@ -110,3 +110,14 @@ bool api_path_is_valid(struct rt_slice path, bool sequential)
 	rt_buf_done(&numbered);
 	return valid;
 }
+
+bool api_short_path_is_valid(struct rt_slice path, bool sequential)
+{
+	struct rt_buf outline;
+	rt_buf_init(&outline, SIZE_MAX);
+	for (size_t i = 0; i < path.len; i++)
+		rt_buf_char(&outline, path.p[i] == '/' ? '/' : path.p[i] == '.' ? '.' : 'x');
+	bool valid = path.len > 0 && api_path_is_valid(rt_buf_view(&outline), sequential);
+	rt_buf_done(&outline);
+	return valid;
+}

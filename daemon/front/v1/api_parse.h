@@ -76,6 +76,8 @@ bool api_parse_node(
 	struct rt_slice body, bool acl_only, struct api_node *node, struct rt_err *ret_err);
 /* Whether a node can have that path; with sequential, once it has its number. */
 bool api_path_is_valid(struct rt_slice path, bool sequential);
+/* The same for the short form of a key, whose names may have any characters. */
+bool api_short_path_is_valid(struct rt_slice path, bool sequential);
 /* Appends "scheme:id:permissions". */
 void api_format_acl(struct rt_buf *out, const struct wire_acl *entry);
 

@@ -261,6 +261,7 @@ paths:
       summary: List the changes of a node, its children or its subtree
       description: The node need not exist.
       parameters:
+        - $ref: "#/components/parameters/short"
         - $ref: "#/components/parameters/scope"
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/to"
@@ -1346,6 +1347,7 @@ components:
       type: object
       required: [changes, hidden]
       properties:
+        path: {type: string, description: With `short`; the node that was meant.}
         changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
         hidden: {type: integer, description: Changes that the caller may not read.}
         next: {type: string, description: "For `after`; absent on the last page."}

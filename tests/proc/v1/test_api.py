@@ -20,7 +20,8 @@ try:
 except ImportError:
     pandotest.skip("python3-cryptography, python3-jsonschema and python3-yaml")
 
-from cases import config, decryption, history, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
+from cases import config, decryption, history, keys, locks, members, nodes, retries, security, sessions  # noqa: E402
+from cases import waiting  # noqa: E402
 
 SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20, "ioThreads": 3}
 
@@ -74,7 +75,7 @@ def main():
                 t.run(name, case, server)
         t.run("description", description, server)
         t.run("orderly_stop", orderly_stop, server)
-    for module in security, decryption, members, history:
+    for module in security, decryption, members, history, keys:
         if cases_of(t, module):
             with module.fixture(t) as fixture:
                 for name, case in cases_of(t, module):
