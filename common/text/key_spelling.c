@@ -87,6 +87,22 @@ char *key_spelling_of_new(struct key_root root, const char *path, bool is_key, b
 	return chosen;
 }
 
+void key_spelling_of_lease(int64_t id, bool is_session, char ret[LEASE_SPELLING_SIZE])
+{
+	unsigned long long bits = (unsigned long long)id;
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	if (is_session)
+		rt_buf_fmt(&text, "%08llx-%04llx-%04llx-0000-000000000000", bits >> 32,
+			bits >> 16 & 0xffff, bits & 0xffff);
+	else
+		rt_buf_fmt(&text, "%016llx", bits);
+	rt_buf_char(&text, '\0');
+	ASSERT(text.p != NULL && text.len <= LEASE_SPELLING_SIZE);
+	memcpy(ret, text.p, text.len);
+	rt_buf_done(&text);
+}
+
 struct spelling_choice key_spelling_choose(struct key_root root, const struct spellings *s,
 	const bool exists[SPELLINGS_MAX], bool wants_key)
 {

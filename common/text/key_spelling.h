@@ -32,6 +32,10 @@ bool key_spelling_is_unslashed(struct key_root root, const char *path);
 /* The path for a new key or directory, for rt_free. One that ends in =, or is in no keyspace, stays as it is. */
 char *key_spelling_of_new(struct key_root root, const char *path, bool is_key, bool is_unslashed);
 
+enum { LEASE_SPELLING_SIZE = 40 };
+/* A lease's id as etcdctl writes it, or as Consul writes a session's. */
+void key_spelling_of_lease(int64_t id, bool is_session, char ret[LEASE_SPELLING_SIZE]);
+
 /* Indexes of spellings. */
 struct spelling_choice {
 	size_t meant;       /* 0 if none fits */

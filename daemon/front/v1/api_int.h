@@ -115,6 +115,10 @@ struct call {
 		unsigned steps;
 		call_step_fn *then;
 	} parents;
+	struct {
+		int64_t owner, id, ttl_ms; /* the id is 0 until it is found */
+		bool is_session;
+	} lease;
 	struct walk *walk;
 	struct api_keyspaces *keyspaces;
 	struct api_use *use;
@@ -340,6 +344,11 @@ void call_walk_parts(
 	struct call *call, const struct walk_options *options, char **tops, size_t count);
 /* NULL is fine. */
 void walk_free(struct walk *walk);
+
+/* ---- api_lease.c ---- */
+
+/* Answers with the lease of the key at call.path. */
+void call_answer_lease(struct call *call);
 
 /* ---- api_write.c ---- */
 

@@ -6,6 +6,7 @@ enum view {
 	VIEW_RAW,
 	VIEW_STAT,
 	VIEW_ACL,
+	VIEW_LEASE,
 	VIEW_COUNT,
 	VIEW_USE,
 	VIEW_CHILDREN,
@@ -265,6 +266,8 @@ static const struct {
 	[VIEW_RAW] = { "raw", "?raw", read_node, WAIT_DATA, { NOT_PAGED } },
 	[VIEW_STAT] = { "stat", "?stat", read_node, WAIT_DATA, { NOT_PAGED } },
 	[VIEW_ACL] = { "acl", "?acl", read_acl, WAIT_DATA, { NOT_PAGED, "index", "wait" } },
+	[VIEW_LEASE] = { "lease", "?lease", call_answer_lease, WAIT_DATA,
+		{ NOT_PAGED, "index", "wait" } },
 	[VIEW_COUNT] = { "count", "?count", read_count, WAIT_DATA, { NOT_PAGED, "index", "wait" } },
 	[VIEW_USE] = { "use", "?use", read_use, WAIT_DATA,
 		{ "after", "limit", "prefix", "contains", NO_VALUES, "index", "wait" } },
@@ -309,7 +312,7 @@ void api_get_node(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "raw", "stat", "acl", "count", "children", "tree",
 		"after", "limit", "prefix", "contains", "depth", "data", "consistency", "index",
-		"wait", "use", "short", "truncate", "in-data", NULL };
+		"wait", "use", "short", "truncate", "in-data", "lease", NULL };
 	struct read_call *read = call_new(arg, req, sizeof *read, known);
 	if (read == NULL)
 		return;

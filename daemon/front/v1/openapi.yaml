@@ -27,7 +27,7 @@ paths:
       operationId: getNode
       summary: Read a node, its children or its subtree
       description: |
-        At most one of raw, stat, acl, count, use, children and tree may be given. The default is a Node.
+        At most one of raw, stat, acl, count, use, lease, children and tree may be given. The default is a Node.
 
         A page of children costs the same however many there are, except that `contains` scans their names. Such a scan,
         and a page with more than 1 MiB of names, is read in several steps, and can mix earlier and later states.
@@ -37,6 +37,10 @@ paths:
         - {name: acl, in: query, schema: {type: boolean}, description: The ACL. It cannot be waited for.}
         - {name: count, in: query, schema: {type: boolean}, description: The number of descendants. Likewise.}
         - {name: use, in: query, schema: {type: boolean}, description: What is in use in the subtree. Likewise.}
+        - name: lease
+          in: query
+          schema: {type: boolean}
+          description: The lease of a key. It is sought among the first 10,000 of its keyspace that the caller may read.
         - $ref: "#/components/parameters/short"
         - {name: children, in: query, schema: {type: boolean}, description: A page of the children's names.}
         - name: tree
@@ -81,6 +85,7 @@ paths:
                   - $ref: "#/components/schemas/NodeAcl"
                   - $ref: "#/components/schemas/Count"
                   - $ref: "#/components/schemas/Use"
+                  - $ref: "#/components/schemas/Lease"
                   - $ref: "#/components/schemas/Children"
                   - $ref: "#/components/schemas/Tree"
             application/octet-stream: {}
@@ -1087,6 +1092,13 @@ components:
       properties:
         path: {type: string}
         descendants: {type: integer}
+    Lease:
+      type: object
+      required: [kind, id]
+      properties:
+        kind: {enum: [lease, session], description: The name for it in etcd or in Consul.}
+        id: {type: string, description: As etcdctl or Consul writes it.}
+        ttlMs: {type: integer, description: As it was granted. Only for etcd's.}
     Use:
       type: object
       required: [path, owned, keyspaces, more, hidden]

@@ -45,3 +45,20 @@ def test_short_forms_in_the_history(t, server):
             "never", "/etcd/past/never", 0):
         page = server.api.get("/history/changes/etcd/past/%s?short" % name)
         t.eq((page["path"], len(page["changes"])), (path, count), name)
+
+
+def test_leases(t, server):
+    api = server.api
+    for lease in 1, 0x20, 3:
+        etcd(server, "lease/grant", ID=lease, TTL=600 + lease)
+    etcd(server, "kv/put", "/leased", lease=0x20)
+    etcd(server, "kv/put", "/lasting")
+    session = server.consul.session()
+    server.consul.put("held", b"", acquire=session)
+    t.eq(api.get("/nodes/etcd/leased?lease&short").json, {"kind": "lease", "id": "%016x" % 0x20, "ttlMs": 632000},
+         "etcd's")
+    t.eq(api.get("/nodes/consul/held=?lease").json, {"kind": "session", "id": session}, "Consul's")
+    t.eq([api.get("/nodes%s?lease" % path).status for path in ("/etcd/lasting=", "/etcd/none=", "/")], [404] * 3,
+         "none")
+    api.put("/nodes/etcd/%%leases/%016x?acl" % 0x20, {"acl": ["ip:192.0.2.1:cdrwa"]})
+    t.eq(api.get("/nodes/etcd/leased=?lease").status, 404, "one that the caller may not read")

@@ -3,6 +3,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 
+#include "common/text/key_spelling.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -29,16 +30,11 @@ static struct lease_name decode(
 	struct keys_stored_lease stored;
 	if (len == 0 || keys_stored_lease_decode(&r, &stored) != 0)
 		return lease;
-	unsigned long long id = (unsigned long long)stored.lease.id;
 	lease.owner = past_lease_owner(stat->czxid);
 	lease.ttl_ms = stored.lease.ttl_ms;
-	if (lease.is_session) {
-		(void)snprintf(lease.id, sizeof lease.id, "%08llx-%04llx-%04llx-0000-000000000000",
-			id >> 32, id >> 16 & 0xffff, id & 0xffff);
+	key_spelling_of_lease(stored.lease.id, lease.is_session, lease.id);
+	if (lease.is_session)
 		take_name(stored.lease.note, &lease);
-	} else {
-		(void)snprintf(lease.id, sizeof lease.id, "%016llx", id);
-	}
 	return lease;
 }
 
