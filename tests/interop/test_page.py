@@ -140,6 +140,11 @@ def formats(t, page, server):
         page.save()
         t.eq((data_of(server, "/text%d" % i), server.api.get("/nodes/text%d" % i)["stat"]["version"]), (data, 1),
              "saved untouched")
+    put(server, "/null", None)
+    page.node("/null")
+    page.click("button", "Edit")
+    page.save()
+    t.eq(server.api.get("/nodes/null")["data"], None, "null, saved untouched")
 
 
 def secrets(t, page, server):
@@ -154,6 +159,11 @@ def secrets(t, page, server):
     put(server, "/password", whole)
     page.node("/password")
     page.click("button", "Edit")
+    for altered in whole.decode().replace("label1", "label2"), whole.decode() + "\n":
+        page.run("arguments[0].value = arguments[1]; arguments[0].oninput()", page.find("textarea"), altered)
+        page.click("button", "Save")
+        page.find(".editor .primary")
+        t.eq(("set --encrypt" in page.text(".editor .problem"), data_of(server, "/password")), (True, whole), altered)
     page.type("textarea", "hunter2")
     page.click("button", "Save")
     page.find("[data-code=encrypted]", "set --encrypt")

@@ -198,11 +198,11 @@ def lost_replies(t, page, server):
     put(server, "/queue", "/from/child")
     with LossyRelay(server.api.port) as relay:
         page.load(relay.port)
-        relay.lose(b"PUT /v1/nodes/queue", kept_bytes=-5)
+        relay.lose(b"Pando-Command: create", kept_bytes=-5)
         create_job(page)
         confirm_twice(page, relay, "Create")
         t.eq(len(children(server, "/queue")), 1, "a reply is cut short, and the user repeats the write")
-        relay.lose(b"PUT /v1/nodes/queue")
+        relay.lose(b"Pando-Command: create")
         create_job(page)
         confirm_twice(page, relay, "Create")
         t.eq(len(children(server, "/queue")), 2, "there is no reply, and the browser repeats it too")
@@ -380,6 +380,9 @@ def secrets_stay_encrypted(t, page, server):
     page.relocate("Copy", "/vault", "/vault2")
     page.find("#notice", "pando key rebind /vault2 --from /vault")
     t.eq(server.api.get("/nodes/vault2/db")["data"], value, "the copy has the encrypted text")
+    page.relocate("Move", "/vault", "/vault3")
+    t.eq((page.text("dialog code"), children(server, "/vault")), ("pando mv --force /vault /vault3", ["db"]), "a move")
+    close_dialog(page)
 
 
 def keys_of_etcd_and_consul(t, page):

@@ -1,7 +1,7 @@
 page_static = files('static/index.html', 'static/icon.svg', 'static/style.css')
-foreach module : ['acl', 'api', 'changelist', 'changes', 'chart', 'children', 'clients', 'copy', 'data', 'delete',
-  'dom', 'dump', 'editor', 'export', 'format', 'highlight', 'history', 'jobs', 'live', 'locks', 'login', 'main',
-  'members', 'metrics', 'node', 'paths', 'revoke', 'roles', 'scan', 'search', 'sessions', 'tree', 'undo']
+foreach module : ['acl', 'api', 'changelist', 'changes', 'chart', 'children', 'clients', 'copy', 'create', 'data',
+  'delete', 'dom', 'dump', 'editor', 'export', 'format', 'highlight', 'history', 'jobs', 'live', 'locks', 'login',
+  'main', 'members', 'metrics', 'node', 'paths', 'revoke', 'roles', 'scan', 'search', 'sessions', 'tree', 'undo']
   page_static += files('static' / module + '.js')
 endforeach
 page_files = custom_target('page_files', input: page_static, output: 'page_files.h',

@@ -42,6 +42,11 @@ class Page(browser.Browser):
         self.click("button", "Save")
         self.gone(".editor")
 
+    def fill(self, **fields):
+        """Sets fields of the dialog, which is quicker than typing."""
+        self.run("for (const [name, value] of Object.entries(arguments[1])) arguments[0].elements[name].value = value",
+                 self.find("dialog form"), fields)
+
     def draft(self):
         return self.run("return arguments[0].value", self.find(".editor textarea"))
 

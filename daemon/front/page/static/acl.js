@@ -1,6 +1,6 @@
 // A node's ACL: its card, and an editor that never replaces an ACL that the user has not seen.
 import { Failure, attempt, request, urlOf, write } from './api.js';
-import { button, card, dialog, h, note, patch, problem, table } from './dom.js';
+import { button, card, deleted, dialog, h, note, patch, problem, refusal, table } from './dom.js';
 import { unmasked } from './format.js';
 import { offerUndo } from './undo.js';
 
@@ -15,13 +15,13 @@ function parse(entry) {
 /** Whether the server has put "x" in place of a digest's hash, as it does for callers without the admin permission. */
 export const isMasked = acl => acl.some(entry => /^digest:.*:x$/s.test(parse(entry).who));
 
-/** {acl, etag} of a node. */
+/** {acl, stat, etag} of a node. */
 export async function readAcl(path, signal) {
   const { body, etag } = await request(urlOf('nodes', path), { query: { acl: true }, signal });
-  return { acl: body.acl, etag };
+  return { acl: body.acl, stat: body.stat, etag };
 }
 
-function aclTable(acl) {
+export function aclTable(acl) {
   const row = ({ who, granted }) =>
     [h('span.name', unmasked(who)), granted.map(letter => PERMISSIONS[letter]).join(', ') || 'none'];
   return table(['Who', 'May'], acl.map(parse).map(row));
@@ -57,27 +57,27 @@ function check(acl) {
   });
 }
 
-function askToEdit(path, { acl, etag }, done) {
-  const entries = h('ul.stack', acl.map(parse).map(entryEditor)), conflict = h('div.stack');
-  let seen = etag;
+function askToEdit(path, seen, done) {
+  const entries = h('ul.stack', seen.acl.map(parse).map(entryEditor)), conflict = h('div.stack');
   const add = () => entries.appendChild(entryEditor({ who: '', granted: ['r'] })).firstChild.focus();
   const submit = async () => {
     const edited = [...entries.children].map(entryOf);
     check(edited);
     const { value, failure } = await attempt(write(urlOf('nodes', path),
-      { method: 'PUT', verb: 'acl set', query: { acl: true }, headers: { 'If-Match': seen },
+      { method: 'PUT', verb: 'acl set', query: { acl: true }, headers: { 'If-Match': seen.etag },
         body: JSON.stringify({ acl: edited }) }));
     if (!failure) {
       offerUndo(`Changed the ACL of ${path}.`, path, value.zxid);
       return done();
     }
-    if (failure.code === 'changed') {
-      const theirs = await readAcl(path);
-      seen = theirs.etag;
-      patch(conflict, h('p.warning', 'Someone else has saved this ACL. Saving again replaces it with yours.'),
-        aclTable(theirs.acl));
-    }
-    throw failure;
+    if (!['changed', 'no_node'].includes(failure.code)) throw failure;
+    const { value: theirs, failure: unread } = await attempt(readAcl(path));
+    patch(conflict, theirs && aclTable(theirs.acl));
+    if (unread) throw unread.code === 'no_node' ? deleted(path) : unread;
+    const event = theirs.stat.czxid === seen.stat.czxid ? 'someone else has saved the ACL above'
+      : 'the node has been deleted and created again, with the ACL above';
+    seen = theirs;
+    throw refusal(event, 'saving again replaces it with yours');
   };
   dialog(`ACL of ${unmasked(path)}`, [entries, h('div', button('Add an entry', add)), conflict,
     note('Who is world:anyone, user:NAME, ip:10.0.0.0/8, digest:USER:HASH, x509:SUBJECT, or auth: for your own login. '

@@ -99,13 +99,16 @@ export async function write(url, options) {
 
 export const get = async (url, query, signal) => (await request(url, { query, signal })).body;
 
-/** The URL of a node under a route of /v1. */
-export function urlOf(route, path) {
-  if (fitsUrl(path)) return `v1/${route}${encodePath(path)}`;
+/** Returns the path, unless no URL could lead to it. */
+export function checkPath(path) {
+  if (fitsUrl(path)) return path;
   throw new Failure({
     code: 'bad_path', message: 'no node can have this path', remedy: 'use names that are not empty, . or ..',
   });
 }
+
+/** The URL of a node under a route of /v1. */
+export const urlOf = (route, path) => `v1/${route}${encodePath(checkPath(path))}`;
 
 export const getNode = async (path, query, signal) => get(urlOf('nodes', path), query, signal);
 
@@ -116,9 +119,9 @@ export async function subtreesAt(path, signal) {
 }
 
 /** The nodes as of one zxid. One that is missing has an `error`. */
-export async function getNodes(paths, signal) {
+export async function getNodes(paths, signal, query) {
   const body = JSON.stringify({ ops: paths.map(path => ({ op: 'get', path })) });
-  return (await request('v1/txn', { method: 'POST', body, signal })).body.results;
+  return (await request('v1/txn', { method: 'POST', body, signal, query })).body.results;
 }
 
 let limits;

@@ -4,7 +4,7 @@ import {
   Failure, attempt, getNode, getNodes, isEphemeral, mapRequests, maxTxnItems, tooLarge, touchesKeyspace, transact,
 } from './api.js';
 import { hasSecret } from './data.js';
-import { dialog, field, h, leftToCommand, note, patch, problem } from './dom.js';
+import { deleted, dialog, field, h, leftToCommand, note, patch, problem, refusal } from './dom.js';
 import { invalidDump, parseDump } from './dump.js';
 import { OPEN_ACL, aclsOf } from './export.js';
 import { commandLine, plural, unmasked } from './format.js';
@@ -13,8 +13,6 @@ import { offerUndo } from './undo.js';
 
 const FILE_BYTES_MAX = 8 << 20;
 const TIMES = 1e9; // without a Stat, a larger number at the end of a name is taken for a time
-
-const refusal = (message, remedy) => new Failure({ title: 'Nothing was written', message, remedy });
 
 /** Runs `work`, and points to the command where the page cannot do it. */
 async function orShowCommand(words, work) {
@@ -37,6 +35,14 @@ async function checkPlaces(tops, nodes) {
     throw new Failure({ code: 'keyspace', message: 'the page does not copy etcd or Consul keys' });
   }
   return answers.includes(undefined);
+}
+
+/** As pando mv, which needs --force to leave something broken behind. */
+async function checkMove(nodes, to) {
+  const from = nodes[0].path, quota = await attempt(getNode(`/zookeeper/quota${from}`, { stat: true }));
+  const harm = nodes.some(hasSecret) ? 'secrets do not decrypt at another path until pando key rebind has run'
+    : quota.value && `quotas would stay at ${unmasked(from)}`;
+  if (harm) throw leftToCommand(harm, commandLine('mv', '--force', from, to));
 }
 
 /** The subtree in the form of a dump, with all values as of one zxid. */
@@ -105,6 +111,7 @@ async function write(verb, nodes, to, signal) {
   if (isLive(nodes[0]) || (verb === 'mv' && live.length > 0)) {
     throw refusal(`${unmasked(live[0].path)} is ephemeral`, 'stop its client first');
   }
+  if (verb === 'mv') await checkMove(nodes, to);
   const copies = nodes.filter(node => !isLive(node))
     .map(node => ({ ...node, path: node.path === from ? to : childOf(to, node.path.slice(childOf(from, '').length)) }));
   const { value: zxid, failure } = await attempt(commit(verb, nodes, copies, signal));
@@ -116,10 +123,8 @@ async function write(verb, nodes, to, signal) {
   // A transaction can raise only one counter.
   const raises = counterRaises(copies), raised = await mapRequests(raises, op => attempt(transact({ ops: [op] })));
   const low = raises.filter((_, i) => raised[i].failure);
-  const quota = verb === 'mv' && (await attempt(getNode(`/zookeeper/quota${from}`, { stat: true }))).value;
   const warnings = [live.length > 0 && `Left out: ${plural(live.length, 'ephemeral node')}.`,
     low.length > 0 && `${plural(low.length, 'sequence counter')} could not be copied, such as that of ${low[0].path}.`,
-    quota && `Quotas stay at ${from}; see pando quota get.`,
     to !== from && copies.some(hasSecret)
       && `Secrets do not decrypt at another path. Run: ${commandLine('key', 'rebind', to, '--from', from)}`];
   const done = { cp: 'Copied', mv: 'Moved', load: 'Imported' }[verb];
@@ -137,7 +142,9 @@ function askForPath(action, [verb, ...options], from, explanation) {
   const submit = signal => {
     const to = input.value;
     return orShowCommand([verb, ...options, from, to], async () => {
-      source ??= await readSource(from, signal);
+      source ??= await readSource(from, signal).catch(failure => {
+        throw failure.code === 'no_node' ? deleted(from) : failure;
+      });
       const { failure } = await attempt(write(verb, source, to, signal));
       if (failure?.code !== 'outcome_unknown' && !failure?.isOutage) source = undefined;
       if (failure) throw failure;

@@ -1,7 +1,7 @@
 // Deleting a node or a subtree, after saying what that would break. The page deletes only the nodes that it has
-// counted, and no more than it can undo.
-import { Failure, attempt, get, getNode, maxTxnItems, transact, writeIfUnchanged } from './api.js';
-import { dialog, h, leftToCommand, note, problem } from './dom.js';
+// counted, as they were then, and no more than it can undo.
+import { attempt, get, getNode, maxTxnItems, transact, writeIfUnchanged } from './api.js';
+import { deleted, dialog, h, leftToCommand, note, problem, refusal } from './dom.js';
 import { commandLine, plural, unmasked } from './format.js';
 import { isWithin, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
@@ -30,12 +30,14 @@ async function list(path) {
   return nodes;
 }
 
-// A pzxid moves when a child comes or goes. A node that cannot be read cannot be compared, so it goes only as a leaf.
+// A pzxid moves when a child comes or goes. That uses up the conditions, so operations check the versions. A node that
+// cannot be read cannot be compared, so it goes only as a leaf.
 function removeSubtree({ path, stat: { mzxid } }, nodes, options) {
   const { seen = [], hidden = [] } = Object.groupBy(nodes, node => node.stat ? 'seen' : 'hidden');
   return transact({
     if: [{ path, mzxid }, ...seen.map(node => ({ path: node.path, pzxid: node.stat.pzxid }))],
-    ops: [...hidden.map(node => ({ op: 'delete', path: node.path })), { op: 'delete', path, recursive: true }],
+    ops: [...seen.slice(1).map(node => ({ op: 'check', path: node.path, version: node.stat.version })),
+      ...hidden.map(node => ({ op: 'delete', path: node.path })), { op: 'delete', path, recursive: true }],
   }, options);
 }
 
@@ -52,30 +54,37 @@ function whyFinal(path, nodes, undoBytes, history) {
 const tooLarge = path =>
   leftToCommand('the page could not delete so much at once and undo that', commandLine('delete', '-r', path));
 
-const inUse = lock => new Failure({
-  title: 'Nothing was written', message: `${unmasked(lock.path)} is part of a lock in use`,
-  remedy: 'stop its client or revoke the lock first',
-});
+const inUse = lock =>
+  refusal(`${unmasked(lock.path)} is part of a lock in use`, 'stop its client or revoke the lock first');
 
-const shapeOf = nodes => JSON.stringify(nodes.map(({ path, stat }) => [path, stat?.pzxid]));
-
-/** Asks again if nodes have come or gone since `shown` was listed, and otherwise throws the cause of the failure. */
-async function askAgain(node, shown, failure) {
-  const nodes = await list(node.path);
-  if (nodes[0].stat?.mzxid !== node.stat.mzxid) throw new Failure({ code: 'changed' });
-  if (shapeOf(nodes) !== shapeOf(shown)) return askToDelete(node, { hasChanged: true });
-  throw failure.code !== 'not_empty' ? failure : new Failure({
-    title: 'Nothing was written', message: 'there are nodes here that you may not list',
-    remedy: 'log in as somebody who may read the whole subtree',
-  });
+/** One difference between two lists of a subtree, in words; undefined if there is none. */
+function differenceOf(before, after) {
+  const old = new Map(before.map(node => [node.path, node])), paths = new Set(after.map(node => node.path));
+  const find = (nodes, event, test) => nodes.filter(test).map(node => `${unmasked(node.path)} has been ${event}`)[0];
+  const differs = field => node => node.stat?.[field] !== old.get(node.path)?.stat?.[field];
+  return find(after, 'created', node => !old.has(node.path) || differs('czxid')(node))
+    ?? find(after, 'changed', differs('mzxid')) ?? find(before, 'deleted', node => !paths.has(node.path))
+    ?? find(after, 'given children that have gone again', differs('pzxid'));
 }
 
-const changedMeanwhile = path => new Failure({
-  title: 'Nothing was written', message: 'nodes have come or gone since they were counted',
-  remedy: 'confirm again, or use the command if they keep changing', command: commandLine('delete', '-r', path),
-});
+/** Asks again if the nodes below differ from those that were `shown`, and otherwise throws the cause of the failure. */
+async function askAgain(node, shown, failure) {
+  const { path } = node, { value: nodes, failure: unlisted } = await attempt(list(path));
+  if (unlisted) throw unlisted.code === 'no_node' ? deleted(path) : unlisted;
+  if (nodes[0].stat?.mzxid !== node.stat.mzxid) {
+    throw refusal(`${unmasked(path)} has been changed`, 'cancel, and look at it again first');
+  }
+  const difference = differenceOf(shown, nodes);
+  if (difference) {
+    return askToDelete(node, refusal(`${difference} since the nodes were counted`,
+      'confirm again, or use the command if they keep changing', commandLine('delete', '-r', path)));
+  }
+  throw failure.code !== 'not_empty' ? failure
+    : refusal('there are nodes here that you may not list', 'log in as somebody who may read the whole subtree');
+}
 
-export async function askToDelete(node, { hasChanged } = {}) {
+/** `change` is the Failure of an earlier confirmation. */
+export async function askToDelete(node, change) {
   const { path } = node, title = `Delete ${unmasked(path)}?`;
   const [{ value: nodes, failure }, { value: history }] =
     await Promise.all([attempt(list(path)), attempt(get('v1/history'))]);
@@ -99,7 +108,7 @@ export async function askToDelete(node, { hasChanged } = {}) {
     offerUndo(`Deleted ${path}${recursive ? ' and all below it' : ''}.`, path, history && outcome.value.zxid);
     location.hash = treeHref(parentOf(path));
   };
-  dialog(title, [hasChanged && problem(changedMeanwhile(path)), warning && h('p.warning', warning),
+  dialog(title, [change && problem(change), warning && h('p.warning', warning),
     recursive && [h('p', `This also deletes ${plural(nodes.length - 1, 'node')} below it.`),
       h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
     reason ? h('p.warning', `Do not count on undoing this: ${reason}.`)

@@ -136,9 +136,14 @@ export const whileBusy = open => async (...args) => {
   await open(...args).finally(() => classList.remove('busy'));
 };
 
+/** The Failure for a write that was not made. */
+export const refusal = (message, remedy, command) =>
+  new Failure({ title: 'Nothing was written', message, remedy, command });
+
+export const deleted = path => refusal(`${unmasked(path)} has been deleted`, 'its history tells by whom');
+
 /** The Failure for what the page leaves to a command line. */
-export const leftToCommand = (message, command) =>
-  new Failure({ title: 'Nothing was written', message, remedy: 'use this command instead', command });
+export const leftToCommand = (message, command) => refusal(message, 'use this command instead', command);
 
 /** A modal form. It closes when submit(signal) succeeds, and shows the Failure otherwise. Closing it is the signal. */
 export function dialog(title, body, { action, kind = 'primary', submit } = {}) {

@@ -1,15 +1,29 @@
 // Editing a node's data. A save never replaces a version that the user has not seen, and only the user ends a draft.
 import { attempt, urlOf, write, writeIfUnchanged } from './api.js';
-import { dataView, editable, isJson, sameBytes } from './data.js';
-import { badge, button, dialog, h, patch, problem } from './dom.js';
+import { altersSecret, dataView, editable, isJson, sameBytes } from './data.js';
+import { badge, button, dialog, h, patch, problem, refusal } from './dom.js';
+import { unmasked } from './format.js';
 import { login } from './login.js';
+import { parentOf } from './paths.js';
 import { offerUndo } from './undo.js';
+
+// The button that goes on in spite of a refusal, by its code.
+const OVERRIDES = {
+  encrypted: ['Save as plain text', { plaintext: true }],
+  no_parent: ['Create it with empty parents', { parents: true }],
+};
 
 const isDirty = draft => draft.text !== draft.form.text;
 
 // Drafts outlast the view, so that one can look something up, or log in, in the middle of an edit.
 export const hasDraft = path => login.drafts.has(path);
 export const unsavedPaths = () => [...login.drafts].filter(([, draft]) => isDirty(draft)).map(([path]) => path);
+
+const alteredSecret = () => refusal('an encrypted value cannot be edited as text',
+  'replace it with pando set --encrypt, or in a layer with pando config set --encrypt');
+
+const lostParent = path => Object.assign(refusal(`${unmasked(parentOf(path))} has been deleted too`,
+  'undo that in the history, which brings its ACL back; your draft stays meanwhile'), { code: 'no_parent' });
 
 window.addEventListener('beforeunload', event => {
   if (unsavedPaths().length > 0) event.preventDefault();
@@ -54,6 +68,8 @@ export class Editor {
   }
 
   update(node) {
+    const isOutdated = node?.etag !== this.#current?.etag && OVERRIDES[this.#failure?.code];
+    if (isOutdated) this.#failure = null;
     this.#current = node;
     this.#render();
   }
@@ -82,28 +98,31 @@ export class Editor {
       { action: 'Discard', kind: 'danger', submit: async () => this.#close() });
   }
 
-  // `over` is the node to replace; null creates it.
-  async #write(over, plaintext) {
-    const body = this.#draft.form.encode(this.#draft.text);
-    const options = { method: 'PUT', verb: 'set', body, query: { plaintext } };
-    const { value, failure } = await attempt(over ? writeIfUnchanged(over, options)
-      : write(urlOf('nodes', this.#path), { ...options, query: { create: true } }));
+  // `over` is the node to replace; null creates it. `consent` has the parameters that override a refusal.
+  async #write(over, consent) {
+    const { base, form, text } = this.#draft, bytes = form.encode(text);
+    if (altersSecret(form.text, text)) throw alteredSecret();
+    const json = base.content.isNull && text === '';
+    const options = { method: 'PUT', verb: 'set', body: json ? '{"data":null}' : bytes,
+      query: { json, create: !over, ...consent } };
+    const { value, failure } =
+      await attempt(over ? writeIfUnchanged(over, options) : write(urlOf('nodes', this.#path), options));
     await this.#hooks.reload();
     // A write whose reply was lost may have been applied.
-    const isThere = this.#current && this.#inConflict && sameBytes(this.#current.content.bytes, options.body);
-    if (failure && !isThere) throw failure;
+    const isThere = this.#current && this.#inConflict && sameBytes(this.#current.content.bytes, bytes);
+    if (failure && !isThere) throw !over && failure.code === 'no_node' ? lostParent(this.#path) : failure;
     offerUndo(`Saved ${this.#path}.`, this.#path, value?.zxid);
   }
 
-  async #save(over, plaintext = false) {
+  async #save(over, consent) {
     if (this.#saving) return;
     this.#saving = this.#input.readOnly = true;
     this.#render();
-    const { text } = this.#draft, { failure } = await attempt(this.#write(over, plaintext));
+    const { text } = this.#draft, { failure } = await attempt(this.#write(over, consent));
     this.#saving = this.#input.readOnly = false;
     if (this.#draft.text !== text) return; // the user has left, come back and typed on
     if (!failure) return this.#close(over === this.#draft.base ? null : over);
-    const explained = this.#inConflict && ['changed', 'node_exists'].includes(failure.code);
+    const explained = this.#inConflict && ['changed', 'node_exists', 'no_node'].includes(failure.code);
     this.#failure = explained ? null : failure;
     this.#failedOver = over;
     this.#render();
@@ -112,11 +131,13 @@ export class Editor {
   #conflictView() {
     const theirs = this.#current, options = { kind: 'danger' };
     if (!theirs) {
-      return h('div.warning', h('span', 'The node was deleted while you were editing.'),
-        button('Create it, open to all', () => this.#save(null), options));
+      return h('div.warning',
+        h('span', 'The node was deleted while you were editing. A new one gets the ACL of its parent.'),
+        button('Create it', () => this.#save(null), options));
     }
-    return [h('div.warning', h('span', `Someone else saved this as version ${theirs.stat.version}.`),
-      button('Replace it with mine', () => this.#save(theirs), options)),
+    const event = theirs.stat.czxid === this.#draft.base.stat.czxid
+      ? `Someone else saved this as version ${theirs.stat.version}.` : 'The node was deleted and created again.';
+    return [h('div.warning', h('span', event), button('Replace it with mine', () => this.#save(theirs), options)),
     dataView(theirs.content, theirs.content.text === null ? 'Hex' : 'Text')];
   }
 
@@ -128,9 +149,10 @@ export class Editor {
       button('Cancel', () => this.#cancel(), { disabled: this.#saving }),
       button('Save', () => this.#save(base),
         { kind: 'primary', title: 'Shortcut: Ctrl+Enter', disabled: this.#saving || this.#inConflict }));
-    const asPlainText = this.#failure?.code === 'encrypted' && button('Save as plain text',
-      () => this.#save(this.#failedOver, true), { kind: 'danger', disabled: this.#saving });
-    patch(this.#messages, this.#failure && problem(this.#failure), asPlainText, this.#current?.isOfLock
+    const [label, consent] = OVERRIDES[this.#failure?.code] ?? [];
+    const override = label
+      && button(label, () => this.#save(this.#failedOver, consent), { kind: 'danger', disabled: this.#saving });
+    patch(this.#messages, this.#failure && problem(this.#failure), override, this.#current?.isOfLock
       && h('p.warning', 'This is part of a lock in use. Others may take your value for that of its holder.'));
     // The event of one's own write may arrive before its reply.
     if (!this.#saving) patch(this.#conflict, this.#inConflict && this.#conflictView());

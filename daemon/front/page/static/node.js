@@ -1,20 +1,18 @@
 // The pane of the selected node: data, lock, children, Stat and ACL, kept current by the node's event stream.
 import { aclCard, readAcl } from './acl.js';
-import { attempt, getNode, isEphemeral, ownerKind, request, subtreesAt, urlOf, write } from './api.js';
+import { attempt, getNode, isEphemeral, ownerKind, request, subtreesAt, urlOf } from './api.js';
 import { childrenTable } from './children.js';
 import { askToCopy, askToImport, askToMove } from './copy.js';
+import { askToCreate } from './create.js';
 import { contentOf, dataView } from './data.js';
 import { askToDelete } from './delete.js';
-import {
-  badge, button, card, dialog, download, facts, field, h, note, patch, pathLink, problem, sessionLink, whileBusy,
-} from './dom.js';
+import { badge, button, card, download, facts, h, patch, pathLink, problem, sessionLink, whileBusy } from './dom.js';
 import { Editor, beginDraft, hasDraft } from './editor.js';
 import { askToExport } from './export.js';
 import { count, dateTime, duration, hex, size, unmasked } from './format.js';
 import { follow, repeat } from './live.js';
 import { lineTable, readLine } from './locks.js';
-import { childOf, historyHref, lineage, nameOf, treeHref } from './paths.js';
-import { offerUndo } from './undo.js';
+import { historyHref, lineage, nameOf, treeHref } from './paths.js';
 
 const PERIOD_MS = 10000; // a change of the ACL causes no event
 const LOCK_MAX_CHILDREN = 10000; // a larger directory is not listed just to see whether it is a lock
@@ -39,24 +37,6 @@ function statCard({ stat }) {
     stat.leased ? ['Lease', ['granted at zxid ', zxid(BigInt.asUintN(56, BigInt(stat.ephemeralOwner)))]]
       : isEphemeral(stat) && ['Session', sessionLink(stat.ephemeralOwner)],
   ]));
-}
-
-function askToCreate(parent) {
-  const name = h('input.mono', { name: 'name', required: true, autocomplete: 'off', spellcheck: 'false' });
-  const data = h('textarea.data', { name: 'data', spellcheck: 'false' });
-  const sequential = h('input', { type: 'checkbox', name: 'sequential' });
-  const submit = async () => {
-    // In a keyspace, only a key has data.
-    const query = { create: true, parents: true, sequential: sequential.checked, short: data.value !== '' };
-    const given = childOf(parent, name.value), options = { method: 'PUT', verb: 'create', query, body: data.value };
-    const { body: { path = given }, zxid } = await write(urlOf('nodes', given), options);
-    offerUndo(`Created ${path}.`, path, zxid, { back: parent });
-    location.hash = treeHref(path);
-  };
-  dialog(`New node under ${unmasked(parent)}`, [field('Name', name), field('Data', data),
-    h('label', sequential, ' Append a sequence number'),
-    note('Its ACL is open to all, except in a keyspace, where it is that of its parent.')],
-  { action: 'Create', submit });
 }
 
 export class NodePane {
@@ -155,7 +135,7 @@ export class NodePane {
       h('span.actions',
         button('History', () => { location.hash = historyHref(this.#path); }, { key: 'y' }),
         button('Edit', () => this.#edit(), { key: 'e', disabled: disabled || Boolean(this.#editor) }),
-        button('New child', () => askToCreate(this.#path), { key: 'n', disabled: isLive }),
+        button('New child', () => askToCreate(node), { key: 'n', disabled: isLive }),
         button('Copy', () => askToCopy(this.#path), { key: 'c', disabled: isFixed }),
         button('Move', () => askToMove(this.#path), { key: 'm', disabled: isFixed }),
         button('Export', () => askToExport(this.#path), { key: 'x', disabled: disabled || isLive }),

@@ -55,7 +55,7 @@ export function askToRevoke(lock, holder) {
     const stay = event => event.preventDefault(); // only this tab knows the id
     window.addEventListener('beforeunload', stay);
     const isGone = await revoke(lock, holder).finally(() => window.removeEventListener('beforeunload', stay));
-    notice(isGone ? `${name} has released ${unmasked(lock)}.`
+    notice(isGone ? `${name} no longer holds ${unmasked(lock)}.`
       : `${name} still holds ${unmasked(lock)}. Its program is still stopping, or ignores the request.`);
   };
   dialog(title, [h('p', 'This asks ', h('span.name', name), ' to release it, and waits for up to five seconds.'),

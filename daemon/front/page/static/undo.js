@@ -3,7 +3,7 @@ import { attempt, get, request, urlOf, write } from './api.js';
 import { showVersions, versionsView, withSessionLink } from './changes.js';
 import { excerpt } from './data.js';
 import {
-  badge, button, dialog, h, leftToCommand, note, notice, problem, sessionLink, table, whileBusy,
+  badge, button, dialog, h, leftToCommand, note, notice, problem, refusal, sessionLink, table, whileBusy,
 } from './dom.js';
 import { commandLine, count, hex, plural, unmasked } from './format.js';
 import { treeHref } from './paths.js';
@@ -54,16 +54,29 @@ function planView(plan, noun) {
     plural(unknown, 'path')}, marked skip-unknown.`)];
 }
 
+const outlineOf = ({ steps }) => JSON.stringify(steps.map(({ path, action }) => [path, action]));
+
 /** Shows what undoing an id would do, and then does it. */
-export async function askToUndo(path, id, done) {
+export async function askToUndo(path, id, done, { hasChanged } = {}) {
   const url = urlOf('history/undo', path), title = `Undo ${id}?`;
   const post = query => ({ method: 'POST', timeoutMs: UNDO_TIMEOUT_MS, query: { id, split: true, ...query } });
   const { value, failure } = await attempt(request(url, post(DRY_RUN)));
   if (failure) return dialog(title, [problem(failure), note('At a terminal: ', h('code', commandLine('undo', id)))]);
-  const { writes, conflicts, transactions } = value.body, plan = planView(value.body, 'undo');
+  const { writes, conflicts, transactions } = value.body;
+  const plan = [hasChanged && problem(refusal('these nodes have changed meanwhile', 'this is the plan now')),
+    planView(value.body, 'undo')];
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
+  const askAgain = () => askToUndo(path, id, done, { hasChanged: true });
+  let isInDoubt = false;
   const submit = async () => {
-    const { body: { complete = value.body.complete } } = await write(url, post({ 'skip-conflicts': conflicts > 0 }));
+    // The server plans afresh, so it would write a node that was shown as skipped if its conflict has gone.
+    const mayDiffer = conflicts > 0 && !isInDoubt;
+    if (mayDiffer && outlineOf((await request(url, post(DRY_RUN))).body) !== outlineOf(value.body)) return askAgain();
+    const outcome = await attempt(write(url, post({ 'skip-conflicts': conflicts > 0 })));
+    isInDoubt = outcome.failure?.code === 'outcome_unknown';
+    if (outcome.failure?.code === 'changed' && transactions === 1) return askAgain();
+    if (outcome.failure) throw outcome.failure;
+    const { complete = value.body.complete } = outcome.value.body;
     notice(complete ? `Undid ${id}.` : `Only a part of ${id} was reversed.`);
     done();
   };
@@ -101,10 +114,10 @@ export async function askToRestore(path, at, done) {
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
     const query = { at, 'if-unchanged-since': base, force: needsForce, 'skip-conflicts': conflicts > 0 };
-    const { value: reply, failure: refusal } = await attempt(write(url, { method: 'POST', query }));
-    if (refusal && !(unknown > 0 && refusal.code === 'incomplete')) throw refusal.status === 413 ? tooLarge : refusal;
+    const { value: reply, failure: stop } = await attempt(write(url, { method: 'POST', query }));
+    if (stop && !(unknown > 0 && stop.code === 'incomplete')) throw stop.status === 413 ? tooLarge : stop;
     offerUndo(`Restored ${unknown + conflicts > 0 ? 'a part of ' : ''}${path}.`, path,
-      (reply?.body ?? refusal.restored).zxid);
+      (reply?.body ?? stop.restored).zxid);
     done();
   };
   const warning = needsForce && h('p', h('strong', path === '/' ? 'This takes the nodes of every application back.'
