@@ -75,6 +75,10 @@ foreach name, args : {'page-races': [], 'page-races-long': ['--long']}
   test(name, debian_python, args: [files('test_page_races.py'), args], env: interop_env, depends: pandod_exe,
     suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 900)
 endforeach
+foreach name : ['keys']
+  test('page-' + name, debian_python, args: [files('test_page_' + name + '.py')], env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 900)
+endforeach
 test('page-million', debian_python, args: [files('test_page.py'), '--only', 'many_children', '--children', '1000000'],
   env: interop_env, depends: pandod_exe, suite: ['long', 'interop'], timeout: 3600)
 test('event-source', debian_python, args: [files('test_event_source.py')], env: interop_env, depends: pandod_exe,

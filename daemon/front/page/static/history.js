@@ -44,6 +44,12 @@ async function deletionsBefore({ event, path }, at, signal) {
   return changes.slice(0, end < 0 ? undefined : end).filter(change => change.cause === 'request');
 }
 
+/** The node's path for one that may be the short form of a key, present or past. */
+async function nodeMeantBy(path, signal) {
+  const query = { short: true, scope: 'node', order: 'newest', limit: 1, data: false };
+  return (await get(urlOf('history/changes', path), query, signal)).path;
+}
+
 const hasHeld = ({ state }) => state === 'holding' || state === 'ended';
 
 // Contenders that gave up can fill the first answer.
@@ -116,7 +122,7 @@ export function historyView(root, signal) {
   const head = h('span.grow'), choices = h('div.choices'), comparison = h('div'), body = h('div.stack');
   const input = h('input.mono', {
     type: 'search', 'aria-label': 'Path', 'data-key': '/', placeholder: 'Go to any past path',
-    onchange: () => { location.hash = historyHref(`/${input.value.trim().replace(/^\/+|\/+$/g, '')}`); },
+    onchange: () => { location.hash = historyHref(`/${input.value.replace(/^\s*\/+|\/+$/g, '')}`); },
   });
   const filter = filterForm(restart), unfolded = new Set();
   let path, list, rowCount, lock, commands, commandsZxid, commandsDue;
@@ -217,14 +223,17 @@ export function historyView(root, signal) {
   // A team may not read what lies above its subtrees, so it is taken to one of them, and can switch to the others.
   const reading = attempt(subtreesAt('/', signal));
   return async shown => {
+    [path, list] = [shown, undefined];
+    patch(comparison);
+    patch(body);
     const { value: subtrees = [] } = await reading, own = subtrees.find(each => isWithin(each, shown)) ?? shown;
-    if (signal.aborted) return;
-    if (own !== shown) return location.replace(historyHref(own));
-    path = shown;
+    const { value: meant = own, failure } = await attempt(nodeMeantBy(own, signal));
+    if (signal.aborted || path !== shown) return;
+    if (meant !== shown) return location.replace(historyHref(meant));
     patch(choices, subtrees.length > 1 && subtrees.map(each => button(unmasked(each),
       () => { location.hash = historyHref(each); }, { 'aria-pressed': String(isWithin(path, each)) })));
     patch(head, h('a.name', { href: treeHref(path), title: 'Show in the tree' }, unmasked(path)));
-    patch(comparison);
-    restart();
+    if (failure?.status === 400) patch(body, problem(failure));
+    else restart();
   };
 }

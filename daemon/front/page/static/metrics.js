@@ -11,8 +11,8 @@ import { rolesCard } from './roles.js';
 const PERIOD_MS = 2000;
 const HISTORY_MS = 600000;
 const GAP_MS = 30000; // samples further apart are not joined
-const READS = new Set(['exists', 'get_data', 'get_children', 'get_acl', 'multi_read', 'sync']);
-const WRITES = new Set(['create', 'delete', 'set_data', 'set_acl', 'multi', 'close_session']);
+const READS = new Set(['exists', 'get_data', 'get_children', 'get_acl', 'multi_read', 'sync', 'keys_read']);
+const WRITES = new Set(['create', 'delete', 'set_data', 'set_acl', 'multi', 'close_session', 'keys_write']);
 const STAGES = ['queue', 'log_sync', 'quorum', 'apply'];
 
 let points = [], previous, latest, failure, onSample;

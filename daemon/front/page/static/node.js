@@ -26,7 +26,14 @@ function breadcrumbs(path) {
   return h('h1.name', lineage(path).map((each, i) => [i > 1 && h('span.dim', '/'), link(each)]));
 }
 
-function statCard({ stat }) {
+/** `lease` is missing if the login may not read it. */
+function leaseFact(lease, grant) {
+  if (!lease) return ['Lease', ['granted at zxid ', grant]];
+  return [lease.kind === 'session' ? 'Consul session' : 'Lease',
+    [h('span.mono', lease.id), lease.ttlMs && ` granted with a TTL of ${count(lease.ttlMs / 1000)} s`]];
+}
+
+function statCard({ stat, lease }) {
   const zxid = value => h('span.mono', { title: String(value) }, hex(value));
   const when = (ms, value) => [ms > 0 && `${dateTime(ms)} `, h('span.dim', 'zxid ', zxid(value))];
   return card(h('h2', 'Stat'), facts([
@@ -34,7 +41,7 @@ function statCard({ stat }) {
     ['Modified', when(stat.mtime, stat.mzxid)],
     ['Created', when(stat.ctime, stat.czxid)],
     ['Children', [count(stat.numChildren), h('span.dim', ' last change at zxid ', zxid(stat.pzxid))]],
-    stat.leased ? ['Lease', ['granted at zxid ', zxid(BigInt.asUintN(56, BigInt(stat.ephemeralOwner)))]]
+    stat.leased ? leaseFact(lease, zxid(BigInt.asUintN(56, BigInt(stat.ephemeralOwner))))
       : isEphemeral(stat) && ['Session', sessionLink(stat.ephemeralOwner)],
   ]));
 }
@@ -89,12 +96,18 @@ export class NodePane {
     const line = mayBeLock && await attempt(readLine(this.#path, this.#signal));
     const ask = query => attempt(getNode(this.#path, query, this.#signal));
     if (node && isEphemeral(node.stat)) node.isOfLock = Boolean((await ask({ use: true })).value?.owned[0]?.lock);
-    const isMistyped = failure?.code === 'no_node' && !this.#node && this.#failure?.code !== 'no_node';
-    const other = isMistyped ? await ask({ short: true, children: true, limit: 1 }) : {};
+    if (node?.stat.leased) {
+      const isKnown = node.stat.ephemeralOwner === this.#node?.stat.ephemeralOwner;
+      node.lease = isKnown ? this.#node.lease : (await ask({ lease: true })).value;
+    }
+    const mayBeShort = ['no_node', 'bad_path'].includes(failure?.code) && !this.#node
+      && this.#failure?.code !== failure.code;
+    const other = mayBeShort ? await ask({ short: true, children: true, limit: 1 }) : {};
+    const meant = (other.failure?.code === 'no_node' ? other.failure : other.value)?.path ?? this.#path;
     const own = failure?.code === 'forbidden' && (await attempt(subtreesAt(this.#path, this.#signal))).value;
     this.#subtrees = own && !own.includes(this.#path) && own;
     if (this.#signal.aborted) return;
-    if (other.value && other.value.path !== this.#path) return location.replace(treeHref(other.value.path));
+    if (meant !== this.#path) return location.replace(treeHref(meant));
     this.#failure = other.failure?.status === 400 ? other.failure : failure;
     // Through an outage, what was read last stays on the screen.
     if (!failure?.isOutage) [this.#node, this.#acl, this.#line] = [node, acl, line.value];
