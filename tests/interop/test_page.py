@@ -342,6 +342,18 @@ def locks_and_sessions(t, page, server):
     page.gone("a[href$='/worker']")
 
 
+def locks_in_a_large_tree(t, page, server):
+    with server.client() as client:
+        client.must("multi", [("create", "/wide")] + [("create", "/wide/%d" % i) for i in range(5001)])
+        page.load(server.api.port, "locks")
+        said = page.text(".note", "to search")
+        t.ok(said.startswith("Scheduled jobs") and "may be missing below /wide," in said, said)
+        page.type("[aria-label=Filter]", "/wide/")
+        page.gone(".note a")
+        t.eq([text for text in page.texts(".note") if "to search" in text], [], "after following its advice")
+        client.must("multi", [("delete", "/wide/%d" % i) for i in range(5001)] + [("delete", "/wide")])
+
+
 def locks_of_all_protocols(t, page):
     consul, etcd = consul_cluster.Client(), web.Port()
     with httpapi.serve(t, {"consulAddress": consul.address, "etcdAddress": etcd.address}) as server, \
@@ -812,7 +824,7 @@ def main():
             page.load(server.api.wait_ready().port)
             for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, secrets, large_numbers,
                          live, conflict, keyboard, themes, many_children, locks_and_sessions, history, history_filter,
-                         undo_beside_a_writer,
+                         undo_beside_a_writer, locks_in_a_large_tree,
                          a_gap_without_times, acl_editor, export, phone, charts, lost_connection, logins):
                 t.run(case.__name__, checked, case, page, server)
         t.run("role limits", checked, role_limits, page)

@@ -16,6 +16,7 @@ const LOCKS_SHOWN = 50;
 const SCAN_MAX = 10000; // sessions
 const PATHS_LISTED = 100; // of each session, on a page of several
 const LARGE_SESSIONS_MAX = 20;
+const NARROW = 'Filter by a directory, such as /jobs/, to search there.';
 
 /** A sequential node. Whether it is a contender is for the server to say. */
 export const NUMBERED = /\d{10}$/;
@@ -119,10 +120,11 @@ async function findLocks(scans, filter, signal) {
   const total = lines.size + Math.max(0, paths.length - LOCKS_SHOWN);
   const isHeld = async path => (await attempt(readQueue(path, signal))).value?.holders.length > 0;
   const jobs = await jobsCard(records.paths.filter(path => path.includes(filter)), isHeld, signal);
-  return { lines: [...lines.values()], jobs, total, partial: partial || keys.partial || records.partial, hidden };
+  const unfinished = [...new Set([...records.unfinished, ...persistent.unfinished])];
+  return { lines: [...lines.values()], jobs, total, partial: partial || keys.partial, unfinished, hidden };
 }
 
-function locksList({ lines, jobs, total, partial, hidden }) {
+function locksList({ lines, jobs, total, partial, unfinished, hidden }) {
   const lock = ({ path, value, failure }) => card(
     [h('h2.grow', pathLink(path)), value && h('span.dim', `${count(value.numWaiters)} waiting`)],
     failure ? problem(failure) : lineTable(value));
@@ -130,7 +132,9 @@ function locksList({ lines, jobs, total, partial, hidden }) {
     hidden && note('You may not search all of this subtree.'),
     total === 0 && !hidden && note('No held lock found. Elections and semaphores appear here too.'),
     total > lines.length && note(`The first ${lines.length} of ${plural(total, 'lock')}. Filter to see the others.`),
-    partial && note('The tree is too large to search it all. Filter by a directory, such as /jobs/, to search there.')];
+    partial && note('Locks may be missing, since there is too much to search. ', NARROW),
+    unfinished.length > 0 && note('Scheduled jobs, and kazoo’s locks with ephemeral=False, may be missing below ',
+      unfinished.map((path, i) => [i > 0 && ', ', pathLink(path)]), ', where there is too much to search. ', NARROW)];
 }
 
 export function locksView(root, signal) {

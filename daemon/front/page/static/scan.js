@@ -32,20 +32,25 @@ export async function scanOwned(root, signal) {
 }
 
 /**
- * {paths, partial} of the nodes whose names contain a text, and which `isWanted` accepts. It skips the rest of a large
- * subtree, so as to reach the others.
+ * {paths, unfinished} of the nodes whose names contain a text, and which `isWanted` accepts. It skips the rest of a
+ * large subtree, so as to reach the others, and lists it as unfinished.
  */
 export async function scanNames(root, contains, isWanted, signal) {
-  const tops = await subtreesAt(root, signal), found = { paths: [], partial: tops.length > SUBTREES_MAX };
+  const tops = await subtreesAt(root, signal), found = { paths: [], unfinished: tops.slice(SUBTREES_MAX) };
   for (const top of tops.slice(0, SUBTREES_MAX)) {
-    for (let after = top, i = 0; after && i < PAGES_MAX; i++) {
+    let after = top;
+    for (let i = 0; after && i < PAGES_MAX; i++) {
       const query = { tree: true, data: false, contains, limit: PAGE_NODES, after };
       const { value: page, failure } = await attempt(getNode(top, query, signal));
       if (failure?.isOutage) throw failure;
       found.paths.push(...page?.nodes.filter(isWanted).map(node => node.path) ?? []);
-      after = page?.next && childOf(lineage(page.next)[lineage(top).length], LAST_NAME);
-      found.partial ||= Boolean(after);
+      after = page?.next;
+      const directory = after && lineage(after)[lineage(top).length];
+      if (directory === after) continue;
+      found.unfinished.push(directory);
+      after = childOf(directory, LAST_NAME);
     }
+    if (after) found.unfinished.push(top);
   }
   return found;
 }
