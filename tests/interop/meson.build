@@ -75,7 +75,7 @@ foreach name, args : {'page-races': [], 'page-races-long': ['--long']}
   test(name, debian_python, args: [files('test_page_races.py'), args], env: interop_env, depends: pandod_exe,
     suite: ['interop', args == [] ? 'fast' : 'long'], timeout: 900)
 endforeach
-foreach name : ['keys']
+foreach name : ['keys', 'tls']
   test('page-' + name, debian_python, args: [files('test_page_' + name + '.py')], env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 900)
 endforeach

@@ -6,11 +6,9 @@ import base64
 import contextlib
 import json
 import os
-import shutil
 import signal
 import socket
 import sys
-import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
@@ -21,7 +19,6 @@ import cipher  # noqa: E402
 import consul_cluster  # noqa: E402
 import httpapi  # noqa: E402
 import pandotest  # noqa: E402
-import pki  # noqa: E402
 import web  # noqa: E402
 from browser import ENTER, ESCAPE  # noqa: E402
 from command import Tool  # noqa: E402
@@ -463,30 +460,10 @@ def roles_of_a_password(t, page):
         page.open("about:blank")
 
 
-def a_client_certificate(t):
-    policy = "mode enforce\ngrant shop rwcd /shop\nbind shop x509:CN=shop\ngrant payroll r /payroll\n" \
-        "bind payroll x509:CN=payroll\nlimit shop sessions 5\nlimit payroll sessions 7\n"
-    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-        ca, port = pki.CA(folder), pandotest.free_port()
-        settings = {**SETTINGS, **ca.settings(ca.member("server")), "httpsAddress": "127.0.0.1:%d" % port,
-                    "httpsClientAuth": "need"}
-        with httpapi.serve(t, settings) as server, Page(certificates=(ca, ca.client("shop"))) as page:
-            put(server, "/shop", "/payroll")
-            Tool(t, server).must("--auth", "digest:" + SUPER, "access", "load", "-", data=policy.encode())
-            page.load(port, scheme="https")
-            page.selected("/shop")
-            page.edit("by certificate")
-            page.save()
-            t.eq(server.api.as_caller(SUPER).get("/nodes/shop")["data"], "by certificate", "a write")
-            page.go("metrics")
-            page.find("tbody tr", "shop")
-            t.eq((traces(page, "payroll"), page.errors()), ([], []), "only its own role")
-
-
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    if browser.missing() or not shutil.which("certutil"):
-        pandotest.skip("chromium, chromium-driver and libnss3-tools")
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
     with Page() as page:
         with httpapi.serve(t, SETTINGS) as server:
             def afresh(case):
@@ -498,7 +475,6 @@ def main():
                 t.run(case.__name__, lambda _, case=case: afresh(case))
         for case in keys_of_etcd_and_consul, a_wrong_password, roles_of_a_password:
             t.run(case.__name__, checked, case, page)
-    t.run("a_client_certificate", a_client_certificate)
     t.finish()
 
 

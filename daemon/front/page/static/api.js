@@ -25,7 +25,8 @@ const unreachable = () => new Failure({ code: 'unreachable', message: 'the serve
 
 export const tooLarge = () => new Failure({ status: 413 });
 
-const usesLogin = url => url.startsWith('v1/');
+// The health of the member shows whatever the login.
+const usesLogin = url => /^(v1\/|commands\/(sessions|connections)$)/.test(url);
 
 /** The header Authorization for a password. */
 export const basic = (user, password) =>

@@ -133,7 +133,7 @@ function askToLogIn() {
     showLogin();
   };
   dialog('Log in', [field('User', name), field('Password', password), login.user !== null && unsavedWarning(),
-    note('The login lasts until you reload the page. A wrong password shows only as missing permissions.'),
+    note('The login lasts until you reload the page. A wrong password may show only as missing permissions.'),
     !window.isSecureContext && h('p.warning', 'This connection is not encrypted. Others may read the password.')],
   { action: 'Log in', submit });
 }
