@@ -159,6 +159,7 @@ class NewChild(Dialog):
 
     def open(self, scene):
         scene.press("New child")
+        scene.page.find("dialog td", "world:anyone")
         scene.page.fill(name="deep/mine", data="mine")
 
     def effect(self, values):
@@ -370,6 +371,15 @@ def a_conflict_that_goes(t, page, server):
         t.eq((REPLANNED in said.lower(), scene.nodes()), (True, nodes), "a skipped node does not come back unseen")
 
 
+def a_parent_that_cannot_be_read(t, page, server):
+    server.api.put("/nodes/box?json", {"acl": ["world:anyone:cw"]})
+    page.load(server.api.port, "tree/box")
+    page.click("button", "New child")
+    page.fill(name="mine")
+    page.click("dialog .primary")
+    t.eq(page.text("#notice .text"), "Created /box/mine.", "without a login")
+
+
 def main():
     def more(parser):
         parser.add_argument("--long", action="store_true", help="every write for every dialog, not only the worst")
@@ -384,7 +394,7 @@ def main():
         page.gone("dialog")
         for dialog in DIALOGS:
             t.run(dialog.__name__, checked, races, page, server, dialog())
-        for case in going_on, a_conflict_that_goes:
+        for case in going_on, a_conflict_that_goes, a_parent_that_cannot_be_read:
             t.run(case.__name__, checked, case, page, server)
     t.finish()
 

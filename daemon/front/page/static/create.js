@@ -6,35 +6,43 @@ import { unmasked } from './format.js';
 import { childOf, parentOf, treeHref } from './paths.js';
 import { offerUndo } from './undo.js';
 
-export function askToCreate({ path: parent, stat }) {
+export function askToCreate(parent) {
   const name = h('input.mono', { name: 'name', required: true, autocomplete: 'off', spellcheck: 'false' });
   const data = h('textarea.data', { name: 'data', spellcheck: 'false' });
-  const sequential = h('input', { type: 'checkbox', name: 'sequential' }), conflict = h('div.stack');
-  let seen = stat;
+  const sequential = h('input', { type: 'checkbox', name: 'sequential' }), acl = h('div');
 
-  async function explainChange() {
-    const { value, failure } = await attempt(readAcl(parent));
-    patch(conflict, value && aclTable(value.acl));
+  async function showAcl() {
+    const outcome = await attempt(readAcl(parent));
+    patch(acl, outcome.value && aclTable(outcome.value.acl));
+    return outcome;
+  }
+  let shown = showAcl();
+
+  async function explainChange(before) {
+    const { value, failure } = await (shown = showAcl());
     if (failure) return failure.code === 'no_node' ? deleted(parent) : failure;
-    const event = value.stat.czxid === seen.czxid ? 'has another ACL now' : 'has been deleted and created again';
-    seen = value.stat;
+    const event = !before ? 'could not be read at first'
+      : value.stat.czxid === before.czxid ? 'has another ACL now' : 'has been deleted and created again';
     return refusal(`${unmasked(parent)} ${event}`, 'confirm again to give the new node the ACL above');
   }
 
   const submit = async () => {
+    const { value: { stat } = {}, failure: unread } = await shown;
+    // A parent that may only be written to cannot be compared. Without `parents`, it does not come back either.
+    if (unread && unread.code !== 'forbidden') throw await explainChange();
     // In a keyspace the name is that of a key. The write cannot have ?short, which would take the parent for one too.
     const [{ path: meant }] = await getNodes([checkPath(childOf(parent, name.value))], undefined, { short: true });
     const { value, failure } = await attempt(transact({
-      if: [{ path: parent, czxid: seen.czxid }, { path: parent, aversion: seen.aversion }],
+      if: stat && [{ path: parent, czxid: stat.czxid }, { path: parent, aversion: stat.aversion }],
       ops: [{ op: 'create', path: meant, data: data.value.toWellFormed(), sequential: sequential.checked,
-        parents: parentOf(meant) !== parent }],
+        parents: Boolean(stat) && parentOf(meant) !== parent }],
     }, { verb: 'create' }));
-    if (failure) throw failure.code === 'changed' ? await explainChange() : failure;
+    if (failure) throw failure.code === 'changed' ? await explainChange(stat) : failure;
     const path = value.body.results?.[0].path ?? meant;
     offerUndo(`Created ${path}.`, path, value.zxid, { back: parent });
     location.hash = treeHref(path);
   };
   dialog(`New node under ${unmasked(parent)}`, [field('Name', name), field('Data', data),
-    h('label', sequential, ' Append a sequence number'), note('It gets the ACL of its parent.'), conflict],
+    h('label', sequential, ' Append a sequence number'), note('It gets the ACL of its parent.'), acl],
   { action: 'Create', submit });
 }
