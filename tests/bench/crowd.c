@@ -134,7 +134,8 @@ int main(int argc, char **argv)
 	for (int i = 0; i < 2; i++)
 		pthread_join(threads[i], NULL);
 	qsort(read_us, reads, sizeof *read_us, by_value);
+	size_t middle = reads / 2;
 	printf("{\"rate\": %.0f, \"read_ms\": %.3f}\n", (double)(sent * watchers) / seconds,
-		(double)read_us[reads / 2] / 1000);
+		(double)read_us[middle] / 1000);
 	return 0;
 }
