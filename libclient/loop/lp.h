@@ -85,6 +85,8 @@ struct lp {
 		int64_t look_ms;      /* when the file is read next, or a login stops waiting; or 0 */
 		int64_t retry_ms, pause_ms;
 		bool is_pandod;  /* the server of the latest session */
+		int32_t timeout_ms; /* of that session */
+		char name[300];     /* SCHEME:NAME: of the connection's login */
 		bool is_awaited; /* a login waits for the proof */
 	} rotation;
 	struct lp_exchange *exchange;       /* of this connection's login */

@@ -4,6 +4,7 @@
  * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, which
  * pandod makes safe for requests in flight, and which leaves no connection that the old password has opened. Any other
  * login may lack the session's rights, and its watches would fall silent. That one waits until a connection is lost. */
+#include <stdio.h>
 #include <string.h>
 
 #include "libclient/loop/lp.h"
@@ -25,6 +26,15 @@ static void start_proof(struct lp *lp)
 			: NULL;
 }
 
+/* Returns the identity for this connection, and notes its SCHEME:NAME:. */
+static const char *log_in(struct lp *lp)
+{
+	const char *identity = lp->identity->in_use, *name = strchr(identity, ':') + 1;
+	snprintf(lp->rotation.name, sizeof lp->rotation.name,
+		"%.*s:", (int)((size_t)(name - identity) + strcspn(name, ":")), identity);
+	return identity;
+}
+
 /* An earlier refusal may be out of date: the super user's password changes with the server's restart. */
 const char *lp_rotation_identity(struct lp *lp)
 {
@@ -35,11 +45,10 @@ const char *lp_rotation_identity(struct lp *lp)
 	if (strcmp(in_file, lp->identity->in_use) != 0) {
 		start_proof(lp);
 		lp->rotation.is_awaited = lp->rotation.proof != NULL;
-		lp->rotation.look_ms =
-			lp_now_ms() +
-			LOOK_MS; /* servers delay refusals, and the session must not wait */
+		/* Servers delay refusals, so the login cannot wait for every answer. */
+		lp->rotation.look_ms = lp_now_ms() + lp->rotation.timeout_ms / 4;
 	}
-	return lp->rotation.is_awaited ? NULL : lp->identity->in_use;
+	return lp->rotation.is_awaited ? NULL : log_in(lp);
 }
 
 void lp_rotation_forget(struct lp *lp)
@@ -61,19 +70,12 @@ static void prove(struct lp *lp, int64_t now_ms)
 	start_proof(lp);
 }
 
-/* Both are SCHEME:NAME:PASSWORD. */
-static bool have_same_name(const char *a, const char *b)
-{
-	const char *name = strchr(a, ':') + 1;
-	return strncmp(a, b, (size_t)(name - a) + strcspn(name, ":") + 1) == 0;
-}
-
 /* Returns whether the session should move to the login that has been accepted. */
 static bool take_proof(struct lp *lp)
 {
 	struct lp_job *proof = lp->rotation.proof;
-	bool should_move = proof->is_account &&
-			   have_same_name(proof->identity, lp->identity->in_use);
+	const char *name = lp->rotation.name;
+	bool should_move = proof->is_account && strncmp(proof->identity, name, strlen(name)) == 0;
 	take(lp->identity, proof->identity);
 	lp_job_free(proof);
 	lp->rotation.proof = NULL;
@@ -89,8 +91,10 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 		lp_rotation_forget(lp); /* there is nothing to lose */
 	bool is_up = cl_state(cl) == PANDO_STATE_CONNECTED ||
 		     cl_state(cl) == PANDO_STATE_RECONNECTED;
-	if (is_up)
+	if (is_up) {
 		r->is_pandod = cl_features(cl) & PANDO_EXACTLY_ONCE;
+		r->timeout_ms = cl_session_timeout_ms(cl);
+	}
 	int64_t now_ms = lp_now_ms();
 	bool is_answered = (is_up || r->is_awaited) && r->proof != NULL && lp_job_done(r->proof);
 	if (is_answered && r->proof->has_succeeded && take_proof(lp) && is_up) {
@@ -100,7 +104,7 @@ void lp_rotation_follow(struct lp *lp, struct cl *cl)
 	if (r->is_awaited && !is_answered && now_ms < r->look_ms)
 		return;
 	if (r->is_awaited && lp->identity->in_use[0] != '\0')
-		cl_login_identity(cl, lp->identity->in_use, now_ms);
+		cl_login_identity(cl, log_in(lp), now_ms);
 	r->is_awaited = false;
 	/* ZooKeeper checks no password, and revokes none. */
 	if (!is_up || !r->is_pandod || lp->current == NULL || lp->identity->in_use[0] == '\0') {
