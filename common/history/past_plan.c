@@ -216,19 +216,18 @@ bool past_is_more_open(const struct pando_acl *acl, int perms)
 	return (acl_perms_of(acl, NULL) & ~perms) != 0;
 }
 
-/* Inheriting would drop the owners that the old ACL names, and must not give everybody what the old one did not. */
+/* Inheriting would drop an owner that the old ACL names. Without one, the owner had its rights as one of everybody. */
 void past_step_close(struct past_plan *plan, struct past_step *step, int perms)
 {
 	const struct pando_acl *old = step->then->acl;
 	if (!past_is_more_open(old, perms))
 		return;
-	size_t count = 0, named = 0;
+	size_t count = 0, owners = 0;
 	for (; old[count].scheme != NULL; count++)
-		named += strcmp(old[count].scheme, "world") != 0;
-	if (named == 0) {
-		step->inherits_acl = (perms & ~acl_perms_of(old, NULL)) == 0;
+		owners += strcmp(old[count].scheme, "world") != 0 && old[count].perms & PANDO_ADMIN;
+	step->inherits_acl = owners == 0;
+	if (step->inherits_acl)
 		return;
-	}
 	struct past_interim *m = rt_calloc(1, sizeof *m + (count + 1) * sizeof *m->acl);
 	for (struct pando_acl *to = m->acl; old->scheme != NULL; old++) {
 		int kept = strcmp(old->scheme, "world") == 0 ? old->perms & perms : old->perms;
