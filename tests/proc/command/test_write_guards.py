@@ -154,7 +154,7 @@ def zkcli_is_told_of_inheritance(t, tool, client):
         t.eq((client.must("get", "/zk/open")[0], data_of(client, "/zk/hash")), (None, "#"), "the values")
         tool.must("delete", "-r", "/zk")
         client.must("create", "/zk")
-    tool.must("shell", "--zkcli", data=b"create /zk/data # world:anyone:r\n")
+    tool.must("shell", "--zkcli", data=b"create /zk/data # world:anyone:r # a note\n")
     t.eq((data_of(client, "/zk/data"), client.must("get_acl", "/zk/data")[0][0][0]), ("#", 1), "a # before an ACL")
     client.must("set_acl", "/zk", CLOSED)
     tool.fails(0, "zkCli would have left it open", "-server", tool.server.hosts, "create", "/zk/single")
@@ -312,6 +312,19 @@ def a_key_returns_with_its_owner(t, *_):
             t.eq(s.run("acl get /etcd/shop/k", who=shop), wanted, directory)
 
 
+def a_node_without_an_owner_inherits(t, tool, client):
+    t.only_pandod()
+    for number, acl in enumerate((OPEN_ACL + [(1, "ip", "10.0.0.1")], [(ALL & ~4, "world", "anyone")])):
+        parent, closed = f"/shut{number}", "ip:127.0.0.1:cdrwa,world:anyone:cr"
+        client.must("create", parent)
+        client.must("create", parent + "/x", b"", acl)
+        before = str(client.call("sync", "/").zxid)
+        tool.must("acl", "set", "-R", parent, closed)
+        client.must("delete", parent + "/x")
+        expect(t, pando(tool.server, "restore", "--skip-conflicts", "--at", before, parent), 0)
+        t.eq(tool.must("acl", "get", parent + "/x").split(), closed.split(","), acl)
+
+
 def racing_sets_cost_little(t, tool, client):
     t.only_pandod()
     client.must("create", "/hot")
@@ -333,7 +346,7 @@ def main():
                          an_import_spares_other_applications, an_import_names_closed_parents,
                          a_move_says_what_is_bound_to_its_path, a_rollback_names_its_layers,
                          no_secret_is_rendered_inside_a_value, a_restore_says_how_to_go_on,
-                         a_key_returns_with_its_owner, racing_sets_cost_little):
+                         a_key_returns_with_its_owner, a_node_without_an_owner_inherits, racing_sets_cost_little):
                 t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
     t.finish()
 

@@ -637,7 +637,7 @@ TEST_CASE("crowds");
 
 static void commit(void)
 {
-	while (inproc_core(p) | inproc_sync(p))
+	while (inproc_core(p) + inproc_sync(p) > 0)
 		continue;
 }
 

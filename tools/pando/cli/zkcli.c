@@ -94,12 +94,15 @@ void prompt_split(struct words *ret, const char *line, size_t len) { split(ret, 
 /* To zkCli, `create PATH # ACL` and `set PATH # VERSION` are valid, and store a #. */
 static bool is_data(const struct words *words, int i)
 {
+	int path = 1;
+	while (path < i && *words->word[path] != '/')
+		path++;
 	const char *next = words->word[i + 1];
-	return i + 2 == words->n && *words->word[i - 1] == '/' &&
-	       (strcmp(words->word[0], "create") == 0
-			       ? strchr(next, ':') != strrchr(next, ':')
-			       : strcmp(words->word[0], "set") == 0 &&
-					 next[strspn(next, "-0123456789")] == '\0');
+	if (i != path + 1 || (i + 2 < words->n && strcmp(words->word[i + 2], "#") != 0))
+		return false;
+	if (strcmp(words->word[0], "create") == 0)
+		return strchr(next, ':') != strrchr(next, ':');
+	return strcmp(words->word[0], "set") == 0 && next[strspn(next, "-0123456789")] == '\0';
 }
 
 void zkcli_drop_note(struct words *words)

@@ -453,24 +453,24 @@ static void warn_if_large(const struct copy *x)
 	record_check_size(x->app, bytes);
 }
 
-/* Secrets and quotas are bound to their paths. A move that has begun must be able to finish. */
+/* Secrets and quotas are bound to their paths. */
 static int check_bound(const struct copy *x, bool is_forced)
 {
 	struct app *a = x->app;
 	const char *secret = find_secret(x);
-	bool may_move = is_forced || x->continues_record;
+	const char *nothing = x->resumes ? "nothing more" : "nothing";
 	char *quota;
 	int r = quota_find_within(a, x->from, &quota);
-	if (r == OK && secret != NULL && !may_move)
+	if (r == OK && secret != NULL && !is_forced)
 		r = app_fail(a, FAILED,
-			"%s has a secret, which would not decrypt at the new path, so nothing was moved; "
+			"%s has a secret, which would not decrypt at the new path, so %s was moved; "
 			"add --force, and then run `pando key rebind %s --from %s`",
-			secret, x->to, x->from);
-	if (quota != NULL && !may_move)
+			secret, nothing, x->to, x->from);
+	if (quota != NULL && !is_forced)
 		r = app_fail(a, FAILED,
-			"%s has a quota, which would stay behind, so nothing was moved; "
+			"%s has a quota, which would stay behind, so %s was moved; "
 			"add --force, and then use `quota set` and `quota delete`",
-			quota);
+			quota, nothing);
 	else if (quota != NULL)
 		app_warn(a, "quotas stay at %s; see `quota get`, and set them for %s", x->from,
 			x->to);
