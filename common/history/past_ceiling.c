@@ -36,8 +36,7 @@ bool past_ceiling_next(struct past_ceiling *c, struct past_plan *plan)
 		if (c->asked == NULL || !rt_slice_is(directory, c->asked)) {
 			rt_free(c->asked);
 			rt_free(c->path);
-			c->asked =
-				memcpy(rt_calloc(directory.len + 1, 1), directory.p, directory.len);
+			c->asked = rt_text_of(directory.p, directory.len);
 			c->path = rt_strdup(c->asked);
 			return true;
 		}

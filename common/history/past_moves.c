@@ -247,7 +247,7 @@ static bool look_at_destinations(struct past_moves *m)
 	}
 	if (top.len == 0)
 		return false;
-	m->destinations = memcpy(rt_calloc(1, top.len + 1), top.p, top.len);
+	m->destinations = rt_text_of(top.p, top.len);
 	m->query = (struct past_move_query){ m->destinations, .is_of_anybody = true,
 		.after_zxid = m->extent->id.after_zxid, .last_zxid = m->base };
 	return true;

@@ -25,7 +25,7 @@ static bool add(struct past_touched *t, struct rt_slice path, bool with_ancestor
 		if (t->count == t->paths_max || !past_places_add(&t->known, 0, path))
 			return false;
 		t->paths = rt_array_grow(t->paths, t->count, sizeof *t->paths);
-		t->paths[t->count++] = memcpy(rt_calloc(path.len + 1, 1), path.p, path.len);
+		t->paths[t->count++] = rt_text_of(path.p, path.len);
 		if (!with_ancestors)
 			break;
 	}

@@ -31,4 +31,11 @@ char *rt_strdup(const char *text)
 	return text != NULL ? memcpy(rt_alloc(strlen(text) + 1), text, strlen(text) + 1) : NULL;
 }
 
+char *rt_text_of(const void *bytes, size_t len)
+{
+	char *text = rt_alloc(len + 1);
+	text[len] = '\0';
+	return len > 0 ? memcpy(text, bytes, len) : text;
+}
+
 void rt_free(void *p) { free(p); }

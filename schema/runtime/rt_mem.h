@@ -22,6 +22,8 @@ void *rt_realloc(void *p, size_t bytes);
 	} while (0)
 /* A copy for rt_free; NULL for NULL. */
 char *rt_strdup(const char *text);
+/* A copy of `len` bytes with a NUL after them, for rt_free. `bytes` may be NULL if there are none. */
+char *rt_text_of(const void *bytes, size_t len);
 void rt_free(void *p);
 
 #endif

@@ -12,12 +12,6 @@
 #define WARNINGS_MAX 20u
 #define ACTIVATE "spring.config.activate."
 
-static char *copy_of(const void *p, size_t len)
-{
-	char *text = rt_calloc(len + 1, 1);
-	return len > 0 ? memcpy(text, p, len) : text;
-}
-
 bool config_fail(struct config_reader *r, unsigned line, const char *format, ...)
 {
 	struct rt_buf text;
@@ -86,8 +80,8 @@ bool config_put(struct config_reader *r, unsigned line, struct rt_slice value)
 	if (!count_key(r, line, r->key.len + value.len))
 		return false;
 	struct config_entry *e = &r->entries[r->entry_count++];
-	*e = (struct config_entry){ copy_of(r->key.p, r->key.len), copy_of(value.p, value.len),
-		line, false };
+	*e = (struct config_entry){ rt_text_of(r->key.p, r->key.len),
+		rt_text_of(value.p, value.len), line, false };
 	if (!r->as_spring && !key_ok(e->key))
 		return config_fail(r, line, "%.*s: a key cannot contain $ { or }", 200, e->key);
 	if (strlen(e->value) != value.len)
@@ -151,7 +145,7 @@ static struct config_layer *layer_called(struct config_file *file, const char *n
 			return &file->layers[i];
 	if (file->layer_count == CONFIG_LAYERS_MAX)
 		return NULL;
-	file->layers[file->layer_count].name = copy_of(name, strlen(name));
+	file->layers[file->layer_count].name = rt_text_of(name, strlen(name));
 	return &file->layers[file->layer_count++];
 }
 

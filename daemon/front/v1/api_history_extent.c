@@ -14,7 +14,7 @@ static struct extent_call *extent_of(struct call *call) { return (struct extent_
 static void add_subtree(struct extent_call *s, const void *path, size_t len)
 {
 	s->subtrees = rt_array_grow(s->subtrees, s->subtree_count, sizeof *s->subtrees);
-	s->subtrees[s->subtree_count++] = memcpy(rt_calloc(1, len + 1), path, len);
+	s->subtrees[s->subtree_count++] = rt_text_of(path, len);
 }
 
 static void on_own_subtrees(struct call *call, struct reply *reply)

@@ -295,7 +295,7 @@ static inline int64_t api_owner_of(const struct wire_stat *stat)
 static inline char *api_text_of(struct rt_slice bytes)
 {
 	ASSERT(bytes.p != NULL);
-	return memcpy(rt_calloc(bytes.len + 1, 1), bytes.p, bytes.len);
+	return rt_text_of(bytes.p, bytes.len);
 }
 
 /* Decodes the body of a reply with ZK_OK, which this same program has encoded. */

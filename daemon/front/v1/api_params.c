@@ -27,8 +27,7 @@ bool call_take_path(struct call *call, bool sequential)
 	const char *path = *http_subpath(call->req) != '\0' ? http_subpath(call->req) : "/";
 	size_t len = strlen(path);
 	len -= len > 2 && path[len - 1] == '/' && !sequential;
-	call->path = rt_calloc(len + 1, 1);
-	memcpy(call->path, path, len);
+	call->path = rt_text_of(path, len);
 	if ((is_short ? api_short_path_is_valid : api_path_is_valid)(
 		    rt_slice_of(path, len), sequential))
 		return true;

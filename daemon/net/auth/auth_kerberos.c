@@ -8,14 +8,6 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
-static char *copy_text(struct rt_slice text)
-{
-	char *copy = rt_calloc(1, (size_t)text.len + 1);
-	if (text.len > 0)
-		memcpy(copy, text.p, text.len);
-	return copy;
-}
-
 /* One call of kerberos_acquire. */
 struct acquisition {
 	char *principal, *keytab;
@@ -108,8 +100,8 @@ static int acquire_one(struct acquisition *a)
 int kerberos_acquire(struct rt_slice principal, struct rt_slice keytab, gss_cred_id_t *ret,
 	struct rt_err *ret_err)
 {
-	struct acquisition a = { copy_text(principal), copy_text(keytab), GSS_C_NO_CREDENTIAL,
-		ret_err };
+	struct acquisition a = { rt_text_of(principal.p, principal.len),
+		rt_text_of(keytab.p, keytab.len), GSS_C_NO_CREDENTIAL, ret_err };
 	int result = rt_slice_is(principal, "*") ? acquire_all(&a, a.keytab) : acquire_one(&a);
 	*ret = a.credential;
 	rt_free(a.principal);
@@ -129,9 +121,9 @@ char *kerberos_default_realm(void)
 	krb5_context context;
 	char *realm = NULL;
 	if (krb5_init_context(&context) != 0)
-		return copy_text(rt_slice_str(""));
+		return rt_strdup("");
 	bool known = krb5_get_default_realm(context, &realm) == 0;
-	char *copy = copy_text(rt_slice_str(known ? realm : ""));
+	char *copy = rt_strdup(known ? realm : "");
 	if (known)
 		krb5_free_default_realm(context, realm);
 	krb5_free_context(context);

@@ -232,7 +232,7 @@ static char *parent_of(const char *path)
 		return NULL;
 	size_t len = (size_t)(strrchr(path, '/') - path);
 	len = len > 0 ? len : 1;
-	return memcpy(rt_calloc(len + 1, 1), path, len);
+	return rt_text_of(path, len);
 }
 
 static int check_arguments(struct app *a, const struct call *c, uint32_t *ret_rights)

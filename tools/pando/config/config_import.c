@@ -118,7 +118,7 @@ static char *list_of(const char *key)
 	size_t len = 0;
 	while (key[len] != '\0' && (key[len] != '[' || key[len + 1] < '0' || key[len + 1] > '9'))
 		len++;
-	return memcpy(rt_calloc(len + 1, 1), key, len);
+	return rt_text_of(key, len);
 }
 
 static void plan_layer(struct config_import *import, size_t i, bool replace)

@@ -96,7 +96,7 @@ static bool grants_within(const struct area *area, const struct pando_past_node 
 static char *quota_target(const struct pando_change *change)
 {
 	struct rt_slice target = past_quota_target(change->path);
-	return memcpy(rt_calloc(1, target.len + 1), target.p, target.len);
+	return rt_text_of(target.p, target.len);
 }
 
 bool reversal_concerns(const struct area *area, const struct pando_change *change)

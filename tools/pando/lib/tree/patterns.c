@@ -12,7 +12,7 @@
 void patterns_add(struct patterns *list, const char *pattern, size_t len)
 {
 	list->all = rt_array_grow(list->all, list->count, sizeof *list->all);
-	list->all[list->count++] = memcpy(rt_calloc(1, len + 1), pattern, len);
+	list->all[list->count++] = rt_text_of(pattern, len);
 }
 
 void patterns_add_literal(struct patterns *list, const char *path)
