@@ -170,6 +170,19 @@ def secrets(t, page, server):
     t.eq(server.api.get("/nodes/password")["data"], whole.decode(), "a plain value does not replace a secret")
     page.click("button", "Save as plain text")
     page.find("pre.data", "hunter2")
+    for before, after, is_saved in ("<pw>%s</pw><port>1</port>", "<pw>%s</pw><port>2</port>", True), (
+            "pw=%s", "pw=%s # rotated", False):
+        path = "/inside%d" % is_saved
+        put(server, path, before.encode() % whole)
+        page.node(path)
+        page.click("button", "Edit")
+        page.run("arguments[0].value = arguments[1]; arguments[0].oninput()", page.find("textarea"),
+                 after % whole.decode())
+        page.click("button", "Save")
+        page.find("pre.data" if is_saved else ".editor .problem")
+        t.eq(data_of(server, path), (after if is_saved else before).encode() % whole, after)
+    page.click("button", "Cancel")
+    page.click("dialog button", "Discard")
 
 
 def large_numbers(t, page, server):

@@ -36,6 +36,18 @@ def an_empty_key(t, page, server):
     page.selected("/etcd/new/empty=")
 
 
+def below_what_is_missing(t, page, server):
+    for parent, name, made in (("/etcd/team", "k", "/etcd/team/k="), ("/etcd/team", "dir/", "/etcd/team/dir"),
+                               ("/no/such", "child", "/no/such/child")):
+        page.go("tree" + parent)
+        page.find("h1", parent.split("/")[-1])
+        page.click("button", "New child")
+        page.type("[name=name]", name + ENTER)
+        page.gone("dialog")
+        page.selected(made)
+        t.eq(server.api.get("/nodes" + made).status, 200, made)
+
+
 def leases(t, page, server):
     etcd(server, "lease/grant", ID=0x7123456789abcdef, TTL=600)
     etcd(server, "kv/put", "/leased", lease=0x7123456789abcdef)
@@ -85,7 +97,7 @@ def main():
         server.consul, server.etcd = consul, port
         pandotest.wait_until(consul.serves, "Consul's port")
         page.load(server.api.port)
-        for case in an_empty_key, leases, short_paths, rates:
+        for case in an_empty_key, below_what_is_missing, leases, short_paths, rates:
             t.run(case.__name__, checked, case, page, server)
     t.finish()
 

@@ -17,6 +17,15 @@ export function askToCreate(parent) {
     return outcome;
   }
   let shown = showAcl();
+  const isMissing = shown.then(({ failure }) => failure?.code === 'no_node');
+  isMissing.then(is => is && patch(acl, note('The parent does not exist. It is created empty, like any above it.')));
+
+  // In a keyspace the name is that of a key, unless it ends in a slash. The write cannot have ?short, which would take
+  // the parent for a key too.
+  async function meantPath() {
+    const path = checkPath(childOf(parent, name.value.replace(/(?<=.)\/$/, '')));
+    return name.value.endsWith('/') ? path : (await getNodes([path], undefined, { short: true }))[0].path;
+  }
 
   async function explainChange(before) {
     const { value, failure } = await (shown = showAcl());
@@ -28,14 +37,13 @@ export function askToCreate(parent) {
 
   const submit = async () => {
     const { value: { stat } = {}, failure: unread } = await shown;
-    // A parent that may only be written to cannot be compared. Without `parents`, it does not come back either.
-    if (unread && unread.code !== 'forbidden') throw await explainChange();
-    // In a keyspace the name is that of a key. The write cannot have ?short, which would take the parent for one too.
-    const [{ path: meant }] = await getNodes([checkPath(childOf(parent, name.value))], undefined, { short: true });
+    // A parent that may not be read cannot be compared.
+    if (unread && unread.code !== 'forbidden' && !await isMissing) throw await explainChange();
+    const meant = await meantPath();
     const { value, failure } = await attempt(transact({
       if: stat && [{ path: parent, czxid: stat.czxid }, { path: parent, aversion: stat.aversion }],
       ops: [{ op: 'create', path: meant, data: data.value.toWellFormed(), sequential: sequential.checked,
-        parents: Boolean(stat) && parentOf(meant) !== parent }],
+        parents: await isMissing || parentOf(meant) !== parent }],
     }, { verb: 'create' }));
     if (failure) throw failure.code === 'changed' ? await explainChange(stat) : failure;
     const path = value.body.results?.[0].path ?? meant;

@@ -11,8 +11,8 @@ const DUMP_MAX_BYTES = 64 << 10;
 const INDENT_MAX = 24;
 // An encrypted value, with its key and the characters that label it; see pando-key(1).
 const SECRET = /\{cipher\}pando:1:([\w.-]{1,32}):[A-Za-z\d+/]{6}([A-Za-z\d+/]{6})[A-Za-z\d+/]{74,}={0,2}/;
-const SECRET_MARK = '{cipher}pando:';
-const CLAIMED_SECRET = /\{cipher\}pando:[^\s"']*/g; // also a malformed one
+// Also a malformed one. As the value of a property it runs to the end of the line.
+const CLAIMED_SECRET = /(?<=^[\w.[\]-]+ *= *)\{cipher\}pando:.*\S|\{cipher\}pando:[\w.:+/=-]*/gm;
 
 const utf8 = text => new TextEncoder().encode(text);
 const hexByte = byte => byte.toString(16).padStart(2, '0');
@@ -73,12 +73,12 @@ function textView(text, format) {
     .map(([kind, token]) => kind ? h(`span.${kind}`, withLabels(token)) : withLabels(token));
 }
 
-const secretsOf = text => text.startsWith(SECRET_MARK) ? [text] : text.match(CLAIMED_SECRET) ?? [];
-
 /** Whether an edit has altered the characters of a secret. Without its key, not even the server can tell the harm. */
 export function altersSecret(text, edited) {
-  const [before, after] = [text, edited].map(secretsOf);
-  return before.some(secret => !after.includes(secret)) && after.some(secret => !before.includes(secret));
+  if (text.match(SECRET)?.[0] === text) return edited !== text && edited.includes('{cipher}pando:');
+  const [before, after] = [text, edited].map(each => each.match(CLAIMED_SECRET) ?? []);
+  return before.some(secret => SECRET.test(secret) && !after.includes(secret))
+    && after.some(secret => !before.includes(secret));
 }
 
 export const hasSecret = node => SECRET.test(node.data ?? '');
