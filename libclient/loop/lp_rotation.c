@@ -4,7 +4,6 @@
  * until that succeeds the session keeps the old one. For a new password of the same account it then reconnects, which
  * pandod makes safe for requests in flight, and which leaves no connection that the old password has opened. Any other
  * login may lack the session's rights, and its watches would fall silent. That one waits until a connection is lost. */
-#include <stdio.h>
 #include <string.h>
 
 #include "libclient/loop/lp.h"
@@ -30,8 +29,10 @@ static void start_proof(struct lp *lp)
 static const char *log_in(struct lp *lp)
 {
 	const char *identity = lp->identity->in_use, *name = strchr(identity, ':') + 1;
-	snprintf(lp->rotation.name, sizeof lp->rotation.name,
-		"%.*s:", (int)((size_t)(name - identity) + strcspn(name, ":")), identity);
+	size_t len = (size_t)(name - identity) + strcspn(name, ":") + 1;
+	len = len < sizeof lp->rotation.name ? len : sizeof lp->rotation.name - 1;
+	memcpy(lp->rotation.name, identity, len);
+	lp->rotation.name[len] = '\0';
 	return identity;
 }
 

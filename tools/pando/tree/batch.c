@@ -170,7 +170,7 @@ static int add_step(struct attempt *t, struct step *step)
 	return r;
 }
 
-static int run_once(struct app *a, struct batch *b, unsigned attempt, struct ask *k)
+static int run_once(struct app *a, struct batch *b, unsigned attempt, struct ask **ret)
 {
 	struct attempt t = { a, b, pando_multi_new(a->main.client), { .attempt = attempt },
 		.targets = rt_calloc(b->n, sizeof(struct ask *)) };
@@ -183,6 +183,7 @@ static int run_once(struct app *a, struct batch *b, unsigned attempt, struct ask
 		r = add_step(&t, &b->steps[i]);
 	}
 	if (r == OK) {
+		struct ask *k = *ret = ask_new_quiet();
 		r = ask_wait(
 			a, k, pando_multi_run_async(a->main.client, t.multi, 0, ask_done, k), NULL);
 		r = k->result != PANDO_OK ? OK : r;
@@ -226,8 +227,8 @@ int batch_run(struct app *a, struct batch *b, struct ask **ret)
 {
 	for (unsigned attempt = 0;; attempt++) {
 		ask_free(*ret);
-		*ret = ask_new_quiet();
-		int r = run_once(a, b, attempt, *ret);
+		*ret = NULL;
+		int r = run_once(a, b, attempt, ret);
 		if (r != OK || !has_lost_race(b, *ret))
 			return r;
 	}
