@@ -17,6 +17,7 @@ import kube  # noqa: E402
 import pandotest  # noqa: E402
 import releases  # noqa: E402
 import roles  # noqa: E402
+import web  # noqa: E402
 from command import TOOL, expect  # noqa: E402
 
 CHART = "tools/deploy/container/chart"
@@ -191,17 +192,36 @@ def closing(t, k):
         kubectl create --dry-run=client -o json -f -""")
     script = json.loads(text)["spec"]["template"]["spec"]["containers"][0]["args"][-1]
 
+    ports = {}
+
+    def member(settings, is_first=False):
+        """With the chart's settings for the tree's origin."""
+        port = web.Port()
+        server = t.server({**roles.SETTINGS, "maxSessionTimeout": 10000,  # which a restored tree waits for
+                           "httpAddress": port.address, "enforce.auth.schemes": "user", **settings}, start=False)
+        ports[server] = port.address.split(":")
+        if is_first:
+            pathlib.Path(server.data).mkdir()
+            pathlib.Path(server.data, "initialize").touch()
+        return server
+
     def mode_afterwards(server):
+        host, port = ports[server]
+        local, count = re.subn(r"for host in [^;]*;", f"for host in {host};", script.replace("/8080 ", f"/{port} "))
+        assert count == 1
         k.must(f"PATH={pathlib.Path(TOOL).parent}:$PATH; export PANDO_SERVERS={server.hosts} PANDO_AUTH={roles.ROOT}\n"
-               "sleep() { exit; }\n" + script)
+               "sleep() { exit; }\n" + local)
         return roles.run_as(t, server.hosts, "access mode").strip()
 
-    settings = roles.SETTINGS | {"maxSessionTimeout": 10000}  # which a restored tree waits for
-    with t.server(settings) as new, t.server(settings, start=False) as restored, t.server(settings) as imported:
-        roles.run_as(t, new.hosts, "create /early")
+    required = {"db.autocreate": "false", "enforce.auth.enabled": "true"}
+    with member(required, True) as new, member(required) as restored, member({"db.autocreate": "false"}, True) as old:
+        for server in new, old:
+            server.start()
+            roles.run_as(t, server.hosts, "create /early")
         roles.run_as(t, new.hosts, f"backup {k.folder}/backup")
-        roles.run_as(t, imported.hosts, "import " + new.hosts)
-        t.eq(mode_afterwards(imported), "off", "a tree that has just been imported")
+        old.settings.update(required)
+        old.restart()
+        t.eq(mode_afterwards(old), "off", "a tree that was in use before logins were required")
         t.eq(mode_afterwards(new), "enforce", "a new tree whose first client was quicker")
         subprocess.run([restored.path, "--data", restored.data, "--set", "maxSessionTimeout=10000", "--restore",
                         k.folder / "backup"], check=True)

@@ -190,9 +190,10 @@ TEST(test_signals_wake_together_and_only_for_their_span)
 		inproc_sync(p);
 		inproc_io(p, 0);
 	}
+	ck_assert_uint_eq(shard_stats().key_watches, 0);
+	inproc_settle(p); /* the writer's reply goes out first */
 	for (size_t i = first; i < first + WAITING; i++)
 		ck_assert_str_eq(keys_received(callers[i]), "OK\nw1: EVENTS\n");
-	ck_assert_uint_eq(shard_stats().key_watches, 0);
 	ck_assert_str_eq(
 		watch(1, keys_span_of("/app/", "/app0"), revision + 1, KEYS_WATCH_FLAG_SIGNAL),
 		"OK\nw1: EVENTS\n");
