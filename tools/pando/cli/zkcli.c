@@ -90,7 +90,6 @@ static void split(struct words *ret, const char *line, size_t len, bool at_promp
 void zkcli_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, false); }
 void prompt_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, true); }
 
-/* A final # alone may be a value. */
 /* To zkCli, `create PATH # ACL` and `set PATH # VERSION` are valid, and store a #. */
 static bool is_data(const struct words *words, int i)
 {
@@ -105,6 +104,7 @@ static bool is_data(const struct words *words, int i)
 	return strcmp(words->word[0], "set") == 0 && next[strspn(next, "-0123456789")] == '\0';
 }
 
+/* A final # alone may be a value. */
 void zkcli_drop_note(struct words *words)
 {
 	for (int i = 1; i + 1 < words->n; i++)

@@ -17,7 +17,7 @@ struct step *batch_add(struct batch *b, int line, const char *verb, const char *
 
 void step_keep_data(struct step *step, const void *data, size_t len)
 {
-	step->data = data != NULL ? memcpy(rt_alloc(len + 1), data, len) : NULL;
+	step->data = data != NULL ? rt_text_of(data, len) : NULL;
 	step->node.data = step->data;
 	step->node.data_len = len;
 }
