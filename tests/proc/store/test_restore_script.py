@@ -145,6 +145,20 @@ def restore_and_go_back(t, s):
     t.ok(write(s, "thursday") > restored, "zxids keep rising, though the option was not given again")
 
 
+def changed_logins(t, s):
+    s.run("pando team add moved >/dev/null; pando team add gone >/dev/null; pando admin add gone\n" + TAKE + "logins\n"
+          "(umask 077; pando user passwd -g moved >moved.password)\n"
+          "pando admin remove gone; pando team delete gone; pando admin add moved")
+    before = s.run("pando admin list; pando user list")
+    text = expect(t, s.shell("prod/restore logins --yes"), 0, "The logins are those of the backup")
+    repairs = re.findall(r"^  .*: (pando .*)", text, re.M)
+    t.eq(sorted(repairs), ["pando admin add user:moved", "pando admin remove user:gone", "pando user delete gone",
+                           "pando user passwd --file PASSWORD_FILE moved"], "the repairs")
+    s.run("\n".join(repairs).replace("PASSWORD_FILE", "moved.password"))
+    t.eq(s.run("pando admin list; pando user list"), before, "after them")
+    t.ok("moved" in s.run("pando --auth-file moved.password whoami"), "the current password works again")
+
+
 def subtree(t, s):
     before = s.pids()
     for path in "", "PATH=$PATH:$PWD/machines/sbin ":
@@ -333,7 +347,7 @@ def main():
         pandotest.lacks_privilege(ensemble.uncuttable)
     if not t.options.all:
         run(t, "three hosts", [[a_new_key], [refusals], [no_route_to_the_client_port], [subtree],
-                               [interruptions, [18]]], 3)
+                               [interruptions, [18]], [changed_logins]], 3)
     else:
         for layout in sweep.part([
             # Empty members of this one would bootstrap a tree if they were started too early.
