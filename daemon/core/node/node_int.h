@@ -250,6 +250,8 @@ struct node_claims {
 	bool unconfirmed;
 };
 
+/* Whether the tree is unconfirmed, and this server with so many others is too few to confirm it. */
+bool claims_await_more(const struct node *n, uint32_t others);
 /* Call it when the members may have changed. */
 void claims_confirm(struct node *n);
 /* That server belongs to another ensemble, which has this one as a member. */

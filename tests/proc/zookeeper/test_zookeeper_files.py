@@ -558,6 +558,30 @@ def only_the_importer_leads(t, p):
         wait_until(lambda: all(e[number].probe() for number in (1, 2, 3)), "three of five to serve")
 
 
+def no_election_without_the_importer(t, p):
+    """Member 4 joins and stalls, so three of seven have the tree. With votes, 2 and 3 would be a quorum of those."""
+    h, empty = small()
+    settings = {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS}
+    with ensemble.Ensemble(t.server_class, 7, settings, start=False) as e:
+        p.succeeds("--data", e[1].data, "--import-zookeeper", p.source(empty, h.log()))
+        e[1].start()
+        e[4].start()
+        wait_until(lambda: os.path.exists(os.path.join(e[4].data, "log")), "member 4 to join")
+        time.sleep(1)  # to say so; if it has not, the test proves less
+        e[4].pause()
+        e[2].start()
+        e[3].start()
+        time.sleep(4)  # to catch up; likewise
+        e[1].kill9()
+        deadline = time.monotonic() + 3
+        while time.monotonic() < deadline:
+            t.eq([e[2].mode(), e[3].mode()], [None, None], "two of seven do not serve")
+            time.sleep(0.2)
+        e[1].start()
+        e[4].resume()
+        wait_until(lambda: all(e[number].probe() for number in (1, 2, 3, 4)), "four of seven to serve")
+
+
 def too_large(t, place):
     history = History(digests=False)
     empty = history.snapshot()
@@ -603,6 +627,7 @@ def main():
             ("an export leaves the role policy out", lost_in_an_export),
             ("a ZooKeeper that is still writing is noticed", still_running),
             ("only the importer leads before a majority has the tree", only_the_importer_leads),
+            ("the others elect nobody before a majority has the tree", no_election_without_the_importer),
             ("of several imports only the one with a majority serves", several_imports)):
         with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
             runner.run(name, case, Place(runner, directory))

@@ -9,7 +9,8 @@
  * K4  a restored or imported tree is unconfirmed, and not served, until a majority of the configured voters
  *     has joined its ensemble: the operator may have done the same on other members. node_admit.c admits
  *     nobody before that. It is confirmed once that many vote, so that no write is acknowledged from fewer disks.
- *     Only this server knows, so until then it neither hands the lead over nor votes for another */
+ *     Only this server knows, so until then it neither hands the lead over nor votes for another. Two others with
+ *     votes could elect a leader without it, so it gives none before a majority has the tree */
 #include "daemon/core/node/node_int.h"
 
 #define REPORT_MS 10000 /* a refused server calls again within a few seconds */
@@ -26,10 +27,14 @@ void claims_note(struct node *n, uint32_t server_id, bool with_quorum)
 		c->stopped = true; /* K1 */
 }
 
+bool claims_await_more(const struct node *n, uint32_t others)
+{
+	return n->claims.unconfirmed && (others == 0 || others < n->config.configured_voters / 2);
+}
+
 void claims_confirm(struct node *n)
 {
-	if (!n->claims.unconfirmed || n->voters == 0 ||
-		(uint32_t)__builtin_popcountll(n->voters) < n->config.configured_voters / 2)
+	if (!n->claims.unconfirmed || claims_await_more(n, (uint32_t)__builtin_popcountll(n->voters)))
 		return;
 	n->claims.unconfirmed = false;
 	if (n->leads) {

@@ -241,14 +241,18 @@ bool members_has_caught_up(const struct node *n, uint32_t server_id)
 /* C1. True when somebody is given a vote: one at a time, so that a majority is never made of newcomers. */
 static bool give_vote(const struct node *n, struct list *l)
 {
-	for (uint32_t i = 0; i < l->count; i++) {
+	uint32_t next = l->count, have_tree = (uint32_t)__builtin_popcountll(n->voters);
+	for (uint32_t i = l->count; i-- > 0;) {
 		if (l->v[i].votes || is_observer(l->extra[i].address) ||
 			!members_has_caught_up(n, l->v[i].id))
 			continue;
-		l->v[i].votes = RAFT_VOTER;
-		return true;
+		next = i;
+		have_tree++;
 	}
-	return false;
+	if (next == l->count || claims_await_more(n, have_tree)) /* K4 */
+		return false;
+	l->v[next].votes = RAFT_VOTER;
+	return true;
 }
 
 /* ---- what clients want ---- */
