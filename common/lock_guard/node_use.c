@@ -82,6 +82,13 @@ bool live_node_guards_subtree(const char *path, const char *top)
 	       ((is_contender || rc_is_kazoos_lease(name)) && strcmp(path, top) != 0);
 }
 
+/* Sessions know their nodes, but only a walk finds the keys of leases. And a small subtree costs the server less to
+ * walk than a look at all sessions may. */
+bool live_search_skips_durable(const struct live_node *top, int64_t nodes)
+{
+	return !top->is_root_hidden && top->root.path.len == 0 && nodes >= 10000;
+}
+
 static bool contains(struct rt_slice text, struct rt_slice part)
 {
 	return text.len > 0 && memmem(text.p, text.len, part.p, part.len) != NULL;

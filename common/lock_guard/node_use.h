@@ -34,6 +34,11 @@ const char *live_node_objection(const struct live_node *node, enum node_class cl
  * other ephemeral sequential nodes on purpose, such as a list of members, and so they do a contender that they name. */
 bool live_node_guards_subtree(const char *path, const char *top);
 
+/* Whether a search for the nodes of sessions and leases, in a subtree of so many nodes, should ask for all ephemeral
+ * nodes instead of walking the durable ones. Give SUBTREE_UNCOUNTED to learn whether a count is worth asking for. */
+#define SUBTREE_UNCOUNTED INT64_MAX
+bool live_search_skips_durable(const struct live_node *top, int64_t nodes);
+
 /* The key, in the directory of a semaphore of Consul's, whose value lists the sessions that hold it. */
 #define SEMAPHORE_KEY_NAME ".lock="
 /* Whether a contender holds, given its rank by creation, its lease's id, and the value of any SEMAPHORE_KEY_NAME. */

@@ -5,16 +5,16 @@
 
 enum { OWNER_UNREADABLE = -1 };
 
-static struct live_node live_node_of(const struct call *call, const struct owned_node *node)
+static struct live_node live_node_of(const struct call *call, const char *path, int64_t owner)
 {
-	return (struct live_node){ node->path, node->owner,
-		call_keyspace_of(call, node->path)->root, call->keyspaces->is_hidden };
+	return (struct live_node){ path, owner, call_keyspace_of(call, path)->root,
+		call->keyspaces->is_hidden };
 }
 
 static void classify_next(struct call *call, int64_t lease_czxid)
 {
 	struct owned_node *node = &call->use->nodes[call->use->classified++];
-	struct live_node live = live_node_of(call, node);
+	struct live_node live = live_node_of(call, node->path, node->owner);
 	node->class = live_node_exact_class(&live, lease_czxid);
 	node->objection = live_node_objection(&live, node->class);
 }
@@ -53,7 +53,8 @@ static void classify(struct call *call)
 	struct rt_buf lease;
 	rt_buf_init(&lease, SIZE_MAX);
 	while (use->classified < use->count && lease.len == 0) {
-		struct live_node live = live_node_of(call, &use->nodes[use->classified]);
+		const struct owned_node *node = &use->nodes[use->classified];
+		struct live_node live = live_node_of(call, node->path, node->owner);
 		if (!live_node_names_lease(&live, &lease))
 			classify_next(call, LEASE_MISSING);
 	}
@@ -155,13 +156,18 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 	rt_free(tops);
 }
 
-/* A smaller subtree costs the server less to walk than a look at all sessions may. */
+static bool skips_durable(const struct call *call, int64_t nodes)
+{
+	struct live_node top = live_node_of(call, call->path, 0);
+	return live_search_skips_durable(&top, nodes);
+}
+
 static void on_counted(struct call *call, struct reply *reply)
 {
 	struct wire_get_all_children_number_response all = { 0 };
 	if (reply->err == ZK_OK)
 		API_DECODE(reply, get_all_children_number_response, &all);
-	if (all.total_number < API_PAGE_MAX) {
+	if (!skips_durable(call, all.total_number)) {
 		walk(call);
 		return;
 	}
@@ -171,12 +177,10 @@ static void on_counted(struct call *call, struct reply *reply)
 	call_read(call, WIRE_OP_GET_EPHEMERALS, 0, on_ephemerals);
 }
 
-/* Sessions know their nodes, but only a walk finds the keys of leases. */
 static void search(struct call *call)
 {
 	if (call->use->depth < INT32_MAX || call->use->refuses_locks ||
-		call->keyspaces->is_hidden ||
-		call_keyspace_of(call, call->path)->root.path.len > 0) {
+		!skips_durable(call, SUBTREE_UNCOUNTED)) {
 		walk(call);
 		return;
 	}

@@ -11,6 +11,7 @@
 #include "tools/pando/admin/top.h"
 #include "tools/pando/admin/voters.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/cons.h"
 #include "tools/pando/lib/tree/node.h"
@@ -305,9 +306,9 @@ static int ephemerals(struct app *a, const struct call *c)
 	const char *path = call_arg(c, 0, "/");
 	if (call_has(c, 'o'))
 		return own_ephemerals(a, path);
-	struct walk *w;
+	struct walk *w = NULL;
 	const struct walk_node *n;
-	int r = walk_new_owned(a, path, &w), hidden = OK;
+	int r = keyspaces_load(a, &a->main) ?: walk_new_owned(a, path, &w), hidden = OK;
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
 		if (n->stat->ephemeral_owner != 0)
 			show_ephemeral(&a->out, n->path, n->stat->ephemeral_owner);

@@ -32,8 +32,6 @@ enum {
 };
 
 enum { NAMES_PER_ANSWER = 32 };
-/* A smaller subtree costs the server less to walk than a look at all sessions may. */
-enum { OWNED_WALK_MIN = 10000 };
 /* Pages leave an index in the server, and in releases up to 0.10.0 that can make the tree full. */
 enum { UNPAGED_CHILDREN_MAX = 1000000 };
 
@@ -685,15 +683,16 @@ int walk_new_owned(struct app *a, const char *path, struct walk **ret)
 {
 	struct pando *c = a->main.client;
 	struct ask *size = NULL, *owned = NULL;
-	bool is_quick = pando_features(c) & PANDO_ALL_EPHEMERALS;
+	struct live_node top = tree_live_node(&a->main, path, &(struct pando_stat){ 0 });
+	bool is_quick = (pando_features(c) & PANDO_ALL_EPHEMERALS) &&
+			live_search_skips_durable(&top, SUBTREE_UNCOUNTED);
 	int r = OK;
 	if (is_quick) {
 		size = ask_new_quiet();
 		r = try_asking(a, size, pando_count_async(c, path, 0, ask_done, size), path);
 	}
 	is_quick = is_quick && r == OK && size->result == PANDO_OK &&
-		   size->reply->number >= OWNED_WALK_MIN && (r = keyspaces_load(a, &a->main)) == OK &&
-		   !keyspaces_are_hidden(&a->main) && keyspace_of(&a->main, path) == NULL;
+		   live_search_skips_durable(&top, size->reply->number);
 	if (is_quick) {
 		owned = ask_new_quiet();
 		r = try_asking(a, owned,
