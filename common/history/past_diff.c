@@ -64,7 +64,7 @@ unsigned past_compare(const struct pando_past_node *from, const struct pando_pas
 		what |= PAST_DIFF_ATTRIBUTES | PAST_DIFF_DATA;
 	else if (has_other_owner || a->container != b->container || a->ttl_ms != b->ttl_ms)
 		what |= PAST_DIFF_TYPE;
-	if (!acl_equal(from->acl, to->acl, masked))
+	if (!acl_equal(from->acl, to->acl, masked ? ACL_MASKED : ACL_EXACT))
 		return what | PAST_DIFF_ACL;
 	if (masked && (a->czxid != b->czxid || a->aversion != b->aversion))
 		return what | PAST_DIFF_HIDDEN;

@@ -8,6 +8,8 @@
 #include <pando/types.h>
 #include <string.h>
 
+#include "common/policy/accounts.h"
+
 /* For a node that must be open to all. One that is created without an ACL gets its parent's. */
 static const struct pando_acl OPEN_TO_ALL[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
 
@@ -16,15 +18,28 @@ static inline bool acl_same_identity(const struct pando_acl *a, const struct pan
 	return strcmp(a->scheme, b->scheme) == 0 && strcmp(a->id, b->id) == 0;
 }
 
-/* Whether they have the same entries in the same order. If `masked`, digests are compared by their user names only. */
-static inline bool acl_equal(const struct pando_acl *a, const struct pando_acl *b, bool masked)
+/* Whether the entry is as a server shows that of a deleted account. */
+static inline bool acl_is_retired(const struct pando_acl *one)
+{
+	return one->perms == 0 && strcmp(one->scheme, ACCOUNT_SCHEME) == 0;
+}
+
+enum acl_match {
+	ACL_EXACT,
+	ACL_MASKED, /* digests are compared by their user names only */
+	ACL_AS_SHOWN /* a deleted account in `b` matches whatever permissions `a` gives it */
+};
+
+/* Whether they have the same entries in the same order. */
+static inline bool acl_equal(const struct pando_acl *a, const struct pando_acl *b, enum acl_match how)
 {
 	if (a == NULL || b == NULL)
 		return a == b;
 	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
-		bool by_name = masked && strcmp(a->scheme, "digest") == 0;
+		bool by_name = how == ACL_MASKED && strcmp(a->scheme, "digest") == 0;
 		size_t len = by_name ? strcspn(a->id, ":") : strlen(a->id);
-		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
+		bool has_perms = a->perms == b->perms || (how == ACL_AS_SHOWN && acl_is_retired(b));
+		if (!has_perms || strcmp(a->scheme, b->scheme) != 0 ||
 			strncmp(a->id, b->id, len + 1) != 0)
 			return false;
 	}

@@ -98,8 +98,7 @@ static bool has_open_acl(struct app *a, const char *path)
 {
 	struct ask *k = ask_new();
 	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
-	bool is_open = r == OK && k->reply->acl_count == 1 && k->reply->acl->perms == PANDO_ALL &&
-		       strcmp(k->reply->acl->scheme, "world") == 0;
+	bool is_open = r == OK && acl_equal(k->reply->acl, OPEN_TO_ALL, ACL_EXACT);
 	ask_free(k);
 	return is_open;
 }

@@ -164,7 +164,7 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 			pando_get_acl_async(a->main.client, entries, 0, ask_done, queue), entries);
 	}
 	if (r == OK && inherits &&
-		!(link_is_pandod(&a->main) && acl_equal(own->reply->acl, queue->reply->acl, false)))
+		!(link_is_pandod(&a->main) && acl_equal(own->reply->acl, queue->reply->acl, ACL_EXACT)))
 		r = app_fail(a, NOT_ALLOWED,
 			"%s: requeuing it with its ACL needs the admin permission on it",
 			item->node);

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/policy/accounts.h"
+#include "common/policy/acl_list.h"
 #include "common/text/base64.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/lines.h"
@@ -116,11 +116,6 @@ static struct pando_acl *read_list(const char *text)
 	struct pando_acl *acl = acl_of_entries(entries, count);
 	rt_free(entries);
 	return acl;
-}
-
-bool acl_is_retired(const struct pando_acl *one)
-{
-	return one->perms == 0 && strcmp(one->scheme, ACCOUNT_SCHEME) == 0;
 }
 
 struct pando_acl *acl_read(const char *text)

@@ -15,8 +15,6 @@ struct pando_acl *acl_read(const char *text);
 int acl_check_digests(struct app *a, const struct pando_acl *acl);
 /* Like acl_read, for single entries that a server has shown. Their ids may hold anything, and PERMS may be empty. */
 struct pando_acl *acl_of_entries(const struct rt_slice *entries, size_t count);
-/* Whether the entry is as a server shows that of a deleted account. */
-bool acl_is_retired(const struct pando_acl *one);
 /* One entry, as acl_read takes it; with `escaped`, control characters cannot break the line. */
 void acl_show(struct out *o, const struct pando_acl *one, bool escaped);
 /* A JSON array of such texts. */

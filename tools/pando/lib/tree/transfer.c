@@ -198,15 +198,7 @@ bool item_has_secret(const struct item *item)
 
 bool item_has_acl(const struct item *item, const struct pando_acl *acl)
 {
-	const struct pando_acl *a = item->acl != NULL ? item->acl : OPEN_TO_ALL, *b = acl;
-	if (item->inherits_acl)
-		return true;
-	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
-		if ((a->perms != b->perms && !acl_is_retired(b)) || strcmp(a->scheme, b->scheme) != 0 ||
-			strcmp(a->id, b->id) != 0)
-			return false;
-	}
-	return a->scheme == b->scheme; /* both at their ends */
+	return item->inherits_acl || acl_equal(item->acl ?: OPEN_TO_ALL, acl, ACL_AS_SHOWN);
 }
 
 /* The copy has the item's data and ACL, and this Stat. Its versions come last, since the writes before raise them. */
