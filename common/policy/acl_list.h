@@ -26,12 +26,13 @@ static inline bool acl_is_retired(const struct pando_acl *one)
 
 enum acl_match {
 	ACL_EXACT,
-	ACL_MASKED, /* digests are compared by their user names only */
+	ACL_MASKED,  /* digests are compared by their user names only */
 	ACL_AS_SHOWN /* a deleted account in `b` matches whatever permissions `a` gives it */
 };
 
 /* Whether they have the same entries in the same order. */
-static inline bool acl_equal(const struct pando_acl *a, const struct pando_acl *b, enum acl_match how)
+static inline bool acl_equal(
+	const struct pando_acl *a, const struct pando_acl *b, enum acl_match how)
 {
 	if (a == NULL || b == NULL)
 		return a == b;

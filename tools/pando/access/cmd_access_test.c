@@ -51,7 +51,7 @@ static void assume_identities(
 static int read_acl(struct app *a, const char *path, struct ask **ret)
 {
 	struct ask *k = *ret = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, &a->main, path);
 	if (k->result == PANDO_NO_NODE)
 		return OK;
 	return k->result != PANDO_OK ? app_refused(a, k->result, path) : r;

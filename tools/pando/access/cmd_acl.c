@@ -20,7 +20,7 @@ static int acl_get(struct app *a, const struct call *c)
 	const char *path = c->args[0];
 	struct out *o = &a->out;
 	struct ask *k = ask_new();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, &a->main, path);
 	if (r == OK && o->json) {
 		js_open(o, '{');
 		js_put_str(o, "path", path);

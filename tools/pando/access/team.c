@@ -97,7 +97,7 @@ static void warn_of_sharing(struct app *a, const struct team *team, const struct
 static bool has_open_acl(struct app *a, const char *path)
 {
 	struct ask *k = ask_new();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, &a->main, path);
 	bool is_open = r == OK && acl_equal(k->reply->acl, OPEN_TO_ALL, ACL_EXACT);
 	ask_free(k);
 	return is_open;

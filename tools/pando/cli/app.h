@@ -192,6 +192,8 @@ void ask_done(struct pando *c, const struct pando_reply *reply, void *k);
 /* For a request that is waited for later: notes whether it was accepted, so that ask_wait can be given PANDO_OK. */
 struct ask *ask_sent(struct ask *k, int accepted);
 int ask_wait(struct app *a, struct ask *k, int accepted, const char *path);
+/* As ask_wait, for a read of the node's ACL. */
+int ask_acl(struct app *a, struct ask *k, struct link *l, const char *path);
 void ask_free(struct ask *k);
 /* After ask_wait: whether a write may or may not have been applied. */
 static inline bool ask_is_in_doubt(const struct ask *k) { return !k->answered || k->result == PANDO_UNKNOWN; }

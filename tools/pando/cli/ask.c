@@ -65,6 +65,11 @@ int ask_wait(struct app *a, struct ask *k, int accepted, const char *path)
 	return k->quiet ? (int)status_of(k->result) : app_refused(a, k->result, path);
 }
 
+int ask_acl(struct app *a, struct ask *k, struct link *l, const char *path)
+{
+	return ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
+}
+
 void ask_free(struct ask *k)
 {
 	if (k != NULL && !k->answered) {

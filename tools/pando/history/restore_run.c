@@ -128,7 +128,7 @@ static int read_acl(struct restore_run *run)
 	struct app *a = run->app;
 	const char *path = run->x.read.path;
 	struct ask *k = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, &a->main, path);
 	int result = run->x.result = k->result;
 	run->x.world_perms = acl_perms_of(k->reply->acl, NULL);
 	ask_free(k);

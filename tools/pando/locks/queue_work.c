@@ -155,16 +155,15 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 	char *entries;
 	MUST(asprintf(&entries, "%s/entries", w->path) >= 0);
 	struct ask *own = ask_new(), *queue = NULL;
-	int r = ask_wait(a, own, pando_get_acl_async(a->main.client, item->node, 0, ask_done, own),
-		item->node);
+	int r = ask_acl(a, own, &a->main, item->node);
 	bool inherits = r == OK && acl_is_masked(own->reply->acl);
 	if (inherits) {
 		queue = ask_new();
-		r = ask_wait(a, queue,
-			pando_get_acl_async(a->main.client, entries, 0, ask_done, queue), entries);
+		r = ask_acl(a, queue, &a->main, entries);
 	}
 	if (r == OK && inherits &&
-		!(link_is_pandod(&a->main) && acl_equal(own->reply->acl, queue->reply->acl, ACL_EXACT)))
+		!(link_is_pandod(&a->main) &&
+			acl_equal(own->reply->acl, queue->reply->acl, ACL_EXACT)))
 		r = app_fail(a, NOT_ALLOWED,
 			"%s: requeuing it with its ACL needs the admin permission on it",
 			item->node);

@@ -26,8 +26,7 @@ static void push_ancestors(struct closed_parents *p, struct app *a, const char *
 	for (char *end = path; (end = strchr(end + 1, '/')) != NULL; *end = '/') {
 		*end = '\0';
 		struct ask *k = ask_new_quiet();
-		if (ask_wait(a, k, pando_get_acl_async(a->other.client, path, 0, ask_done, k),
-			    path) == OK)
+		if (ask_acl(a, k, &a->other, path) == OK)
 			push(p, path, k->reply->acl);
 		ask_free(k);
 	}

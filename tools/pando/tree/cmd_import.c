@@ -275,7 +275,7 @@ static int verify_source(struct app *a, const char *path, const struct sum *read
 static int read_acl(struct app *a, struct link *l, const char *path, struct ask **ret)
 {
 	struct ask *k = *ret = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, l, path);
 	return k->result == PANDO_OK ? r : OK;
 }
 

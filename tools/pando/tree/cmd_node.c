@@ -430,7 +430,7 @@ static void warn_of_inheritance(struct app *a, const struct call *c, const char 
 	if (has_warned || !(c->zkcli || shell_is_zkcli(a)) || names_a_key(path))
 		return;
 	struct ask *k = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, &a->main, path);
 	has_warned = r == OK ? !acl_is_open(k->reply->acl) : k->result == PANDO_NO_AUTH;
 	if (has_warned)
 		app_warn(a,

@@ -34,7 +34,7 @@ static const struct pando_acl *read_acl(
 	struct app *a, struct link *l, const char *path, struct ask **ret)
 {
 	struct ask *k = *ret = ask_new_quiet();
-	int r = ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
+	int r = ask_acl(a, k, l, path);
 	return r == OK && !acl_is_masked(k->reply->acl) ? k->reply->acl : NULL;
 }
 

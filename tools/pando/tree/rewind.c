@@ -121,8 +121,7 @@ static bool has_only_live_accounts(struct rewind *r, const struct pando_past_nod
 		return true;
 	struct app *a = r->app;
 	struct ask *k = ask_new_quiet();
-	if (ask_wait(a, k, pando_get_acl_async(a->main.client, n->path, 0, ask_done, k), n->path) ==
-		OK)
+	if (ask_acl(a, k, &a->main, n->path) == OK)
 		learn_accounts(r, k->reply->acl);
 	ask_free(k);
 	return knows_accounts(r, n->acl);

@@ -167,7 +167,7 @@ struct ask *shut_out_read_acl(struct app *a, const char *path)
 	if (*link_chroot(&a->main) != '\0' || !super_user_is_caller(a, NULL))
 		return NULL;
 	struct ask *k = ask_new_quiet();
-	if (ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path) == OK)
+	if (ask_acl(a, k, &a->main, path) == OK)
 		return k;
 	ask_free(k);
 	return NULL;

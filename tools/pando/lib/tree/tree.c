@@ -41,7 +41,7 @@ int tree_nearest_acl(struct app *a, char *path, struct ask **ret)
 {
 	for (;; path_up(path)) {
 		struct ask *k = *ret = ask_new_quiet();
-		int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
+		int r = ask_acl(a, k, &a->main, path);
 		if (k->result != PANDO_NO_NODE || path[1] == '\0')
 			return k->answered ? OK : r;
 		ask_free(k);
