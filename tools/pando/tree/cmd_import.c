@@ -26,7 +26,7 @@ enum { OPT_RESCAN = OPT_LONG, OPT_FINAL };
 /* An import that does not follow. */
 struct import {
 	const char *path;
-	enum policy policy;
+	enum transfer_policy policy;
 	bool deletes, is_plaintext;
 	struct bystanders bystanders;
 };

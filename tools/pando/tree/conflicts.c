@@ -131,7 +131,8 @@ static void on_acl(struct pando *client, const struct pando_reply *reply, void *
 		finish(o);
 }
 
-void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy, bool is_plaintext)
+void conflicts_begin(
+	struct conflicts *c, struct app *a, enum transfer_policy policy, bool is_plaintext)
 {
 	*c = (struct conflicts){ .app = a,
 		.policy = policy,

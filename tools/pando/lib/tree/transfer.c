@@ -230,7 +230,7 @@ static int raised(
 	return PANDO_OK;
 }
 
-int transfer_fail_conflict(struct app *a, enum policy policy, const char *path, const char *difference)
+int transfer_fail_conflict(struct app *a, enum transfer_policy policy, const char *path, const char *difference)
 {
 	if (policy == KEEP_NOTHING)
 		return app_fail(a, NODE_EXISTS,
@@ -396,12 +396,12 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 
 /* ---- All of them ---- */
 
-enum policy policy_of(const struct call *c)
+enum transfer_policy policy_of(const struct call *c)
 {
 	return call_has(c, 'R') ? REPLACE : call_has(c, 'r') ? KEEP_SAME : KEEP_NOTHING;
 }
 
-void transfer_init(struct transfer *t, struct app *a, struct link *to, enum policy policy,
+void transfer_init(struct transfer *t, struct app *a, struct link *to, enum transfer_policy policy,
 	uint64_t total, struct losses *losses)
 {
 	*t = (struct transfer){ .app = a,

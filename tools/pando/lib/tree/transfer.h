@@ -47,7 +47,7 @@ struct item *item_copy(const struct item *item);
 /* Whether its ACL is this one of the destination's, where a deleted account shows no rights whatever was set. */
 bool item_has_acl(const struct item *item, const struct pando_acl *acl);
 
-enum policy {
+enum transfer_policy {
 	KEEP_NOTHING, /* a node that exists is an error */
 	KEEP_SAME,    /* unless it is the same */
 	REPLACE       /* or is made the same */
@@ -57,7 +57,7 @@ struct transfer {
 	struct app *app;
 	struct put *put;
 	struct numbers *numbers;
-	enum policy policy;
+	enum transfer_policy policy;
 	uint64_t created, same, replaced;
 	uint64_t hard_quotas; /* among the nodes that were put */
 	struct path_set refused; /* for what they are, such as over a limit */
@@ -82,17 +82,17 @@ struct transfer {
 		{ 'R', "replace", NULL, "overwrite the data and ACL of existing nodes" },          \
 		PLAINTEXT_OPTION
 
-enum policy policy_of(const struct call *c);
+enum transfer_policy policy_of(const struct call *c);
 
 #define OTHER_DATA "different data"
 #define OTHER_ACL "a different ACL"
 /* Says why the policy refuses an existing node, and returns the status. KEEP_SAME needs one of those differences. */
-int transfer_fail_conflict(struct app *a, enum policy policy, const char *path, const char *difference);
+int transfer_fail_conflict(struct app *a, enum transfer_policy policy, const char *path, const char *difference);
 /* Before an import with replaces_source: fails if a keyspace in the subtree would stay below its source's revision. */
 int transfer_check_revisions(struct app *a, const char *path);
 
 /* `total` is the number of nodes to come, or 0 if that is unknown. */
-void transfer_init(struct transfer *t, struct app *a, struct link *to, enum policy policy,
+void transfer_init(struct transfer *t, struct app *a, struct link *to, enum transfer_policy policy,
 	uint64_t total, struct losses *losses);
 /* Waits for room, then sends; of a built-in node (builtin.h) only the sequence counter is carried over. OK,
  * or a status after a message. */
