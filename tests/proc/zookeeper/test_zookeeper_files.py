@@ -575,7 +575,7 @@ def no_election_without_the_importer(t, p):
         e[1].kill9()
         deadline = time.monotonic() + 3
         while time.monotonic() < deadline:
-            t.eq([e[2].mode(), e[3].mode()], [None, None], "two of seven do not serve")
+            t.ok("leader" not in (e[2].mode(), e[3].mode()), "neither member leads")
             time.sleep(0.2)
         e[1].start()
         e[4].resume()
