@@ -4,7 +4,11 @@
 It draws lines uniformly from the subjects that you name, or else from all pure modules and recipes. In each it swaps an
 operator or a constant, drops an operand, disables a condition or deletes the statement. Assertions are not mutated, and
 mutants that do not compile or leave the object code unchanged are skipped. One survey with probes then finds out which
-tests and which seeds reach each mutated line. Only those run on that mutant, until one fails or the budget is spent.
+tests and which seeds reach each mutated line. Only those run on that mutant, until one fails or the budget is spent. A
+test with a real server must fail twice, and pass without the mutant.
+
+The subject `command` is judged by single cases of the command's Python tests. They run in a PID namespace of their
+own, and if you are root, as the user nobody, who must be able to read the build.
 
 It needs an optimised build, and is not part of CI. Neither the source nor the build is changed, and neither may change
 meanwhile. docs/internals/testing.md has the latest result.
@@ -20,19 +24,18 @@ import json
 import math
 import os
 import re
-import resource
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
-import threading
 from collections import Counter
-from dataclasses import asdict, dataclass, field
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Iterator
 
 from mutants import Mutant, draw, relocate, with_probes
+from runs import COMMAND, Test, fast_tests, run
 from variant import Build, Variant
 
 SOURCES = ["common/policy/*.c", "common/locks/*.c", "common/history/*.c", "common/text/*.c", "daemon/base/*.c",
@@ -47,88 +50,17 @@ SUBJECTS = {
     "access": ["common/policy/access.c", "common/policy/policy.c", "daemon/core/**/*_access.c",
                "daemon/core/state/state_acl.c", "daemon/core/server/srv_auth.c"],
     "locks": ["common/locks/*.c", "recipes/grant*.c", "recipes/mutex.c", "recipes/rc_claim.c"],
+    "command": [f"tools/pando/{part}/*.c" for part in ("tree", "lib/tree", "history", "config", "lib/job")],
 }
 SIMULATOR = "tests/sim/sim"
 SERVER = "daemon/pandod"
-LIBRARY_TESTS = ("recipes", "recipes-memory", "client-calls")
-LOADER_FAILED = 127
 LINK_SECONDS = 0.1
-MEMORY_BYTES = 8 << 30
-# These two go by the clock. All other limits count CPU time, so that load does not matter.
-DEADLOCK_SECONDS = 1200
-LIBRARY_DEADLOCK_SECONDS = 60
-# Freed memory changes at once, and Check's timeouts, which go by the clock, never strike.
-ENVIRONMENT = {"MALLOC_PERTURB_": "165", "CK_TIMEOUT_MULTIPLIER": "1000"}
-
-
-@dataclass
-class Test:
-    name: str
-    program: str
-    arguments: list[str]
-    environment: dict[str, str] = field(default_factory=dict)
-    launcher: list[str] = field(default_factory=list)  # starts a server, and then the program
-    seconds: float = 0  # of CPU time, in the survey
-    hits: Counter[tuple[str, int]] = field(default_factory=Counter)  # by file and line
-
-
-@dataclass
-class Outcome:
-    seconds: float
-    failure: str | None
+SCRIPT_SECONDS = 1  # to start a script and its server
+CASE = re.compile(r"(ok|not ok) \d+ - (.*) \(\d+ checks, ([\d.]+) s\)$")
 
 
 def say(text: str) -> None:
     print(text, flush=True)
-
-
-def fast_tests(build: Build) -> Iterator[Test]:
-    """The compiled tests that take seconds at most, the simulator's scenarios, and the libraries' test programs. The
-    last run against a real server, which is not mutated."""
-    for test in json.loads((build.path / "meson-info/intro-tests.json").read_text()):
-        command = [word.removeprefix(f"{build.path}/") for word in test["cmd"]]
-        is_compiled = command[0] != test["cmd"][0]
-        if test["name"] in LIBRARY_TESTS:
-            for program in command[2:]:
-                yield Test(Path(program).name, program, [], test["env"], launcher=command[:2])
-        elif test["name"] == "sim table":  # as a whole, it would fit no budget
-            build.run(["ninja", command[0]])
-            for part in build.run([test["cmd"][0], "--list"]).splitlines():
-                yield Test(f"sim table {part}", command[0], [part])
-        elif is_compiled and "--scenario" in command:
-            yield Test(test["name"], command[0], command[1:] + ["--count", "1"])
-        elif is_compiled and set(test["suite"]) <= {"pando", "pando:quick"}:
-            yield Test(test["name"], command[0], command[1:], test["env"])
-
-
-def run(variant: Variant, test: Test, cpu_seconds: int, environment: dict[str, str]) -> Outcome:
-    """Stops at the first case that fails."""
-    def set_limits() -> None:
-        resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, cpu_seconds + 1))
-        resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
-        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-
-    command = test.launcher + [variant.program(test.program)] + test.arguments
-    with subprocess.Popen(
-            command, cwd=variant.build.path, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            env={**os.environ, **ENVIRONMENT, **test.environment, **environment, "TMPDIR": str(variant.directory)},
-            text=True, errors="replace", preexec_fn=set_limits, process_group=0) as process:
-        assert process.stdout is not None
-        patience = LIBRARY_DEADLOCK_SECONDS if test.launcher else DEADLOCK_SECONDS
-        deadline = threading.Timer(patience, os.killpg, (process.pid, signal.SIGKILL))
-        deadline.daemon = True
-        deadline.start()
-        failure = next((line.strip() for line in process.stdout if re.match(r"not ok|seed \d+ .*failed", line)), None)
-        deadline.cancel()
-        if failure is not None:
-            os.killpg(process.pid, signal.SIGKILL)
-        _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode == LOADER_FAILED:
-        sys.exit(f"mutate.py: {test.program} cannot be loaded, which is no verdict; build with another linker")
-    if failure is None and process.returncode != 0:
-        failure = signal.Signals(-process.returncode).name if process.returncode < 0 else f"status {process.returncode}"
-    return Outcome(usage.ru_utime + usage.ru_stime, failure)
 
 
 def compile_sample(build: Build, work: Path, candidates: list[Mutant], count: int) -> dict[Mutant, Variant]:
@@ -153,27 +85,54 @@ def compile_sample(build: Build, work: Path, candidates: list[Mutant], count: in
     return sample
 
 
-def survey(build: Build, work: Path, mutants: list[Mutant], tests: list[Test]) -> None:
-    """Runs each test once on the sound code, and notes its cost and the lines that it reaches."""
+def survey_test(variant: Variant, lines: list[tuple[str, int]], test: Test) -> list[Test]:
+    """The test with its cost and the lines that it reaches; for a test of the command, each of its cases."""
+    with tempfile.NamedTemporaryFile(dir=variant.directory) as counters:
+        counters.truncate(8 * len(lines))
+        os.chmod(counters.name, 0o666)
+        seen: Counter[tuple[str, int]] = Counter()
+        cases: list[Test] = []
+
+        def new_hits() -> Counter[tuple[str, int]]:
+            hits = Counter(dict(zip(lines, array.array("Q", Path(counters.name).read_bytes())))) - seen
+            seen.update(hits)
+            return hits
+
+        def note_cases(output: Iterator[str]) -> None:
+            for match in filter(None, map(CASE.match, output)):
+                case = replace(test, name=f"{test.name}, {match[2]}", arguments=test.arguments + ["--only", match[2]],
+                               seconds=float(match[3]) + SCRIPT_SECONDS, hits=new_hits())
+                if match[1] == "ok":
+                    cases.append(case)
+                else:
+                    say(f"left out, since it fails without a mutant: {case.name}")
+
+        environment = {"MUTATION_PROBES": counters.name}
+        if test.program == COMMAND:
+            outcome = run(variant, test, 900, environment, note_cases)
+        elif (outcome := run(variant, test, 600, environment)).failure is None:
+            cases.append(replace(test, seconds=outcome.seconds, hits=new_hits()))
+        if not cases:
+            say(f"left out, since it does not pass without a mutant: {test.name}: {outcome.failure}")
+        return cases
+
+
+def survey(build: Build, work: Path, mutants: list[Mutant], tests: list[Test], pool: ThreadPoolExecutor) -> list[Test]:
+    """Runs each test once on the sound code."""
     lines = sorted({(mutant.file, mutant.line) for mutant in mutants})
     texts = {file: with_probes((build.root / file).read_text(),
                                {line: number for number, (other, line) in enumerate(lines) if other == file})
              for file in {file for file, _ in lines}}
-    probe, counters = work / "probe.o", work / "counters"
+    probe = work / "probe.o"
     build.compile(build.objects_of(lines[0][0])[0], Path(__file__).resolve().with_name("probe.c"), probe)
     variant = Variant(build, work / "survey", texts, (str(probe),))
+    tests = [test for test in tests if not build.sources_of(test.program).isdisjoint(variant.texts)]
     for test in tests:
-        if build.sources_of(test.program).isdisjoint(variant.texts):
-            continue
-        counters.write_bytes(bytes(8 * len(lines)))
-        outcome = run(variant, test, 600, {"PANDO_PROBES": str(counters)})
-        if outcome.failure is not None:
-            say(f"left out, since it fails without a mutant: {test.name}: {outcome.failure}")
-            continue
-        test.seconds = outcome.seconds
-        test.hits = Counter(dict(zip(lines, array.array("Q", counters.read_bytes()))))
+        variant.program(test.program)  # before the threads share the variant
+    tests = [case for cases in pool.map(lambda test: survey_test(variant, lines, test), tests) for case in cases]
     shutil.rmtree(variant.directory, ignore_errors=True)
     say(f"surveyed {len(tests)} tests and seeds in {sum(test.seconds for test in tests):.0f} s")
+    return tests
 
 
 def schedule(mutant: Mutant, tests: list[Test], budget: float) -> list[Test]:
@@ -197,13 +156,26 @@ def schedule(mutant: Mutant, tests: list[Test], budget: float) -> list[Test]:
     return [test for _, test in sorted(timed, key=lambda pair: pair[0])]
 
 
+def failure_of(test: Test, variant: Variant, sound: Variant) -> str | None:
+    """Only a failure that the mutant has caused."""
+    limit = math.ceil(3 * test.seconds) + (20 if test.program == COMMAND else 2)
+    failure = run(variant, test, limit, {}).failure
+    # Load can fail a test that has real timeouts, and a case may need the cases before it.
+    if failure is not None and test.launcher:
+        return run(variant, test, limit, {}).failure if run(sound, test, limit, {}).failure is None else None
+    return failure
+
+
 def hunt(mutant: Mutant, variant: Variant, tests: list[Test], budget: float) -> tuple[str, str]:
     """The verdict, and its details."""
     chosen = schedule(mutant, tests, budget)
-    for test in chosen:
-        outcome = run(variant, test, math.ceil(3 * test.seconds) + 2, {})
-        if outcome.failure is not None:
-            return "caught", f"{test.name}: {outcome.failure[:200]}"
+    sound = Variant(variant.build, variant.directory / "sound", {})
+    try:
+        for test in chosen:
+            if (failure := failure_of(test, variant, sound)) is not None:
+                return "caught", f"{test.name}: {failure[:200]}"
+    finally:
+        shutil.rmtree(variant.directory, ignore_errors=True)
     reaching = [test for test in tests if test.hits[mutant.file, mutant.line] > 0]
     if not reaching:
         return "unreached", "no test or seed reaches the line"
@@ -242,7 +214,9 @@ def parse_arguments() -> argparse.Namespace:
     add("--tests", default="", metavar="REGEX", help="run only these tests; a seed's name is 'sim seed N'")
     add("--seeds", type=int, default=100, metavar="N", help="the simulator's seeds 1 to N are surveyed; default: 100")
     add("--budget", type=float, default=10, metavar="SECONDS",
-        help="of CPU time for each mutant, once for the tests and once for the simulator; default: 10")
+        help="for each mutant: of CPU time, once for the tests and once for the simulator, or by the clock for the "
+             "command's tests; default: 10")
+    add("--jobs", type=int, default=1, metavar="N", help="tests that run at once; default: 1")
     add("--report", type=Path, default=Path(os.devnull), metavar="FILE", help="gets a line of JSON for each mutant")
     add("--retry", type=Path, metavar="FILE", help="take the survivors of this report instead of a sample")
     arguments = parser.parse_args()
@@ -251,7 +225,7 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def measure(arguments: argparse.Namespace, work: Path) -> None:
+def measure(arguments: argparse.Namespace, work: Path, pool: ThreadPoolExecutor) -> None:
     build = Build(arguments.build.resolve())
     tests = list(fast_tests(build))
     tests += [Test(f"sim seed {seed}", SIMULATOR, ["--seed", str(seed)]) for seed in range(1, arguments.seeds + 1)]
@@ -263,17 +237,20 @@ def measure(arguments: argparse.Namespace, work: Path) -> None:
     chosen = [mutant for mutant in candidates if re.search(arguments.files, mutant.file)]
     if not chosen or not tests:
         sys.exit("mutate.py: nothing to do; check --files, --tests and --retry")
+    # The command also links the recipes, but its tests are no fast tests of those.
+    if not any(mutant.file.startswith(f"{COMMAND}/") for mutant in chosen):
+        tests = [test for test in tests if test.program != COMMAND]
     originals = {build.objects_of(file)[0] for file in {mutant.file for mutant in chosen}}
-    build.run(["ninja", SERVER] + sorted(originals | {test.program for test in tests}))
+    helpers = {"meson-test-prereq" for test in tests if test.program == COMMAND}
+    build.run(["ninja", SERVER] + sorted(originals | helpers | {test.program for test in tests}))
     sample = compile_sample(build, work, chosen, arguments.count)
     if not sample:
         return
-    survey(build, work, list(sample), tests)
+    tests = survey(build, work, list(sample), tests, pool)
     verdicts: Counter[str] = Counter()
     with arguments.report.open("w") as report:
-        for mutant, variant in sample.items():
-            verdict, details = hunt(mutant, variant, tests, arguments.budget)
-            shutil.rmtree(variant.directory, ignore_errors=True)
+        results = pool.map(lambda mutant: hunt(mutant, sample[mutant], tests, arguments.budget), sample)
+        for mutant, (verdict, details) in zip(sample, results):
             verdicts[verdict] += 1
             record = {"mutant": asdict(mutant), "verdict": verdict, "details": details}
             print(json.dumps(record), file=report, flush=True)
@@ -286,9 +263,10 @@ def measure(arguments: argparse.Namespace, work: Path) -> None:
 
 def main() -> None:
     arguments = parse_arguments()
-    with tempfile.TemporaryDirectory(prefix="pando-mutate-") as work:
+    with tempfile.TemporaryDirectory(prefix="pando-mutate-") as work, ThreadPoolExecutor(arguments.jobs) as pool:
+        os.chmod(work, 0o755)  # for the unprivileged tests
         try:
-            measure(arguments, Path(work))
+            measure(arguments, Path(work), pool)
         except subprocess.CalledProcessError as error:
             sys.exit(f"mutate.py: {' '.join(error.cmd)} failed:\n{error.stdout}{error.stderr}")
 

@@ -12,8 +12,10 @@ static uint64_t *counters;
 __attribute__((constructor)) static void map_counters(void)
 {
 	struct stat file;
-	const char *path = getenv("PANDO_PROBES");
-	int fd = path != NULL ? open(path, O_RDWR) : -1;
+	const char *path = getenv("MUTATION_PROBES");
+	if (path == NULL)
+		return; /* a test has started the program in an empty environment */
+	int fd = open(path, O_RDWR);
 	if (fd < 0 || fstat(fd, &file) != 0)
 		abort();
 	counters = mmap(NULL, (size_t)file.st_size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
@@ -23,4 +25,8 @@ __attribute__((constructor)) static void map_counters(void)
 }
 
 void mutation_probe(unsigned number);
-void mutation_probe(unsigned number) { counters[number]++; }
+void mutation_probe(unsigned number)
+{
+	if (counters != NULL)
+		counters[number]++;
+}
