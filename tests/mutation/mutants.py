@@ -11,7 +11,8 @@ TOKEN = re.compile(r"""(?P<skipped>\s+|/\*.*?\*/|//[^\n]*|\#(?:\\\n|[^\n])*)
 REPLACEMENTS = {"<": "<=", "<=": "<", ">": ">=", ">=": ">", "==": "!=", "!=": "==", "&&": "||", "||": "&&",
                 "+": "-", "+=": "-=", "-=": "+=", "true": "false", "false": "true", "!": "", "0": "1", "1": "0"}
 OPENING, CLOSING = ("(", "[", "{"), (")", "]", "}")
-CONTROL = ("if", "for", "while", "switch", "rt_list_each", "json_array_foreach", "json_object_foreach")
+CONTROL = ("if", "for", "while", "switch", "rt_list_each", "each_attempt", "json_array_foreach",
+           "json_object_foreach")
 NOT_MUTATED = ("ASSERT", "UNREACHABLE", "_Static_assert")
 
 
