@@ -77,6 +77,8 @@ endforeach
 test('sim outdated snapshot', sim_exe, args: ['--seed', '900000571', '--count', '1'], suite: 'big', timeout: 300)
 test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--count', '1'], suite: ['big', 'slow'],
   timeout: 300)
+# An entry of an old term is committed, although a later leader has made another at its index.
+test('sim outlived entry', sim_exe, args: ['--seed', '410000689', '--count', '1'], suite: 'big', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
   timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',

@@ -533,10 +533,8 @@ struct check_entry {
 	int64_t session_id;
 	uint32_t generation;
 	uint64_t number;
-	/* When the leader of that term made it. */
-	uint64_t made_term, made_hash;
-	int64_t made_us;
-	uint32_t made_by;
+	struct check_proposal *proposals; /* every entry that a log has had at this index */
+	int64_t made_us;                  /* when a leader made the one that was applied */
 	int64_t applied_us; /* by the first */
 };
 

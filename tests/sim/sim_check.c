@@ -13,6 +13,12 @@
 #include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_roles.h"
 
+struct check_proposal {
+	struct check_proposal *next;
+	uint64_t term, hash;
+	int64_t made_us;
+};
+
 /* Clocks differ by 2 in 1000 at most (server_init), several of them are involved, and milliseconds are cut. */
 int64_t check_clocks_ms(int32_t timeout_ms) { return (int64_t)timeout_ms * 2 * SIM_PPM_MAX / 1000000 + 3; }
 
@@ -45,6 +51,10 @@ void check_done(struct sim *sim)
 	rt_free(k->names);
 	rt_buf_done(&k->audit_events);
 	rt_free(k->events);
+	for (uint64_t i = 0; i < k->entry_cap; i++) {
+		for (struct check_proposal *p; (p = k->entries[i].proposals) != NULL; rt_free(p))
+			k->entries[i].proposals = p->next;
+	}
 	rt_free(k->entries);
 	recipes_check_done(sim);
 	consul_model_free(k->consul);
@@ -66,20 +76,24 @@ static struct check_entry *entry_at(struct sim_check *k, uint64_t index)
 	return &k->entries[index];
 }
 
-void check_logs(struct sim_server *s, const struct raft_entry *e)
+/* Any of them may be committed in the end, not only that of the highest term. The payload is part of the identity, since
+ * a sole voter that could not write its term down may lead again in it. */
+static const struct check_proposal *proposal_of(struct sim *sim, const struct raft_entry *e)
 {
-	struct check_entry *x = entry_at(&s->sim->check, e->index);
-	/* who is alone, and could not write its term down, may lead again in it, and make others */
-	if (e->term < x->made_term || (e->term == x->made_term && s->id != x->made_by))
-		return;
+	struct check_entry *x = entry_at(&sim->check, e->index);
 	uint64_t hash = check_value(e->payload);
-	if (e->term == x->made_term && hash == x->made_hash)
-		return; /* its maker has lost it, and gets it back */
-	x->made_hash = hash;
-	x->made_term = e->term;
-	x->made_by = s->id;
-	x->made_us = s->sim->now_us;
+	struct check_proposal *p = x->proposals;
+	while (p != NULL && (p->term != e->term || p->hash != hash))
+		p = p->next;
+	if (p == NULL) {
+		p = rt_alloc(sizeof *p);
+		*p = (struct check_proposal){ x->proposals, e->term, hash, sim->now_us };
+		x->proposals = p;
+	}
+	return p;
 }
+
+void check_logs(struct sim_server *s, const struct raft_entry *e) { (void)proposal_of(s->sim, e); }
 
 static void note_request(struct check_entry *x, struct rt_slice payload)
 {
@@ -108,7 +122,9 @@ void check_applies(struct sim_server *s, const struct raft_entry *e)
 		node_status(s->p->node, &st);
 	if (!safety_applies(&k->safety, s->id, st.term, e))
 		return;
-	note_request(entry_at(k, e->index), e->payload);
+	struct check_entry *x = entry_at(k, e->index);
+	x->made_us = proposal_of(s->sim, e)->made_us;
+	note_request(x, e->payload);
 	model_apply(&k->model, (int64_t)e->index, e->payload);
 	recipes_check_entry(s->sim);
 	k->forbidden += model_entry(&k->model, (int64_t)e->index)->result == ZK_NO_AUTH;
