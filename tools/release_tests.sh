@@ -11,6 +11,7 @@ apps_selection=(vault kubernetes consul_programs consul_differential etcd-3.5-di
 	migrating kafka-upgrade solr-upgrade)
 address_selection=(api backup accounts etcd-auth undo-model members kill9-state ensemble-spaces)
 thread_selection=(crowd test_peers api backup members audit history-file consul-port workers drain)
+long_selection=('sim fresh seeds')
 sweeps=(test_db_rot test_log-long test_start-long 'sim raft long' full-disk-all power-cut-all setup-power-cut
 	restore-script-all)
 
@@ -78,6 +79,7 @@ long_stage() {
 	if is_gate; then
 		mapfile -t parts < <(parts_of_sweeps)
 		((${#parts[@]} == ${#sweeps[@]})) || die "$gcc_build lacks one of these sweeps: ${sweeps[*]}"
+		parts+=("${long_selection[@]}")
 	else
 		build_releases 0.3.0 # or the tests would compile them beside the others
 	fi

@@ -163,7 +163,7 @@ proc_tests = {
   'release': ['command/test_release.py', ['quick']],
   'setup-adopted': ['command/test_setup_adopted.py', ['big']],
   'setup-adopted-secure': ['command/test_setup_adopted.py', ['long'], ['--long']],
-  'setup-power-cut': ['command/test_setup_power_cut.py', ['long'], ['--all'], sweep_parts],
+  'setup-power-cut': ['command/test_setup_power_cut.py', ['long'], ['--all'], 13],
   'setup-released': ['command/test_setup_released.py', ['big']],
   'setup-pull': ['command/test_setup_pull.py', ['big', 'slow']],
   'setup-secure': ['command/test_setup_pull.py', ['long'], ['--long']],

@@ -84,10 +84,11 @@ test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',
   timeout: 300)
 
-# Runs that nobody has seen yet: .ci/run has 100 short ones beside its other tests, these are long ones.
+# Runs that nobody has seen yet: .ci/run has 100 beside its other tests, and the gate 15 minutes of them.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
-  test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
+  test('sim fresh seeds', sim_exe, args: ['--seconds', '900'], suite: ['long'], timeout: 3600, priority: 1)
+  test('sim fresh long runs', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
   defects_args = ['--source', meson.project_source_root(), '--build', meson.project_build_root()]
   defects_libs = [sim_raft_exe]
   test('sim defects fit', python, args: files('proofs.py') + defects_args + ['fit'], suite: 'tidy', timeout: 120)
