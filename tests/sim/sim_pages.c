@@ -8,6 +8,7 @@
 
 #define DIGITS 10u /* of a sequence number */
 #define PAGE_BYTES (1u << 20)
+#define SEARCHED 64 /* names, by a search that watches its first match */
 
 struct child {
 	char key[DIGITS + 1 + MTREE_PATH_BYTES]; /* strcmp gives the ascending order */
@@ -96,14 +97,46 @@ static bool may_scan(const struct wire_children_page_request *q)
 	       (q->prefix.len > 0 && q->flags & WIRE_PAGE_FLAG_BY_SEQUENCE);
 }
 
+static int32_t count_up_to(const struct mtree *tree, int64_t zxid,
+	struct wire_children_page_request q, struct rt_slice cursor)
+{
+	int32_t all, beyond;
+	rt_free(select_children(tree, zxid, &q, &all));
+	q.after = cursor;
+	rt_free(select_children(tree, zxid, &q, &beyond));
+	return all - beyond;
+}
+
+/* Whether a search may end at this cursor with nothing: it has passed enough names, and no match. */
+static bool may_give_up(const struct mtree *tree, int64_t zxid,
+	const struct wire_children_page_request *q, struct rt_slice cursor)
+{
+	if (cursor.len == 0 || q->contains.len == 0 || !(q->flags & WIRE_PAGE_FLAG_WATCH_FIRST))
+		return false;
+	struct wire_children_page_request any = *q;
+	any.contains = (struct rt_slice){ 0 };
+	return count_up_to(tree, zxid, any, cursor) >= SEARCHED &&
+	       count_up_to(tree, zxid, *q, cursor) == 0;
+}
+
 static struct wire_stat stat_of(const struct mtree_state *node, bool marked)
 {
 	return marked ? mtree_marked_stat(node) : node->stat;
 }
 
 void pages_expect(const struct mtree *tree, int64_t zxid,
-	const struct wire_children_page_request *q, bool uncounted, bool marked, struct rt_buf *out)
+	const struct wire_children_page_request *q, const struct wire_children_page_response *told,
+	bool marked, struct rt_buf *out)
 {
+	struct wire_children_page_response a = { .stat = stat_of(
+							 mtree_get(tree, q->path, zxid), marked) };
+	if (may_give_up(tree, zxid, q, told->next)) {
+		a.next = told->next;
+		a.remaining = -1;
+		MAKE(out, wire_children_page_response, a);
+		return;
+	}
+	bool uncounted = told->remaining < 0;
 	ASSERT(q->max_bytes == 0 || q->limit == 1); /* a page has one child at least */
 	bool detailed = q->flags &
 			(WIRE_PAGE_FLAG_STAT | WIRE_PAGE_FLAG_DATA | WIRE_PAGE_FLAG_WATCH_FIRST);
@@ -111,8 +144,6 @@ void pages_expect(const struct mtree *tree, int64_t zxid,
 	struct child *children = select_children(tree, zxid, q, &selected);
 	int32_t count = q->limit > 0 && q->limit < selected ? q->limit : selected;
 	bool goes_on = count < selected || (uncounted && q->contains.len > 0 && count == q->limit);
-	struct wire_children_page_response a = { .stat = stat_of(
-							 mtree_get(tree, q->path, zxid), marked) };
 	struct rt_buf names, details;
 	rt_buf_init(&names, PAGE_BYTES);
 	rt_buf_init(&details, PAGE_BYTES);

@@ -196,8 +196,7 @@ static void check_page(struct exchange *x)
 		wrong(x, "the reply is malformed");
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
-	pages_expect(&x->model->tree, x->told.zxid, &q, a.remaining < 0,
-		x->client->conn->tap.extended, &due);
+	pages_expect(&x->model->tree, x->told.zxid, &q, &a, x->client->conn->tap.extended, &due);
 	expect_body(x, x->reply, make_slice(&due));
 	rt_buf_done(&due);
 }
