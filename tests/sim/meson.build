@@ -79,6 +79,12 @@ test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--co
   timeout: 300)
 # An entry of an old term is committed, although a later leader has made another at its index.
 test('sim outlived entry', sim_exe, args: ['--seed', '410000689', '--count', '1'], suite: 'big', timeout: 300)
+# The leader cannot commit, and a member that is behind claims overdue sessions.
+test('sim claims in a stall', sim_exe, args: ['--seed', '410001876', '--count', '1'], suite: 'big', timeout: 300)
+# A contender looks for its own node among more than 64.
+foreach seed : ['410001870', '410001950']
+  test('sim short search ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'big', timeout: 300)
+endforeach
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
   timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',

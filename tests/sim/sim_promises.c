@@ -6,6 +6,8 @@
 #include "daemon/base/minmax.h"
 #include "daemon/core/node/node_int.h"
 
+#define STALL_US (2 * SECOND) /* without a commit, after which the worst case counts from its end */
+
 struct request {
 	int32_t xid;
 	int64_t sent_us;
@@ -107,7 +109,8 @@ void promises_check(struct sim_server *s)
 	const struct node *n = s->p->node;
 	if (server_is_foreign(s))
 		return;
-	if (!n->leads || !raft_accepts(n->raft) || n->claims.unconfirmed)
+	bool is_stalled = s->sim->now_us - s->readiness.commit_us > STALL_US;
+	if (!n->leads || !raft_accepts(n->raft) || n->claims.unconfirmed || is_stalled)
 		s->unable_ms = n->now_ms;
 	s->unable_ms = max_i64(s->unable_ms, server_clock_ms(s, s->calm_us));
 	s->sim->check.newest_term = max_u64(s->sim->check.newest_term, s->leads);

@@ -391,6 +391,7 @@ struct node_readiness {
 	/* As the leader: */
 	uint64_t awaited;   /* the oldest uncommitted entry; 0 for none */
 	int64_t awaited_ms; /* since when, or when the others were last told */
+	bool cannot_commit; /* they have been told, and that entry is still not committed */
 };
 
 /* After every event. */

@@ -125,8 +125,10 @@ static void report_stall(struct node *n)
 	if (!n->leads || y->awaited == 0 || n->now.committed >= y->awaited) {
 		y->awaited = n->now.last_index > n->now.committed ? n->now.committed + 1 : 0;
 		y->awaited_ms = n->now_ms;
+		y->cannot_commit = false;
 	} else if (n->now_ms - y->awaited_ms > timeout_ms(n) / 2) {
 		y->awaited_ms = y->flush_stall_ms = n->now_ms;
+		y->cannot_commit = true;
 		for (uint32_t i = 0; i < n->member_count; i++)
 			letter_begin(n, n->members[i], PEER_MESSAGE_STALLED, 0);
 	}

@@ -48,7 +48,8 @@
  *     heartbeats count. Asking about all sessions would swamp a thin link that is often reset
  * S11 a member that receives questions may still not settle them. If an I/O thread hangs, it gives no answer, or stops
  *     applying and only repeats a claim (S2, S8). So once a session is P overdue, a member that is still waited for
- *     gets no contact
+ *     gets no contact. Not while the leader cannot commit: no session could end, and the member's other clients
+ *     would have nowhere to go (Y4 in node_readiness.c)
  * S12 a restart adds no time. The new process cannot say what the old one promised, but the leader knows what contact
  *     it granted. And if the old one had said "gone", it promised nothing more. The member is asked all the same. What
  *     looks like a restart may be an earlier process that has got its address back, and still has the client
@@ -370,7 +371,7 @@ static void handle_due(struct node *n, struct questions **q, struct clock_sessio
 	uint64_t open = open_questions(n, s, &until_ms);
 	if (((int64_t)s->asked - 1) * again_ms >= patience_ms(s)) { /* S11 */
 		again_ms = min_i64(again_ms, OVERDUE_AGAIN_MS);
-		for (uint32_t i = 0; i < n->member_count; i++)
+		for (uint32_t i = 0; i < n->member_count && !n->readiness.cannot_commit; i++)
 			if (open >> i & 1)
 				raft_deny_contact(n->raft, n->members[i], 2 * again_ms);
 	}
