@@ -62,6 +62,32 @@ def a_secret_that_arrives_meanwhile_stays(t, tool, client):
            FAILED, "mail: password is encrypted", "config set --encrypt")
 
 
+def plaintext_replaces_a_secret_in_a_layer(t, tool, client):
+    words = "config", "set", "--root", "/cleared", "mail"
+    tool.must(*words, "password=" + SECRET)
+    tool.fails(FAILED, "--plaintext", *words, "password=clear")
+    tool.must(*words, "--plaintext", "password=clear")
+    t.eq(data_of(client, "/cleared/layers/mail").split(), ["password=clear"], "the layer")
+
+
+def a_mistyped_acl_changes_nothing(t, tool, client):
+    client.must("create", "/typed", b"", CLOSED)
+    for text in "world", "world:anyone", ":anyone:r", "world:anyone:rx", "world:anyone:", "world:anyone:r,ip":
+        tool.fails(USAGE, "ACL", "acl", "set", "/typed", text)
+    t.eq([tuple(entry) for entry in client.must("get_acl", "/typed")[0]], CLOSED, "the ACL")
+
+
+def one_limit_is_removed_alone(t, tool, client):
+    t.only_pandod()
+    limits = {"-n": 1001, "-b": 1002, "-N": 1003, "-B": 1004}
+    client.must("create", "/limited")
+    for removed in limits:
+        tool.run("quota", "set", *(str(word) for pair in limits.items() for word in pair), "/limited")
+        tool.must("quota", "delete", removed, "/limited")
+        left = data_of(client, "/zookeeper/quota/limited/zookeeper_limits")
+        t.eq([option for option, limit in limits.items() if str(limit) not in left], [removed], left)
+
+
 def a_busy_node_can_be_set(t, tool, client):
     client.must("create", "/busy")
     ends = threading.Event()
@@ -346,7 +372,9 @@ def main():
                          an_import_spares_other_applications, an_import_names_closed_parents,
                          a_move_says_what_is_bound_to_its_path, a_rollback_names_its_layers,
                          no_secret_is_rendered_inside_a_value, a_restore_says_how_to_go_on,
-                         a_key_returns_with_its_owner, a_node_without_an_owner_inherits, racing_sets_cost_little):
+                         a_key_returns_with_its_owner, a_node_without_an_owner_inherits, racing_sets_cost_little,
+                         plaintext_replaces_a_secret_in_a_layer, a_mistyped_acl_changes_nothing,
+                         one_limit_is_removed_alone):
                 t.run(case.__name__.replace("_", " "), case, Tool(t, server), client)
     t.finish()
 

@@ -3,6 +3,7 @@
 
 import base64
 import json
+import json
 import pathlib
 import re
 import sys
@@ -79,7 +80,8 @@ def the_application_has_written(t, server, client):
     build(client, "/app")
     expect(t, pando(server, "delete", "-r", "/app"), 0)
     client.must("create", "/app", b"")
-    client.must("create", "/app/db", b"default")
+    written = client.call("create", "/app/db", b"default").zxid
+    t.ok(json.loads(Tool(t, server).run("-o", "json", "undo", "-n", "/app")[1])["base"] >= written, "what a plan saw")
     by = re.search(r"deleted 2 nodes in /app by session (\w+)", pando(server, "undo", "-n", "/app")[1])[1]
     expect(t, Tool(t, server).answering("y", "undo", "--by", by, "/app"), CHANGED, "skip-changed", "- default", "+ v")
     expect(t, pando(server, "undo", "-y", "--by", by, "--skip-conflicts", "/app"), 0)

@@ -211,6 +211,19 @@ TEST(test_a_later_release_may_append_to_the_answer)
 	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CONNECTED);
 }
 
+TEST(test_a_malformed_answer_to_a_handshake_ends_its_connection, .to = 4)
+{
+	const struct rt_slice password = rt_slice_str(_i == 2 ? "short" : "a password of 16");
+	p = peer_new(configure);
+	struct rt_slice answer = PEER_RECORD(connect_response, .timeout_ms = _i == 0 ? 0 : TIMEOUT,
+		.session_id = _i == 1 ? 0 : 7, .passwd = password);
+	answer.len -= _i == 3 ? 10 : 0;
+	const uint32_t server = peer_link(p).server;
+	peer_frame(p, answer);
+	ck_assert(count_links() == 1 && peer_link(p).server != server);
+	ck_assert_int_eq(cl_session_id(p->cl), 0);
+}
+
 TEST(test_a_declined_handshake_keeps_the_session_and_gives_the_reason)
 {
 	p = peer_new(configure);
@@ -337,6 +350,26 @@ TEST(test_every_request_of_an_ended_session_is_answered_once, .to = 7)
 	for (int i = 0; i < 5; i++)
 		ck_assert(cl_over(p->cl) ? results[i] != PENDING : results[i] == expected[i]);
 	close_at = 0;
+}
+
+/* Each part has one result, so a write that has none in a part may still have been applied. */
+TEST(test_the_results_of_an_ended_session_are_read_to_the_last_part)
+{
+	int results[3];
+	p = peer_new(configure);
+	peer_accept(p, 7, 0);
+	for (int i = 0; i < 3; i++)
+		SUBMIT(&results[i], delete, "/a", -1);
+	peer_drop(p);
+	peer_accept(p, 0, 0);
+	peer_accept(p, 8, 0);
+	for (int64_t number = 1; number <= 3; number++) {
+		ck_assert_int_eq(results[number - 1], PENDING);
+		struct rt_slice one = PEER_RECORD(write_result, number, 50, PANDO_NO_NODE, { 0 });
+		peer_reply(p, peer_expect(p, WIRE_OP_PANDO_RESULTS).xid, 0,
+			PEER_RECORD(results_response, true, 3, { one.p, one.len, 1 }));
+		ck_assert_int_eq(results[number - 1], PANDO_NO_NODE);
+	}
 }
 
 TEST(test_a_write_that_was_deferred_goes_first_on_the_next_connection)

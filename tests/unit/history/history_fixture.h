@@ -117,6 +117,8 @@ static inline const char *tree(const char *path, int64_t zxid)
 		struct rt_reader r = rt_reader_of_vec(a.nodes);
 		struct wire_history_node n;
 		while (rt_left(&r) > 0 && wire_history_node_decode(&r, &n) == 0) {
+			/* A restore would delete an unreadable node that seemed not to have existed. */
+			ck_assert(n.version.exists || !(n.marks & WIRE_HISTORY_MARK_UNREADABLE));
 			rt_buf_slice(&text, n.path);
 			rt_buf_char(&text, n.marks & WIRE_HISTORY_MARK_UNREADABLE ? '?' : '=');
 			rt_buf_slice(&text, n.version.data);

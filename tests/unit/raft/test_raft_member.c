@@ -682,6 +682,22 @@ TEST(test_a_member_that_resyncs_counts_for_nothing)
 	}
 }
 
+/* Another process has another clock, by which its predecessor's stamp could look recent. */
+TEST(test_a_stamp_goes_back_only_to_the_process_that_sent_it, .to = 2)
+{
+	start_leading();
+	ITERATE(raft_note_caller(r, 2, 77));
+	acknowledge(2, 1);
+	const int64_t stamp = now;
+	lead_for(3 * HEARTBEAT);
+	ck_assert_int_eq(LAST(APPEND, append).heard, stamp);
+	ITERATE(raft_note_caller(r, 2, 77 + (uint64_t)_i));
+	for (int i = 0; i < 3; i++) {
+		lead_for(HEARTBEAT);
+		ck_assert_int_eq(LAST(APPEND, append).heard, _i ? 0 : stamp);
+	}
+}
+
 TEST(test_a_read_takes_a_round_unless_it_was_just_answered)
 {
 	start_leading();

@@ -9,9 +9,10 @@ import functools
 from behaviour import rule
 from behaviour.once import LATER, Once
 from pandotest import wait_until
-from zkwire import AUTHFAILED, INVALIDACL, NONODE, OK, OPS, READ, Closed
+from zkwire import AUTHFAILED, INVALIDACL, NONODE, OK, OPS, READ, Closed, connect_request, flag, i32
 
 SYSTEMERROR = -1
+PANDO_PROTOCOL, MAX_SESSIONS = 0x70616e01, 5
 MB = 1000000
 
 
@@ -59,10 +60,14 @@ def connections(t):
 
 @limit("sessions, and the time in which a connection has to ask for one")
 def sessions(t):
-    with start(t, maxSessions=1) as s, s.client():
+    with start(t, maxSessions=1, handshakeTimeoutMs=600000) as s, s.client(timeout=600000):
         with s.client(shake=False) as second:
             t.eq(second.handshake(), None, "one more is closed without an answer")
         met(t, s, "zk_pando_sessions_refused")
+        with s.client(shake=False) as third:
+            third.send_frame(connect_request(protocol=PANDO_PROTOCOL) + flag(False))
+            t.eq(third.recv_frame(), i32(MAX_SESSIONS), "a client that takes notices is told why")
+            t.ok(third.silent_end(), "and is closed too")
     with start(t, handshakeTimeoutMs=200) as s:
         with s.client(shake=False) as silent:
             t.ok(silent.silent_end(), "who says nothing is closed")
