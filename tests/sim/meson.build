@@ -85,6 +85,8 @@ test('sim claims in a stall', sim_exe, args: ['--seed', '410001876', '--count', 
 foreach seed : ['410001870', '410001950']
   test('sim short search ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'big', timeout: 300)
 endforeach
+# A read of the state file's size fails, and its member then leads and sends a snapshot.
+test('sim unknown size', sim_exe, args: ['--seed', '410003499', '--count', '1'], suite: 'big', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
   timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',

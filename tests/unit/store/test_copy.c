@@ -280,6 +280,33 @@ TEST(test_rot_is_not_copied)
 	down(&a);
 }
 
+/* Each operation of the disk fails once, from the open on. */
+TEST(test_no_error_of_the_disk_shortens_a_copy)
+{
+	for (uint64_t failing = 1, done = 1; failing <= done; failing++) {
+		struct server a;
+		up(&a, 1);
+		write_some(&a, 5);
+		OK(store_db_checkpoint(a.db, true, &err));
+		store_db_close(a.db);
+		a.db = NULL;
+		const uint64_t before = a.disk.ops;
+		a.disk.fail_at = before + failing;
+		a.disk.fail_rc = -EIO;
+		struct store_copy *copy = NULL;
+		int rc = store_db_open(PATH, &a.options, &a.db, &a.meta, &err);
+		if (rc == 0 && store_copy_new(a.db, &a.fs, FOLDER, &copy, &err) == 0) {
+			struct store_copy_status st;
+			store_copy_status(copy, &st);
+			ck_assert_uint_gt(st.bytes, 0);
+			ck_assert_int_eq(store_db_error(a.db)->code, 0);
+		}
+		done = a.disk.ops - before + 1;
+		store_copy_free(copy);
+		down(&a);
+	}
+}
+
 /* All of it, for the caller to free. */
 static struct rt_buf bytes_of(struct store_copy *copy)
 {

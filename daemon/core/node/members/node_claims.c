@@ -34,7 +34,8 @@ bool claims_await_more(const struct node *n, uint32_t others)
 
 void claims_confirm(struct node *n)
 {
-	if (!n->claims.unconfirmed || claims_await_more(n, (uint32_t)__builtin_popcountll(n->voters)))
+	if (!n->claims.unconfirmed ||
+		claims_await_more(n, (uint32_t)__builtin_popcountll(n->voters)))
 		return;
 	n->claims.unconfirmed = false;
 	if (n->leads) {

@@ -304,9 +304,17 @@ void store_db_measure(struct store_db *db)
 	struct store_db_status *st = &db->status;
 	if (db->sql == NULL)
 		return;
-	(void)store_db_number(db, "PRAGMA page_size", &page);
-	(void)store_db_number(db, "PRAGMA page_count", &pages);
-	(void)store_db_number(db, "PRAGMA freelist_count", &free);
+	int rc = store_db_number(db, "PRAGMA page_size", &page)
+			 ?: store_db_number(db, "PRAGMA page_count", &pages)
+			 ?: store_db_number(db, "PRAGMA freelist_count", &free);
+	if (rc != SQLITE_OK) {
+		/* A copy takes its length from here. Free space would not help a read, so any error is final. */
+		struct rt_err err;
+		(void)store_db_fail(db, rc, "cannot read the size", &err);
+		err.code = PANDO_EIO;
+		keep_error(db, &err);
+		return;
+	}
 	st->file_bytes = (uint64_t)(pages * page);
 	st->free_bytes = (uint64_t)(free * page);
 	st->wal_bytes = store_db_vfs_wal_bytes(db->vfs);
@@ -516,7 +524,9 @@ static int open_file(struct store_db *db, struct rt_err *ret_err)
 	db->found = true;
 	note_recovered_wal(db);
 	store_db_measure(db);
-	return 0;
+	if (db->options.inspect)
+		db->err.code = 0;
+	return db->err.code == 0 ? 0 : rt_err_set(ret_err, db->err.code, "%s", db->err.text);
 }
 
 int store_db_open(const char *path, const struct store_db_options *options,

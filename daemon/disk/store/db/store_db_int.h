@@ -228,7 +228,7 @@ __attribute__((format(printf, 2, 3))) int store_db_execf(struct store_db *db, co
 int store_db_number(struct store_db *db, const char *sql, int64_t *ret);
 /* Prepares; returns SQLite's code. */
 int store_db_prepare(struct store_db *db, const char *sql, sqlite3_stmt **ret);
-/* Brings sizes up to date. */
+/* Brings sizes up to date. If they cannot be read, the db has failed for good; what it has committed stands. */
 void store_db_measure(struct store_db *db);
 
 /* Calls fn with every row of the table from id `from` on, in the order of ids. The rows go through
