@@ -162,7 +162,8 @@ void holder_act(struct sim_client *c)
 	} else if (h->has || (may_give_up && sim_draw(&c->sim->load, 8) == 0)) {
 		h->has = false; /* a waiter that gives up leaves a gap in the middle of the line */
 		pando_grant_drop(h->lock);
-	} else {
+	} else if (c->sim->plan.narrow == 0 || progress_admits_request(c)) {
+		/* An uncontended holder is as fast as its quorum, which a narrow link cannot follow. */
 		(void)pando_grant_ask(h->lock); /* perhaps it waits already */
 	}
 }
