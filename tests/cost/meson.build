@@ -40,5 +40,8 @@ test('costly-requests', debian_python, args: files('test_requests.py'), env: too
 lockstep = shared_module('lockstep', 'lockstep.c', name_prefix: '', override_options: ['b_sanitize=none'],
   include_directories: root_inc, dependencies: meson.get_compiler('c').find_library('dl', required: false),
   build_by_default: false)
-test('operation-costs', debian_python, args: [files('test_operations.py'), '--module', lockstep.full_path()],
-  env: tool_env, depends: [pandod_exe, lockstep], suite: ['fast', 'proc', 'big'], timeout: 600)
+# In a build for coverage it hangs, and gcov's own system calls would count.
+if not get_option('b_coverage')
+  test('operation-costs', debian_python, args: [files('test_operations.py'), '--module', lockstep.full_path()],
+    env: tool_env, depends: [pandod_exe, lockstep], suite: ['fast', 'proc', 'big'], timeout: 600)
+endif

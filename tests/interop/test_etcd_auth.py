@@ -68,6 +68,11 @@ user add app --no-password
 user get app
 role delete shop
 role get shop
+role delete shop
+role revoke-permission none flag
+user revoke-role none root
+user passwd none --interactive=false
+role delete root
 """
 
 

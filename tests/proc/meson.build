@@ -140,6 +140,7 @@ proc_tests = {
   'write-model-full': ['command/test_write_model.py', ['long'], ['--full', '--seed', '2']],
   'write-rules': ['command/test_write_rules.py', ['quick']],
   'move': ['command/test_move.py'],
+  'copy-conflicts': ['command/test_copy_conflicts.py'],
   'copy': ['command/test_copy.py', ['big']],
   'faithful': ['command/test_faithful.py', ['quick']],
   'hold': ['command/test_hold.py', ['quick']],

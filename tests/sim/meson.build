@@ -88,7 +88,9 @@ endforeach
 # A read of the state file's size fails, and its member then leads and sends a snapshot.
 test('sim unknown size', sim_exe, args: ['--seed', '410003499', '--count', '1'], suite: 'big', timeout: 300)
 # A lock's only contender would write more than a narrow link carries.
-test('sim lone holder', sim_exe, args: ['--seed', '410004162', '--count', '1'], suite: 'big', timeout: 300)
+foreach seed : ['410004162', '410006803']
+  test('sim lone holder ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'big', timeout: 300)
+endforeach
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
   timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',

@@ -321,6 +321,38 @@ def configuration(t):
         t.ok(b"consulRoot is an ordinary znode" in server.consul.call("PUT", "kv/k").body, "a root that is taken")
 
 
+def a_failed_transaction_writes_nothing(t):
+    """The words are those of Consul 1.7."""
+    with serving(t) as server:
+        failed_transactions(t, server.consul)
+
+
+def failed_transactions(t, c):
+    c.put("k", b"old")
+    index, holder, other = c.entry("k")["ModifyIndex"], c.session(), c.session()
+    c.put("held", acquire=holder)
+    for operation, words in (
+            ({"Verb": "cas", "Key": "k", "Index": index + 9}, 'failed to set key "k", index is stale'),
+            ({"Verb": "delete-cas", "Key": "k", "Index": index + 9}, 'failed to delete key "k", index is stale'),
+            ({"Verb": "check-index", "Key": "k", "Index": index + 9},
+             f'failed index check for key "k", current modify index {index} != {index + 9}'),
+            ({"Verb": "check-index", "Key": "none", "Index": 1}, 'failed to check index, key "none" doesn\'t exist'),
+            ({"Verb": "check-not-exists", "Key": "k"}, 'key "k" exists'),
+            ({"Verb": "check-session", "Key": "held", "Session": other},
+             f'failed session check for key "held", current session "{holder}" != "{other}"'),
+            ({"Verb": "lock", "Key": "held", "Session": other}, 'failed to lock key "held", lock is already held'),
+            ({"Verb": "lock", "Key": "k"}, "missing session"),
+            ({"Verb": "set", "Key": ""}, "Must provide key"),
+            ({"Verb": "shout", "Key": "k"}, 'unknown KV verb "shout"')):
+        reply = c.txn({"Verb": "set", "Key": "new"}, operation)
+        t.eq((reply.status, reply.json["Errors"]), (409, [{"OpIndex": 1, "What": words}]), operation)
+    t.eq((c.entry("new"), c.entry("k")["ModifyIndex"], c.entry("held")["Session"]), (None, index, holder), "the keys")
+    reply = c.request("DELETE", "/v1/kv/a/../k?recurse")
+    t.eq((reply.status, reply.headers["Location"]), (301, "/v1/kv/k?recurse"), "a path that is not clean")
+    t.eq([c.call("DELETE", "kv/").status, c.call("PUT", "kv/").status], [400, 400], "no key, and no recurse")
+    t.eq(c.entry("k")["ModifyIndex"], index, "the key after those")
+
+
 def top_shows_its_clients(t):
     with serving(t, {"4lw.commands.whitelist": "*", "ioThreads": 2}) as server:
         for _ in range(20):
@@ -333,7 +365,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (scopes_and_the_agent, blocking_queries, lock_delay, refusals, keys_are_znodes, root_made_by_hand,
                  lenient_input, wiped_server, restored_backup, tokens, tls, configuration, index_beside_a_new_key,
-                 as_consul_serves_them,
+                 as_consul_serves_them, a_failed_transaction_writes_nothing,
                  top_shows_its_clients):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()

@@ -88,6 +88,15 @@ def the_application_has_written(t, server, client):
     t.eq([state(server, path)[0] for path in ("/app", "/app/db")], ["v", "default"], "the values")
 
 
+def a_parent_put_back_is_not_the_mistake(t, server, client):
+    """Recipes create their empty parents again at once, so that create is the newest change."""
+    build(client, "/app")
+    expect(t, pando(server, "delete", "-r", "/app"), 0)
+    client.must("create", "/app", b"")
+    undo(t, server, "/app", None)
+    t.eq([state(server, path)[0] for path in ("/app", "/app/db")], ["v", "v"], "the values")
+
+
 def the_command_for_the_accident(t, server, client):
     def etcd(verb, key):
         body = json.dumps({"key": base64.b64encode(key).decode(), **({"value": "dg=="} if verb == "put" else {})})
@@ -201,7 +210,8 @@ def on_a_new_server(t, case):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (recreated_parents, no_version_falls, the_application_has_written,
-                 the_command_for_the_accident, a_team, sessions_that_lost_nodes, keys, the_rules_of_amend):
+                 the_command_for_the_accident, a_team, sessions_that_lost_nodes, keys, the_rules_of_amend,
+                 a_parent_put_back_is_not_the_mistake):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()
 

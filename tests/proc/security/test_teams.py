@@ -62,6 +62,35 @@ def du_shows_a_team_its_own(t):
         s.run("-o json du /app", '"dataBytes":100000,"unreadable":0', who=app)
 
 
+def another_teams_session_is_not_explained(t):
+    s = TeamServer(t)
+    with s.server:
+        app, other = s.team("app"), s.team("other")
+        s.run("access close", "closed")
+        with client(s.server, other) as theirs:
+            theirs.must("create", "/other/secret-name")
+            question = "why --session %#x" % theirs.session.id
+        s.run(question, "/other/secret-name", who=other)
+        out = s.run(question, status=7, who=app)
+        t.ok("secret-name" not in out and "user:other" not in out, out)
+
+
+def a_mistyped_list_of_accounts_is_refused(t):
+    s = TeamServer(t)
+    with s.server:
+        app = s.team("app")
+        with client(s.server, "root:secret") as root:
+            text = root.must("get", "/zookeeper/accounts")[0]
+            mode, secret = b"mode optional\n", b"password %s 1:" % (b"%064d",) + b"0" * 32 + b"\n"
+            maps = b"".join(b"map m%d:%s\n" % (i, ANN_HASH.encode()) for i in range(17))
+            for wrong in (text[:-1], text + b"account ann 1\n", text + b"certificate ann\n", text + maps,
+                          text + secret % 1 + secret % 2, text + b"deleted ann 1\n" + secret % 1, mode + secret % 1):
+                t.eq(root.err("set", "/zookeeper/accounts", wrong), BADARGUMENTS, wrong[-120:])
+            for right in text + secret % 1, text + maps.split(b"\n", 1)[1], text:
+                t.eq(root.err("set", "/zookeeper/accounts", right), OK, right[-120:])
+        s.run("ls /app", who=app)
+
+
 def closing(t):
     s = TeamServer(t)
     with s.server:
@@ -295,7 +324,8 @@ def main():
                {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user", "etcdRoot": "/kv"})
     for case in (closing, true_answers, first_keys_and_their_undo, a_key_before_the_switch, half_a_move,
                  the_guide_twice, http_sessions, monitoring_without_a_login, words_in_a_session, the_thousandth,
-                 listing_and_deleting, du_shows_a_team_its_own):
+                 listing_and_deleting, du_shows_a_team_its_own, another_teams_session_is_not_explained,
+                 a_mistyped_list_of_accounts_is_refused):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

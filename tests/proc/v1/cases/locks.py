@@ -24,6 +24,25 @@ def queue_up(api, target, name, session):
     return pending
 
 
+def test_a_session_finds_its_place_in_a_long_line(t, server):
+    """Beyond a few contenders, the server looks among the session's nodes instead of the lock's."""
+    api, target = server.api, "/locks/crowded"
+    holder, last = api.session(), api.session()
+    held = api.put(target, b"holder", holder)
+    t.eq(api.put(target + "/below", b"other", last).status, 200, "another lock of the last session")
+    sessions = [api.session() for _ in range(12)]
+    waiters = [queue_up(api, target, str(i), session) for i, session in enumerate(sessions)]
+    leaving = queue_up(api, target, "last", last)
+    t.eq(api.put(target, b"holder", holder).json, held.json, "the holder asks again")
+    t.eq(api.delete(target, last).status, 204, "the last one leaves")
+    t.eq(line(api, target), [["holder"], [str(i) for i in range(12)]], "the others keep their places")
+    t.eq(line(api, target + "/below"), [["other"], []], "and it keeps its other lock")
+    t.ok(leaving.reply().status != 200, "the request of the one that left")
+    for session, waiter in zip([holder, *sessions], waiters):
+        api.delete(target, session)
+        t.eq(waiter.reply().status, 200, "the next one's turn")
+
+
 def test_contenders_take_turns(t, server):
     api = server.api
     for target in "/locks/turns/lock", "/elections/turns/leader":
