@@ -278,16 +278,12 @@ static void check_lease(struct sim_client *c, const struct request *q, int64_t z
 	if (due == NULL)
 		return;
 	struct keys_lease_state told;
-	struct rt_buf keys;
-	rt_buf_init(&keys, FRAME_BYTES);
-	int32_t count = kmodel_lease_keys(model_of(c), request.id, h->revision, &keys);
+	int64_t first = kmodel_revision(model_of(c), q->floor);
 	if (rt_get_i32(answer) != 1 || keys_lease_state_decode(answer, &told) != 0 ||
 		told.lease.ttl_ms != due->granted.ttl_ms || told.revision != due->granted_zxid ||
-		told.remaining_ms > told.lease.ttl_ms || told.keys.count != count ||
-		(count > 0 &&
-			!rt_slice_eq(rt_slice_of(told.keys.p, told.keys.bytes), make_slice(&keys))))
+		told.remaining_ms > told.lease.ttl_ms ||
+		!kmodel_lease_lists(model_of(c), request.id, first, h->revision, told.keys))
 		wrong(c, h, "a lease is not as in the model");
-	rt_buf_done(&keys);
 }
 
 /* K5. The member may lag, so a success is about the lease as it has it, which must have lived until the request. */

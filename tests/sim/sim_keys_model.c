@@ -107,18 +107,30 @@ struct kmodel_lease *kmodel_lease(const struct kmodel *m, int64_t id, int64_t zx
 	return NULL;
 }
 
-int32_t kmodel_lease_keys(const struct kmodel *m, int64_t id, int64_t revision, struct rt_buf *out)
+bool kmodel_lease_lists(
+	const struct kmodel *m, int64_t id, int64_t first, int64_t last, struct rt_vec keys)
 {
-	int32_t count = 0;
+	struct rt_reader listed = rt_reader_of_vec(keys);
 	for (size_t i = 0; i < m->key_count; i++) {
-		const struct keys_pair *pair = pair_at(m, m->keys[i].latest, revision);
-		if (pair == NULL || pair->lease != id)
-			continue;
-		rt_store32(rt_buf_grow(out, 4), pair->key.len);
-		rt_buf_slice(out, pair->key);
-		count++;
+		bool ever = false, always = true;
+		/* Back from the last revision, through each event of the key since the first. */
+		for (size_t at = m->keys[i].latest;; at = m->events[at - 1].before) {
+			if (at > 0 && m->events[at - 1].pair.mod_revision > last)
+				continue;
+			const struct keys_pair *pair = pair_at(m, at, last);
+			ever |= pair != NULL && pair->lease == id;
+			always &= pair != NULL && pair->lease == id;
+			if (at == 0 || m->events[at - 1].pair.mod_revision <= first)
+				break;
+		}
+		struct rt_reader rest = listed;
+		bool is_listed = rt_left(&rest) > 0 &&
+				 rt_slice_eq(rt_get_slice(&rest), m->keys[i].name);
+		if (is_listed ? !ever : always)
+			return false;
+		listed = is_listed ? rest : listed;
 	}
-	return count;
+	return rt_left(&listed) == 0;
 }
 
 static void add_event(struct kmodel *m, struct kmodel_event event)

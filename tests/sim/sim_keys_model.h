@@ -79,7 +79,9 @@ bool kmodel_covers(struct keys_span span, struct rt_slice key);
  * txn_result, unless the status is not OK. */
 enum keys_status kmodel_read(const struct kmodel *m, const struct keys_txn *txn, int64_t revision,
 	int64_t compacted, struct rt_buf *result);
-/* Appends the keys of a lease at a revision, as buffers. Returns how many. */
-int32_t kmodel_lease_keys(const struct kmodel *m, int64_t id, int64_t revision, struct rt_buf *out);
+/* Whether these can be the keys of a lease, read in order between two revisions: all that it had throughout, and none
+ * that it never had then. */
+bool kmodel_lease_lists(
+	const struct kmodel *m, int64_t id, int64_t first, int64_t last, struct rt_vec keys);
 
 #endif
