@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What load, import and their dry runs do where the destination differs in an ACL or a kind of node, or holds a lock."""
+"""What load and import do if the destination has another ACL or kind of node, or a lock; and a dry run of delete."""
 
 import pathlib
 import signal

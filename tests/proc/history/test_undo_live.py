@@ -3,7 +3,6 @@
 
 import base64
 import json
-import json
 import pathlib
 import re
 import sys
