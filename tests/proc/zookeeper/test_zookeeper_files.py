@@ -560,6 +560,12 @@ def only_the_importer_leads(t, p):
 
 def no_election_without_the_importer(t, p):
     """Member 4 joins and stalls, so three of seven have the tree. With votes, 2 and 3 would be a quorum of those."""
+    def check_that_neither_leads():
+        deadline = time.monotonic() + 3
+        while time.monotonic() < deadline:
+            t.ok("leader" not in (e[2].mode(), e[3].mode()), "neither member leads")
+            time.sleep(0.2)
+
     h, empty = small()
     settings = {**zkfiles.SETTINGS, "db.autocreate": "false", **ensemble.QUICK_ELECTIONS}
     with ensemble.Ensemble(t.server_class, 7, settings, start=False) as e:
@@ -573,12 +579,15 @@ def no_election_without_the_importer(t, p):
         e[3].start()
         time.sleep(4)  # to catch up; likewise
         e[1].kill9()
-        deadline = time.monotonic() + 3
-        while time.monotonic() < deadline:
-            t.ok("leader" not in (e[2].mode(), e[3].mode()), "neither member leads")
-            time.sleep(0.2)
+        check_that_neither_leads()
         e[1].start()
         e[4].resume()
+        wait_until(lambda: e[2].mode() == e[3].mode() == "follower", "their votes", pause=0.002)
+        for number in 1, 4:
+            e[number].kill9()
+        check_that_neither_leads()
+        for number in 1, 4:
+            e[number].start()
         wait_until(lambda: all(e[number].probe() for number in (1, 2, 3, 4)), "four of seven to serve")
 
 

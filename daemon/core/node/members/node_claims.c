@@ -8,9 +8,8 @@
  * K3  a stop lasts, also over a start on the same directory, until an administrator ends it
  * K4  a restored or imported tree is unconfirmed, and not served, until a majority of the configured voters
  *     has joined its ensemble: the operator may have done the same on other members. node_admit.c admits
- *     nobody before that. It is confirmed once that many vote, so that no write is acknowledged from fewer disks.
- *     Only this server knows, so until then it neither hands the lead over nor votes for another. Two others with
- *     votes could elect a leader without it, so it gives none before a majority has the tree */
+ *     nobody before that. It is confirmed once that many have the tree and vote. Only this server knows, so until
+ *     then it neither hands the lead over nor votes for another, and it gives those votes all at once */
 #include "daemon/core/node/node_int.h"
 
 #define REPORT_MS 10000 /* a refused server calls again within a few seconds */

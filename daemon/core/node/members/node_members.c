@@ -238,21 +238,20 @@ bool members_has_caught_up(const struct node *n, uint32_t server_id)
 	       n->now_ms - p.heard_ms < n->now.election_ms;
 }
 
-/* C1. True when somebody is given a vote: one at a time, so that a majority is never made of newcomers. */
+/* C1. True when somebody is given a vote: one at a time, so that a majority is never made of newcomers. But the voters
+ * that confirm a tree come in one change, since fewer could elect a leader without this server (K4). */
 static bool give_vote(const struct node *n, struct list *l)
 {
-	uint32_t next = l->count, have_tree = (uint32_t)__builtin_popcountll(n->voters);
-	for (uint32_t i = l->count; i-- > 0;) {
+	uint32_t others = (uint32_t)__builtin_popcountll(n->voters);
+	for (uint32_t i = 0; i < l->count; i++) {
 		if (l->v[i].votes || is_observer(l->extra[i].address) ||
 			!members_has_caught_up(n, l->v[i].id))
 			continue;
-		next = i;
-		have_tree++;
+		l->v[i].votes = RAFT_VOTER;
+		if (!claims_await_more(n, ++others))
+			return true;
 	}
-	if (next == l->count || claims_await_more(n, have_tree)) /* K4 */
-		return false;
-	l->v[next].votes = RAFT_VOTER;
-	return true;
+	return false;
 }
 
 /* ---- what clients want ---- */
