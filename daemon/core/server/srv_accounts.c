@@ -222,6 +222,10 @@ void accounts_record_logins(struct srv *s, struct srv_conn *c)
 	rt_buf_init(&room, SIZE_MAX);
 	int32_t count = accounts_owner_identities(c, &room).count;
 	rt_buf_done(&room);
+	/* A password that is no account's takes a session from its owner; see add_owner in state_logins.c. */
+	count += count > 0 && conn_has_scheme_among(c, "digest") &&
+		 !conn_has_scheme_among(c, ACCOUNT_SCHEME) &&
+		 !conn_has_scheme_among(c, POLICY_SUPER);
 	/* A session that has only the super user's password belongs to administrators without an entry. */
 	c->auth.has_new_login |= count != c->auth.owner_count &&
 				 (count > 1 || !conn_has_scheme_among(c, POLICY_SUPER));

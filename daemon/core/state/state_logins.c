@@ -138,7 +138,8 @@ static bool owner_has(struct rt_slice owner, const struct wire_id *id)
 	return false;
 }
 
-/* The owner only ever gains identities. A session of the super user, or with too many, is left to administrators. */
+/* The owner only ever gains identities. A session of the super user, or with too many, is left to administrators. So
+ * is one with a password that is no account's, which may be all that tells apart the holders of one certificate. */
 static void add_owner(const struct op_context *c, struct session *x, struct rt_vec identities)
 {
 	const struct wire_acl super = { 0, { rt_slice_str(POLICY_SUPER), rt_slice_str("") } };
@@ -148,17 +149,21 @@ static void add_owner(const struct op_context *c, struct session *x, struct rt_v
 	struct rt_buf owner;
 	rt_buf_init(&owner, SIZE_MAX);
 	rt_buf_slice(&owner, logins.owner);
+	bool is_super = false, has_digest = false, has_account = false;
 	struct rt_reader r = rt_reader_of_vec(identities);
 	for (struct disk_identity one; rt_left(&r) > 0 && disk_identity_decode(&r, &one) == 0;) {
 		const struct wire_acl entry = { 0, { one.scheme, one.id } };
 		if (caller_is_owner_scheme(one.scheme) &&
 			!owner_has(rt_buf_view(&owner), &entry.id))
 			RT_APPEND(&owner, wire_acl, &entry);
-		if (owner.len > OWNER_BYTES_MAX || rt_slice_is(one.scheme, POLICY_SUPER)) {
-			rt_buf_clear(&owner);
-			RT_APPEND(&owner, wire_acl, &super);
-			break;
-		}
+		is_super |= rt_slice_is(one.scheme, POLICY_SUPER);
+		has_digest |= rt_slice_is(one.scheme, "digest");
+		has_account |= rt_slice_is(one.scheme, ACCOUNT_SCHEME);
+	}
+	if (is_super || owner.len > OWNER_BYTES_MAX ||
+		(owner.len > 0 && has_digest && !has_account)) {
+		rt_buf_clear(&owner);
+		RT_APPEND(&owner, wire_acl, &super);
 	}
 	if (!rt_slice_eq(rt_buf_view(&owner), logins.owner) && owner.len > 0)
 		set_logins(c->s, x, (struct session_logins){ logins.hashes, rt_buf_view(&owner) });

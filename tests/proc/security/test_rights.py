@@ -12,12 +12,15 @@ import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import pandotest  # noqa: E402
+import pki  # noqa: E402
 import web  # noqa: E402
+import zkwire  # noqa: E402
 from accounts import basic, client, password, store  # noqa: E402
 from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
 from command_lines import SUPER_USER, TEAM  # noqa: E402
@@ -301,6 +304,25 @@ def own_sessions(t):
         t.ok("account=" not in s.server.word("cons") and "app" not in s.server.word("oldp"), "a stranger's")
 
 
+def a_shared_certificate(t):
+    """Applications that only their passwords tell apart, as behind one TLS proxy, cannot end each other's sessions."""
+    with tempfile.TemporaryDirectory() as folder:
+        site, port = pki.Certificates(folder), pandotest.free_port()
+        apps = site.ca.client("apps")
+        address = zkwire.TlsAddress(("127.0.0.1", port), site.ca.context(apps))
+        settings = {"secureClientPort": port, "secureClientPortAddress": "127.0.0.1", **site.ca.settings(site.server)}
+        with t.server(settings):
+            for login, writes, status in (None, True, 0), (b"pay:pw", True, 7), (b"pay:pw", False, 7):
+                with zkwire.Client(address, timeout=30000) as theirs:
+                    if login:
+                        theirs.must("auth", "digest", login)
+                    if writes:
+                        theirs.must("create", "/held-", b"", zkwire.OPEN_ACL, 3)
+                    theirs.must("sync", "/")
+                    expect(t, pando("-s", f"127.0.0.1:{port}", "--ca", site.ca.cert, "--cert", apps.cert, "--key",
+                                    apps.key, "sessions", "--now", "--end", hex(theirs.session.id)), status)
+
+
 def gradual_change(t):
     s = TeamServer(t)
     with s.server:
@@ -416,7 +438,7 @@ def strict_without_conf(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for test in (commands, http, consul, etcd, only_by_an_explicit_grant, below_the_feature_version, own_sessions,
-                 gradual_change, another_login_in_the_file, the_super_users_new_password,
+                 a_shared_certificate, gradual_change, another_login_in_the_file, the_super_users_new_password,
                  when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
