@@ -14,7 +14,7 @@ import pandotest  # noqa: E402
 from command import Tool, expect, pando  # noqa: E402
 from zkwire import ALL, CONTAINER, EPHEMERAL, OK, OPEN_ACL  # noqa: E402
 
-EXISTS, CONFLICT = 4, 5
+FAILED, EXISTS, CONFLICT = 1, 4, 5
 CLOSED = [(ALL, "ip", "127.0.0.1")]
 
 
@@ -75,6 +75,17 @@ def a_follower_takes_a_new_kind_of_node(t, old, new, source, copy):
             follow.send_signal(signal.SIGTERM)
 
 
+def a_chroot_has_no_other_applications(t, old, new, source, copy):
+    for path in "/jobs", "/jobs/open":
+        source.must("create", path)
+    for path in "/jobs", "/jobs/done":
+        copy.must("create", path)
+    words = "-s", new.hosts + "/jobs", "import", old.hosts + "/jobs"
+    expect(t, pando(*words, "--replace"), FAILED, "the trees differ")
+    expect(t, pando(*words, "--final"), 0, "verified")
+    t.eq(copy.must("children", "/jobs"), ["open"], "a job that the source has finished")
+
+
 def a_dry_delete_foretells_the_real_one(t, old, _, source, __):
     for path in "/parent", "/parent/child":
         source.must("create", path)
@@ -94,7 +105,7 @@ def on_new_servers(t, case):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (another_acl_is_a_conflict, a_lock_that_the_source_lacks_stays, a_follower_takes_a_new_kind_of_node,
-                 a_dry_delete_foretells_the_real_one):
+                 a_chroot_has_no_other_applications, a_dry_delete_foretells_the_real_one):
         t.run(case.__name__.replace("_", " "), on_new_servers, case)
     t.finish()
 

@@ -5,7 +5,8 @@
 
 void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all)
 {
-	b->app = strcmp(path, "/") == 0 && !deletes_all ? a : NULL;
+	bool is_whole_tree = strcmp(path, "/") == 0 && *link_chroot(&a->main) == '\0';
+	b->app = is_whole_tree && !deletes_all ? a : NULL;
 	rt_set_init(&b->seen.set);
 	rt_set_init(&b->reported.set);
 }

@@ -11,7 +11,8 @@ struct bystanders {
 	struct path_set seen, reported;
 };
 
-/* There are none unless the import's path is the root, and the user has not asked to delete what the source lacks. */
+/* There are none unless the import's path is the destination's real root, and the user has not asked to delete what
+ * the source lacks. The children of a chroot are one application's own. */
 void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all);
 void bystanders_done(struct bystanders *b);
 /* Takes a path that the source has. */
