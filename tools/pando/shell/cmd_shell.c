@@ -258,7 +258,11 @@ static int run_words(struct app *a, const struct words *w)
 	}
 	if (a->shell->edit == NULL) {
 		int r = app_run(a, &c, w->word + used, end - used);
-		return a->is_unparsed || strcmp(w->word[used], "cd") == 0 ? end_script(a, r) : r;
+		/* zkCli's own config only prints, so no later line depends on it. */
+		bool lists_members = a->shell->zkcli && strcmp(w->word[used], "config") == 0 &&
+				     (used + 1 == end || w->word[used + 1][0] == '-');
+		bool ends = (a->is_unparsed && !lists_members) || strcmp(w->word[used], "cd") == 0;
+		return ends ? end_script(a, r) : r;
 	}
 	if (end == w->n && operators_check(a, &c, w, used) != OK) {
 		drop_paste(a->shell);
