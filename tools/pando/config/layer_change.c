@@ -27,8 +27,11 @@ static int run_once(
 {
 	const char **stored = rt_calloc(change->count + 1, sizeof *stored);
 	struct layer *layers = NULL;
+	bool is_known = attempt == 0 && change->stored != NULL;
+	for (size_t i = 0; is_known && i < change->count; i++)
+		stored[i] = change->stored[i];
 	bool is_guarded = !change->is_plaintext &&
-			  read_stored(a, client, change, &layers, stored) == PANDO_OK;
+			  (is_known || read_stored(a, client, change, &layers, stored) == PANDO_OK);
 	int r = OK;
 	for (size_t i = 0; is_guarded && i < change->count; i++)
 		if (guard_value_exposes(stored[i], change->edits[i].value))

@@ -249,24 +249,28 @@ static void find_steps(struct plan *p, struct spring_repository *repository)
 
 struct edits {
 	struct pando_settings_edit *v;
+	const char **stored; /* the value that each replaces */
 	size_t count;
 };
 
-static void add_edit(struct edits *edits, const char *layer, const char *key, const char *value)
+static void add_edit(
+	struct edits *edits, const struct step *step, const char *key, const char *value)
 {
 	edits->v = rt_array_grow(edits->v, edits->count, sizeof *edits->v);
-	edits->v[edits->count++] = (struct pando_settings_edit){ layer, key, value };
+	edits->stored = rt_array_grow(edits->stored, edits->count, sizeof *edits->stored);
+	edits->stored[edits->count] = pairs_get(step->before, key);
+	edits->v[edits->count++] = (struct pando_settings_edit){ step->name, key, value };
 }
 
 /* A key that is only set again would keep its old position. */
 static void add_edits(struct edits *edits, const struct step *step)
 {
 	for (size_t i = step->before->count; i > 0; i--)
-		add_edit(edits, step->name, step->before->v[i - 1].key, NULL);
+		add_edit(edits, step, step->before->v[i - 1].key, NULL);
 	struct pair *all = pairs_in_order(step->after);
 	MUST(all != NULL);
 	for (size_t i = 0; i < step->after->count; i++)
-		add_edit(edits, step->name, all[i].key, all[i].value);
+		add_edit(edits, step, all[i].key, all[i].value);
 	free(all);
 }
 
@@ -288,7 +292,7 @@ static int write_change(struct plan *p, const struct step *steps, size_t count)
 	for (size_t i = 0; i < count; i++)
 		add_edits(&edits, &steps[i]);
 	struct layer_change change = { import->root, edits.v, edits.count, import->who, import->why,
-		.is_plaintext = import->is_plaintext };
+		.is_plaintext = import->is_plaintext, .stored = edits.stored };
 	/* A secret that has been set since check_secrets is somebody else's write. */
 	int rc = layer_change_run(p->app, import->client, &change) == OK ? change.result
 									 : PANDO_BAD_VERSION;
@@ -304,6 +308,7 @@ static int write_change(struct plan *p, const struct step *steps, size_t count)
 		p->copies_status = p->copies_status ?: r;
 	}
 	rt_free(edits.v);
+	rt_free(edits.stored);
 	return rc;
 }
 
