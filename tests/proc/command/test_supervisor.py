@@ -363,6 +363,37 @@ def a_child_with_a_session_does_not_escape(t, server):
             t.ok(not alive(child), cause)
 
 
+def await_surveys(command):
+    watchdog = parent(command)
+    mark = pauses(watchdog)
+    until("two looks at the job", lambda: pauses(watchdog) > mark + 4)
+
+
+def a_step_that_is_cut_short_does_not_escape(t, server):
+    """The command ends the step's shell, as su does, or only the process that waits for it."""
+    step = "sh -c 'echo $PPID $$; exec sleep 10000'; true"
+    for start, status in ("setsid", 3), ("setsid -fw", 124), ("setsid -fw", KILLED):
+        job = f'echo $$; {start} sh -c "$0" & read x; kill $!; wait; exit {status}'
+        with Holder(server, "lock", "--grace", "100ms", "/cut", "--", "sh", "-c", job, step) as holder:
+            (command,), pids = holder.pids(), holder.pids()
+            await_surveys(command)
+            with successor(server, "/cut", pids) as next_holder:
+                holder.process.stdin.close()
+                t.eq((holder.wait(), next_holder.rest()), (status, ["held"]), f"{start}, status {status}")
+
+
+def a_failure_spares_daemons_that_were_seen(t, server):
+    daemon = "sh -c 'echo $$; exec sleep 10000'"
+    jobs = {"its starter waits, as pg_ctl does": f"setsid -fw {daemon} & read x; kill $!; wait; exit 3",
+            "a double fork leaves a zombie": 'setsid sh -c "$0 &" & exec grep -q never'}
+    for name, job in jobs.items():
+        with Holder(server, "lock", "--grace", "100ms", "/seen", "--", "sh", "-c", "echo $$; " + job, daemon) as holder:
+            (command,), (pid,) = holder.pids(), holder.pids()
+            await_surveys(command)
+            holder.process.stdin.close()
+            t.eq((holder.wait() != 0, alive(pid)), (True, True), name)
+
+
 def the_rest_of_a_failed_job_may_finish(t, server):
     for end, status in ("exit 3", 3), ("kill -9 $$", KILLED):
         job = f"exec 3<&0 > >(read x; echo $x; read x <&3; echo mailed); echo $$; {end}"
@@ -499,6 +530,7 @@ def main():
              a_service_may_be_a_daemon, daemons_are_named, a_late_setsid_is_noticed, a_nested_lock_hides_no_daemon,
              a_child_with_a_session_does_not_escape, the_rest_of_a_failed_job_may_finish, a_worker_finishes_its_step,
              a_nested_elect_keeps_its_daemon, a_worker_leaves_no_step_behind,
+             a_step_that_is_cut_short_does_not_escape, a_failure_spares_daemons_that_were_seen,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
              a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:

@@ -73,10 +73,11 @@ struct job_shared {
 
 	/* For job_members.c. The job's sessions, each with the time at which it was last seen: */
 	_Atomic uint64_t sessions[JOB_SESSIONS_MAX];
-	_Atomic int64_t bound_since_ms; /* those seen since then are bound (D2); or 0 */
-	atomic_bool sessions_overflow;  /* so all count as bound */
-	atomic_bool only_daemons[2];    /* D4, before and after the binding */
-	_Atomic int64_t survey_ms;      /* the pause after the last survey */
+	_Atomic int64_t bound_since_ms;  /* those seen since then are bound (D2); or 0 */
+	atomic_bool sessions_overflow;   /* so all count as bound */
+	atomic_bool only_daemons[2];     /* D4, before and after the binding */
+	_Atomic int64_t survey_ms;       /* the pause after the last survey */
+	_Atomic int64_t seen_running_ms; /* the last survey before the command's exit */
 };
 
 /* Each supervisor has its own copy. */

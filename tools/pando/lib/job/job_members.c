@@ -16,10 +16,13 @@ enum {
 	NOTICE_MS = 750          /* from a signal to the group until pando has acted on it */
 };
 
-/* A note is a time and a session id in one word, since two supervisors may write at once. Linux's pids have 22 bits. */
-enum { ID_BITS = 22 };
+enum { TIMED_OUT_STATUS = 124 }; /* of timeout(1) */
+
+/* A note is a time, a flag and a session id in one word, since two supervisors may write at once. Linux's pids have 22
+ * bits. */
+enum { ID_BITS = 22, IS_STEP = 1 << ID_BITS, TIME_SHIFT = ID_BITS + 1 };
 static pid_t noted_id(uint64_t note) { return (pid_t)(note & ((1U << ID_BITS) - 1)); }
-static int64_t noted_ms(uint64_t note) { return (int64_t)(note >> ID_BITS); }
+static int64_t noted_ms(uint64_t note) { return (int64_t)(note >> TIME_SHIFT); }
 
 /* J1: the job is among the descendants of the innermost helper */
 pid_t job_innermost(const struct job *job)
@@ -39,25 +42,39 @@ bool job_is_over(const struct job *job)
 
 /* ---- Sessions ---- */
 
+/* D5 */
+static bool is_abandoned_step(const struct job_shared *s, uint64_t note)
+{
+	if (!(note & IS_STEP) || s->pid[JOB_COMMAND] != 0 || s->status == 0)
+		return false;
+	pid_t leader = noted_id(note);
+	if ((getsid(leader) < 0 && errno == ESRCH) || proc_read(leader).state == 'Z')
+		return true;
+	bool was_cut_short = s->status == TIMED_OUT_STATUS ||
+			     (s->status > 128 && s->status < 128 + NSIG);
+	return was_cut_short && noted_ms(note) >= s->seen_running_ms - NOTICE_MS;
+}
+
 static bool is_jobs_session(const struct job *job, pid_t id)
 {
 	const struct job_shared *s = job->shared;
 	int64_t since_ms = s->bound_since_ms;
 	if (id == job->session || s->sessions_overflow)
 		return true;
-	for (size_t i = 0; since_ms != 0 && i < JOB_SESSIONS_MAX && s->sessions[i] != 0; i++) {
+	for (size_t i = 0; i < JOB_SESSIONS_MAX && s->sessions[i] != 0; i++) {
 		uint64_t note = s->sessions[i];
-		if (noted_id(note) == id && noted_ms(note) >= since_ms)
+		if (noted_id(note) == id && ((since_ms != 0 && noted_ms(note) >= since_ms) ||
+						    is_abandoned_step(s, note)))
 			return true;
 	}
 	return false;
 }
 
 /* Takes the session's own slot, or else the first free one, or else the oldest. */
-static void note_session(struct job_shared *s, pid_t id)
+static void note_session(struct job_shared *s, pid_t id, int64_t now_ms, bool may_be_step)
 {
 	size_t at;
-	uint64_t old;
+	uint64_t old, fresh;
 	do {
 		at = 0;
 		old = UINT64_MAX;
@@ -73,16 +90,25 @@ static void note_session(struct job_shared *s, pid_t id)
 			s->sessions_overflow = true;
 			return;
 		}
-	} while (!atomic_compare_exchange_strong(
-		&s->sessions[at], &old, (uint64_t)job_now() << ID_BITS | (uint64_t)id));
+		fresh = (uint64_t)now_ms << TIME_SHIFT | (uint64_t)id;
+		if (noted_id(old) == id &&
+			((old & IS_STEP) || (may_be_step && noted_ms(old) < now_ms)))
+			fresh |= IS_STEP;
+	} while (!atomic_compare_exchange_strong(&s->sessions[at], &old, fresh));
 }
 
-static void note_sessions(const struct job *job, const struct procs *members)
+/* `finds_steps`: this is one of the surveys of a running command, which are SURVEY_MS apart. */
+static void note_sessions(const struct job *job, const struct procs *members, bool finds_steps)
 {
+	int64_t now_ms = job_now();
+	if (finds_steps)
+		job->shared->seen_running_ms = now_ms;
 	for (size_t i = 0; i < members->count; i++) {
 		pid_t id = getsid(members->items[i].pid);
+		/* The middle process of a double fork stays in the daemon's session until it is reaped. */
+		bool may_be_step = finds_steps && members->items[i].state != 'Z';
 		if (id > 0 && id != job->session)
-			note_session(job->shared, id);
+			note_session(job->shared, id, now_ms, may_be_step);
 	}
 }
 
@@ -161,7 +187,7 @@ void job_bind_sessions(struct job *job, bool was_hit)
 	int64_t unset = 0, since_ms = job_now() - (was_hit ? s->survey_ms + NOTICE_MS : 0);
 	atomic_compare_exchange_strong(&s->bound_since_ms, &unset, since_ms > 0 ? since_ms : 1);
 	struct procs members = job_processes(job);
-	note_sessions(job, &members);
+	note_sessions(job, &members, false);
 	procs_done(&members);
 }
 
@@ -181,7 +207,7 @@ static void survey(struct job *job)
 	bool is_bound = s->bound_since_ms != 0, has_exited = s->pid[JOB_COMMAND] == 0;
 	sort_descendants(job, &members, &daemons);
 	if (!is_bound)
-		note_sessions(job, &members);
+		note_sessions(job, &members, !has_exited);
 	/* D4. If the walk shows no child at all, it has failed, and only J2 can end the job. */
 	if (has_exited && members.count == 0 && daemons.count > 0) {
 		s->only_daemons[is_bound] = true;

@@ -10,7 +10,12 @@
  * D3  A signal to the process group ends parents before a supervisor can act. So the innermost one keeps noting the
  *     job's sessions, and such a signal also binds those of the last moments, as if it had come a little earlier.
  * D4  Only the innermost supervisor declares that nothing but daemons is left. Every process of the job descends from
- *     one of its children, and only it removes those, so its walk of /proc cannot miss them all. */
+ *     one of its children, and only it removes those, so its walk of /proc cannot miss them all.
+ * D5  The job may end a parent itself, as `timeout su -c ...` does, and so orphan work that never meant to detach. A
+ *     session in which two surveys have found the job is a step's; a daemon that forks and detaches is not seen so.
+ *     Once the command has failed, a step's session counts as the job's own if its leader is gone. A living leader may
+ *     be a server whose starter waited for it, as pg_ctl does. So it counts only if the status tells of a timeout or a
+ *     signal, and it was part of the job until the last moments. */
 #ifndef PANDO_JOB_MEMBERS_H
 #define PANDO_JOB_MEMBERS_H
 
