@@ -420,6 +420,36 @@ def a_worker_finishes_its_step(t, server):
     t.eq(len(children(server, "/steps/entries")), 1, "the items that are left")
 
 
+def only_a_lost_item_has_a_deadline(t, server):
+    """The second worker's deadline begins after the first was told to stop, so it serves as the clock."""
+    worker = ("import os, signal as s; s.pthread_sigmask(s.SIG_BLOCK, {s.SIGTERM}); print(os.getpid())\n"
+              "while s.sigwait({s.SIGTERM}): print('told')")
+    with contextlib.ExitStack() as stack:
+        jobs = []
+        for path in "/patient", "/lost":
+            Tool(t, server).must("queue", "put", path, "item")
+            holder = stack.enter_context(Holder(server, "queue", "take", path, "--", "sh", "-c", '"$@"; true', "-",
+                                                sys.executable, "-uc", worker))
+            jobs.append((holder, *holder.pids()))
+            holder.process.terminate()
+            t.eq(holder.line(), "told", path)
+        (patient, first), (lost, second) = jobs
+        lose(server, "/lost/taken")
+        t.eq((lost.wait(), alive(second)), (NO_SERVER, False), "the worker that has lost its item")
+        t.eq((alive(first), len(children(server, "/patient/taken"))), (True, 1), "the other one, and its claim")
+        os.kill(first, signal.SIGKILL)
+        t.eq(patient.wait(), TERMINATED, "its status")
+
+
+def a_wrapped_worker_gets_sigterm_once(t, server):
+    Tool(t, server).must("queue", "put", "/wrapped", "item")
+    for kill in os.kill, os.killpg:
+        with Holder(server, "queue", "take", "/wrapped", "--", "sh", "-c", '"$@"; true', *LISTENER) as holder:
+            holder.pids()
+            kill(holder.pid, signal.SIGTERM)
+            t.eq((holder.wait(), holder.rest()), (TERMINATED, ["SIGTERM"]), kill.__name__)
+
+
 def descendants_of_a_failure_are_stopped(t, server):
     with Holder(server, "lock", "--grace", "100ms", "/failed", "--", "sh", "-c",
                 "sleep 10000 & echo $!; read x; exit 3") as holder:
@@ -531,6 +561,7 @@ def main():
              a_child_with_a_session_does_not_escape, the_rest_of_a_failed_job_may_finish, a_worker_finishes_its_step,
              a_nested_elect_keeps_its_daemon, a_worker_leaves_no_step_behind,
              a_step_that_is_cut_short_does_not_escape, a_failure_spares_daemons_that_were_seen,
+             only_a_lost_item_has_a_deadline, a_wrapped_worker_gets_sigterm_once,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
              a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:

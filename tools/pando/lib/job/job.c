@@ -193,9 +193,10 @@ void job_stop_for_pando(struct job *job)
 void job_stop(struct job *job, unsigned flags)
 {
 	struct job_shared *s = job->shared;
-	int64_t now_ms = job_now(), unset = 0;
-	int64_t kill_at_ms = job->grace_ms < JOB_NEVER - now_ms ? now_ms + job->grace_ms
-								: JOB_NEVER;
+	int64_t now_ms = job_now(), unset = 0, never = JOB_NEVER;
+	bool has_deadline = !(flags & JOB_NO_DEADLINE) && job->grace_ms < JOB_NEVER - now_ms;
+	int64_t kill_at_ms = has_deadline ? now_ms + job->grace_ms : JOB_NEVER;
+	atomic_compare_exchange_strong(&s->kill_at_ms, &never, kill_at_ms);
 	if (!atomic_compare_exchange_strong(&s->kill_at_ms, &unset, kill_at_ms) ||
 		now_ms >= s->deadline_ms)
 		return;

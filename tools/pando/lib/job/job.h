@@ -119,13 +119,15 @@ bool job_signal(struct job *job, const struct proc *proc, int sig);
 enum {
 	JOB_GROUP_HAS_IT = 1,   /* pando's process group has had this signal already */
 	JOB_LOCK_PASSED_ON = 2, /* so a suspended process is killed instead of resumed */
-	JOB_WAS_HIT = 4         /* processes may have died already of what stops the job */
+	JOB_WAS_HIT = 4,        /* processes may have died already of what stops the job */
+	JOB_NO_DEADLINE =
+		8 /* the grace period begins only with a later stop that lacks this flag */
 };
 
 /* Signals the command or, once that has exited, the orphans that it has left. */
 void job_forward(struct job *job, int sig, unsigned flags);
 
-/* Sends SIGTERM and begins the grace period, unless a supervisor has done so. */
+/* Sends SIGTERM and begins the grace period, each unless a supervisor has done so. */
 void job_stop(struct job *job, unsigned flags);
 
 /* For the innermost helper, whenever it wakes. If /proc hides that helper, only it sees all its children, so it sends

@@ -37,10 +37,18 @@ struct run {
 	bool ctrl_c;            /* the job got a SIGINT, and decides for itself */
 	bool interrupted;       /* only pando got a SIGINT */
 	bool was_asked_to_stop; /* the command alone; its steps must not outlast it */
+	bool group_has_sigterm; /* so those steps need no other */
 	bool login_refused;
 	void (*withdraw)(void *arg); /* NULL unless it is a service */
 	void *withdraw_arg;
 };
+
+/* For every reason but the guard's. While that still holds, a job that stops by itself may take its time. */
+static void stop_job(struct run *r, unsigned flags)
+{
+	bool is_patient = r->guard != NULL && r->guard->stops_by_itself;
+	job_stop(&r->job, flags | (is_patient ? JOB_NO_DEADLINE : 0));
+}
 
 /* ---- signals ---- */
 
@@ -64,11 +72,12 @@ static void handle_signal(struct run *r, int sig)
 		if (r->withdraw != NULL)
 			r->withdraw(r->withdraw_arg);
 		flags = sig == SIGTERM ? flags : 0;
+		r->group_has_sigterm |= flags != 0;
 		r->was_asked_to_stop = r->guard != NULL && r->guard->stops_by_itself;
 		if (r->was_asked_to_stop)
 			job_forward(&r->job, SIGTERM, flags);
 		else
-			job_stop(&r->job, flags | (witness ? JOB_WAS_HIT : 0));
+			stop_job(r, flags | (witness ? JOB_WAS_HIT : 0));
 	} else if (!app_ignored_at_start(SIGINT)) {
 		r->ctrl_c = true;
 		job_forward(&r->job, sig, flags);
@@ -139,7 +148,7 @@ static void stop_if_needed(struct run *r, bool exited)
 		job_stop(&r->job, r->guard->passed_on ? JOB_LOCK_PASSED_ON : 0);
 	if (s->helper_killed && s->kill_at_ms == 0) {
 		job_warn(r->job.app, "a helper process was killed; stopping the command");
-		job_stop(&r->job, JOB_WAS_HIT);
+		stop_job(r, JOB_WAS_HIT);
 	}
 	/* A script's background processes ignore Ctrl-C. A signal that is still being looked into may be the one that
 	 * killed the command, and then decides who needs SIGTERM. */
@@ -147,7 +156,7 @@ static void stop_if_needed(struct run *r, bool exited)
 		return;
 	bool may_finish = r->job.spares_daemons && r->guard->descendants == RUN_WAIT_AFTER_SUCCESS;
 	if (r->ctrl_c || r->was_asked_to_stop || (s->command_killed && !may_finish))
-		job_stop(&r->job, JOB_WAS_HIT);
+		stop_job(r, JOB_WAS_HIT | (r->group_has_sigterm ? JOB_GROUP_HAS_IT : 0));
 }
 
 /* Frees the list. */

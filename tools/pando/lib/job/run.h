@@ -20,9 +20,10 @@ struct run_guard {
 	enum run_descendants descendants;
 	/* Not for a service. Its daemons are outside the job, whose rest gets grace_ms to finish after a failure. */
 	bool spares_daemons;
-	bool names_daemons;   /* that it leaves */
-	bool stops_by_itself; /* a signal for pando becomes a SIGTERM for the program alone */
-	sigset_t forwarded;   /* signals that go to the program instead of stopping it */
+	bool names_daemons; /* that it leaves */
+	/* A signal for pando becomes a SIGTERM for the program alone. SIGKILL comes only after `over`, or pando's death. */
+	bool stops_by_itself;
+	sigset_t forwarded; /* signals that go to the program instead of stopping it */
 	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. May be NULL. */
 	int64_t (*time_left)(void *arg);
 	void *arg;
