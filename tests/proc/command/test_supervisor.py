@@ -420,6 +420,22 @@ def a_worker_finishes_its_step(t, server):
     t.eq(len(children(server, "/steps/entries")), 1, "the items that are left")
 
 
+def a_second_signal_stops_the_step(t, server):
+    Tool(t, server).must("queue", "put", "/twice", "item")
+    for trap, status in ("exit 1", 1), (":", TERMINATED):
+        job = f"trap '{trap}' TERM; sh -c 'echo $PPID $$; exec sleep 10000'; exit 0"
+        with Holder(server, "queue", "take", "/twice", "--", "sh", "-c", job) as holder:
+            shell, step = holder.pids()
+            until("a waiting shell", lambda: state(shell) == "S")
+            mark = pauses(shell)
+            holder.process.terminate()
+            until("the first signal", lambda: pauses(shell) > mark)
+            t.ok(alive(step), "the step goes on")
+            holder.process.terminate()
+            t.eq((holder.wait(), alive(step)), (status, False), "the status, and the step")
+        t.eq(len(children(server, "/twice/entries")), 1, "the item is not done")
+
+
 def only_a_lost_item_has_a_deadline(t, server):
     """The second worker's deadline begins after the first was told to stop, so it serves as the clock."""
     worker = ("import os, signal as s; s.pthread_sigmask(s.SIG_BLOCK, {s.SIGTERM}); print(os.getpid())\n"
@@ -561,7 +577,7 @@ def main():
              a_child_with_a_session_does_not_escape, the_rest_of_a_failed_job_may_finish, a_worker_finishes_its_step,
              a_nested_elect_keeps_its_daemon, a_worker_leaves_no_step_behind,
              a_step_that_is_cut_short_does_not_escape, a_failure_spares_daemons_that_were_seen,
-             only_a_lost_item_has_a_deadline, a_wrapped_worker_gets_sigterm_once,
+             only_a_lost_item_has_a_deadline, a_wrapped_worker_gets_sigterm_once, a_second_signal_stops_the_step,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
              a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:

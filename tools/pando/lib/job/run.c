@@ -38,6 +38,9 @@ struct run {
 	bool interrupted;       /* only pando got a SIGINT */
 	bool was_asked_to_stop; /* the command alone; its steps must not outlast it */
 	bool group_has_sigterm; /* so those steps need no other */
+	unsigned
+		asked_round; /* in which it was last asked; the signals of one round are one request */
+	bool was_cut_short; /* by a second request, so status 0 does not mean that its work is done */
 	bool login_refused;
 	void (*withdraw)(void *arg); /* NULL unless it is a service */
 	void *withdraw_arg;
@@ -51,6 +54,21 @@ static void stop_job(struct run *r, unsigned flags)
 }
 
 /* ---- signals ---- */
+
+/* A shell runs its trap only after the running step, so a second request goes to the whole job. */
+static void ask_to_stop(struct run *r, unsigned flags, bool was_hit)
+{
+	const struct job_shared *s = r->job.shared;
+	if (r->was_asked_to_stop && r->asked_round != s->round && s->kill_at_ms == 0) {
+		r->was_cut_short = true;
+		stop_job(r, flags | (was_hit ? JOB_WAS_HIT : 0));
+	} else {
+		job_forward(&r->job, SIGTERM, flags);
+	}
+	r->was_asked_to_stop = true;
+	r->asked_round = s->round;
+	r->group_has_sigterm |= flags != 0;
+}
 
 /* The job has had a signal already if it went to the process group, but siginfo does not tell. The helpers do: such a
  * signal reaches the witness and not the watchdog. One that reaches both was sent process by process, and may have
@@ -72,10 +90,8 @@ static void handle_signal(struct run *r, int sig)
 		if (r->withdraw != NULL)
 			r->withdraw(r->withdraw_arg);
 		flags = sig == SIGTERM ? flags : 0;
-		r->group_has_sigterm |= flags != 0;
-		r->was_asked_to_stop = r->guard != NULL && r->guard->stops_by_itself;
-		if (r->was_asked_to_stop)
-			job_forward(&r->job, SIGTERM, flags);
+		if (r->guard != NULL && r->guard->stops_by_itself)
+			ask_to_stop(r, flags, witness);
 		else
 			stop_job(r, flags | (witness ? JOB_WAS_HIT : 0));
 	} else if (!app_ignored_at_start(SIGINT)) {
@@ -331,6 +347,8 @@ static int run_job(struct run *r, const struct job_command *command)
 	}
 	if (sigint)
 		app_pass_interrupt_on();
+	if (r->was_cut_short && s->status == 0)
+		return 128 + SIGTERM;
 	return r->interrupted && s->command_killed ? INTERRUPTED : s->status;
 }
 

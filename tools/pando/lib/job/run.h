@@ -21,7 +21,8 @@ struct run_guard {
 	/* Not for a service. Its daemons are outside the job, whose rest gets grace_ms to finish after a failure. */
 	bool spares_daemons;
 	bool names_daemons; /* that it leaves */
-	/* A signal for pando becomes a SIGTERM for the program alone. SIGKILL comes only after `over`, or pando's death. */
+	/* A signal for pando becomes a SIGTERM for the program alone. A second one stops the job, which then cannot
+	 * succeed. SIGKILL comes only after `over`, or pando's death. */
 	bool stops_by_itself;
 	sigset_t forwarded; /* signals that go to the program instead of stopping it */
 	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. May be NULL. */
