@@ -120,8 +120,7 @@ enum {
 	JOB_GROUP_HAS_IT = 1,   /* pando's process group has had this signal already */
 	JOB_LOCK_PASSED_ON = 2, /* so a suspended process is killed instead of resumed */
 	JOB_WAS_HIT = 4,        /* processes may have died already of what stops the job */
-	JOB_NO_DEADLINE =
-		8 /* the grace period begins only with a later stop that lacks this flag */
+	JOB_NO_DEADLINE = 8     /* the grace period begins only with a later stop */
 };
 
 /* Signals the command or, once that has exited, the orphans that it has left. */

@@ -38,9 +38,8 @@ struct run {
 	bool interrupted;       /* only pando got a SIGINT */
 	bool was_asked_to_stop; /* the command alone; its steps must not outlast it */
 	bool group_has_sigterm; /* so those steps need no other */
-	unsigned
-		asked_round; /* in which it was last asked; the signals of one round are one request */
-	bool was_cut_short; /* by a second request, so status 0 does not mean that its work is done */
+	unsigned asked_round;   /* the signals of one round are one request */
+	bool was_cut_short;     /* by a second request, so status 0 does not mean success */
 	bool login_refused;
 	void (*withdraw)(void *arg); /* NULL unless it is a service */
 	void *withdraw_arg;
