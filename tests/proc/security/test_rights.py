@@ -27,6 +27,7 @@ from command_lines import SUPER_USER, TEAM  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from grpc_wire import Connection, decode, framed  # noqa: E402
 from logins import SUPER_DIGEST  # noqa: E402
+from proxy import Proxy  # noqa: E402
 from roles import SETTINGS  # noqa: E402
 from teams import TeamServer  # noqa: E402
 
@@ -384,6 +385,62 @@ def another_login_in_the_file(t):
             t.ok(leader.wait(PATIENCE) != 0, "it notices its loss")
 
 
+class Rationed(Proxy):
+    """Lets a number of connections through, and then shuts the gate without cutting them."""
+
+    def __init__(self, address, connections):
+        self.left = connections
+        super().__init__(address)
+
+    def _to_server(self, client, server):
+        self.left -= 1
+        if self.left == 0:
+            self.open.clear()
+        super()._to_server(client, server)
+
+
+@contextlib.contextmanager
+def holder_that_moves(t, s, proxy, session):
+    """Yields its standard error, once its file has a new password."""
+    file = pathlib.Path(s.server.folder, "app.password")
+    file.touch(0o600)
+    file.write_text(s.team("app")[4:])
+    with subprocess.Popen([TOOL, "--session", session, "lock", "/app/l", "--", "sh", "-c", "echo holds; cat"],
+                          env=environment(proxy, PANDO_AUTH_FILE=str(file)), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as holder:
+        err = pandotest.Output(holder.stderr)
+        try:
+            t.eq(holder.stdout.readline(), b"holds\n", "at first")
+            file.write_text(s.run("user passwd -g --keep-old app"))
+            yield err
+        finally:
+            holder.stdin.close()
+            t.eventually(lambda: err.ended, "its end")
+
+
+def a_new_password_is_no_outage(t):
+    s = TeamServer(t)
+    with s.server, Proxy(s.server.address) as proxy:
+        with holder_that_moves(t, s, proxy, "10m") as err:
+            s.run("user passwd --drop-old --wait %ds app" % PATIENCE)
+        t.eq(err.text(), "", "its messages")
+
+
+def an_outage_after_the_move(t):
+    s = TeamServer(t)
+    with s.server, Proxy(s.server.address) as proxy, holder_that_moves(t, s, proxy, "10m") as err:
+        s.run("user passwd --drop-old --wait %ds app" % PATIENCE)
+        t.eventually(lambda: "connection lost" in err.text() or proxy.cut(), "a warning")
+
+
+def an_outage_during_the_move(t):
+    """The session's first connection and the spare one get through."""
+    s = TeamServer(t)
+    with s.server, Rationed(s.server.address, 2) as proxy, holder_that_moves(t, s, proxy, "30s") as err:
+        t.ok(err.wait_line(lambda line: "connection lost" in line, PATIENCE), "a warning")
+        proxy.open.set()
+
+
 def the_super_users_new_password(t):
     """No server accepts it before a restart, and none the old one afterwards."""
     s = TeamServer(t)
@@ -439,6 +496,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for test in (commands, http, consul, etcd, only_by_an_explicit_grant, below_the_feature_version, own_sessions,
                  a_shared_certificate, gradual_change, another_login_in_the_file, the_super_users_new_password,
+                 a_new_password_is_no_outage, an_outage_after_the_move, an_outage_during_the_move,
                  when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()

@@ -47,6 +47,7 @@ struct term {
 		bool lost;    /* or given up, because the session was about to expire */
 		bool expired; /* lost with the session */
 		int64_t session_left_ms; /* what was left of the session at the disconnect; 0 while connected */
+		bool is_planned; /* the disconnect, which has not been reported */
 	} seen;
 	struct run_guard guard;
 };
@@ -175,6 +176,21 @@ static void report(const struct term *t, const char *what)
 		job_warn(t->app, "%s: %s", t->path, what);
 }
 
+static void report_disconnect(struct term *t)
+{
+	t->seen.is_planned = false;
+	report(t, "connection lost; reconnecting while the command keeps running");
+}
+
+static bool is_changing_password(struct pando *client)
+{
+	/* As libclient/loop/lp_rotation.c puts it. */
+	static const char moving_text[] = "reconnecting to log in with a new password";
+	char why[sizeof moving_text + 1];
+	pando_trouble(client, why, sizeof why);
+	return strcmp(why, moving_text) == 0;
+}
+
 static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
 {
 	struct term *t = arg;
@@ -187,12 +203,14 @@ static void on_event(struct pando_grant *g, enum pando_grant_event event, void *
 		break;
 	case PANDO_GRANT_DOUBT:
 		t->seen.session_left_ms = pando_session_left(t->app->main.client);
-		if (t->seen.session_left_ms > 0)
-			report(t, "connection lost; reconnecting while the command keeps running");
+		t->seen.is_planned = is_changing_password(t->app->main.client);
+		if (t->seen.session_left_ms > 0 && !t->seen.is_planned)
+			report_disconnect(t);
 		break;
 	case PANDO_GRANT_SURE:
 		t->seen.session_left_ms = 0;
-		report(t, "reconnected; the lock is still held");
+		if (!t->seen.is_planned)
+			report(t, "reconnected; the lock is still held");
 		break;
 	case PANDO_GRANT_LOST:
 		report(t, "lock lost; stopping the command");
@@ -243,6 +261,9 @@ static int64_t job_time_left(void *arg)
 		return 0;
 	int64_t timeout_ms = pando_session_timeout(client), left_ms = pando_session_left(client);
 	int64_t margin_ms = least(timeout_ms / 16, MARGIN_MAX_MS);
+	/* A planned reconnect that takes this long has met an outage. */
+	if (t->seen.is_planned && left_ms < t->seen.session_left_ms - t->seen.session_left_ms / 8)
+		report_disconnect(t);
 	/* The client notices a silent server when at most a third of the timeout is left. */
 	int64_t noticed_ms = t->seen.session_left_ms > 0 ? t->seen.session_left_ms : timeout_ms / 3;
 	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
