@@ -76,8 +76,8 @@ static struct check_entry *entry_at(struct sim_check *k, uint64_t index)
 	return &k->entries[index];
 }
 
-/* Any of them may be committed in the end, not only that of the highest term. The payload is part of the identity, since
- * a sole voter that could not write its term down may lead again in it. */
+/* Any of them may be committed in the end, not only that of the highest term. The payload is part of the identity,
+ * since a sole voter that could not write its term down may lead again in it. */
 static const struct check_proposal *proposal_of(struct sim *sim, const struct raft_entry *e)
 {
 	struct check_entry *x = entry_at(&sim->check, e->index);

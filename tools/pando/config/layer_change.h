@@ -13,8 +13,8 @@ struct layer_change {
 	size_t count;
 	const char *who, *why;
 	bool is_plaintext;
-	const char *const
-		*stored; /* for each edit, the value that the caller has just read; or NULL */
+	/* For each edit, the value that the caller has just read; or NULL. */
+	const char *const *stored;
 	int result;
 	int64_t number;
 };
