@@ -311,6 +311,29 @@ def restore_last_change(page, path):
     page.click("button", "Restore")
 
 
+def a_restore_reopens_when_asked(t, page, server):
+    put(server, "/tightened")
+    server.api.put("/nodes/tightened?acl", {"acl": ["world:anyone:ra"]})
+    restore_last_change(page, "/tightened")
+    page.find("dialog", "There is nothing to write")
+    page.click("dialog button", "Include those")
+    page.click("dialog footer button", "Restore")
+    page.find("#notice", "Restored")
+    t.eq(server.api.get("/nodes/tightened?acl")["acl"], ["world:anyone:cdrwa"], "the ACL")
+
+
+def a_registry_hides_no_lock(t, page, server):
+    """Its nodes have names like the leases of kazoo's Semaphore."""
+    with server.client() as client:
+        for directory in *(f"/apps/{number}" for number in range(60)), "/locks/db":
+            put(server, directory)
+            name, flags = ("x-lock-", 3) if directory == "/locks/db" else ("4" * 16 + "a" * 16, 1)
+            client.must("create", f"{directory}/{name}", flags=flags)
+        page.go("locks")
+        page.find(".card", "/locks/db")
+        t.ok("Filter to see" not in page.text("main"), "no others are counted")
+
+
 def refusals_are_true(t, page, server):
     put(server, "/ids/dXNlcg==", "/gone/a")
     page.relocate("Copy", "/ids", "/ids2")
@@ -471,7 +494,8 @@ def main():
                 checked(t, case, page, server)
             for case in (log_out_leaves_nothing, delete_covers_what_it_showed, lost_replies, rows_act_on_what_they_say,
                          searches_follow_the_address, forms_keep_their_input, a_silent_server_is_not_live,
-                         refusals_are_true, an_export_beside_a_writer, secrets_stay_encrypted):
+                         refusals_are_true, an_export_beside_a_writer, secrets_stay_encrypted,
+                         a_restore_reopens_when_asked, a_registry_hides_no_lock):
                 t.run(case.__name__, lambda _, case=case: afresh(case))
         for case in keys_of_etcd_and_consul, a_wrong_password, roles_of_a_password:
             t.run(case.__name__, checked, case, page)

@@ -1,5 +1,5 @@
 // Who holds each lock and who waits for it. The server keeps no list of locks: a lock is a directory with contenders.
-import { attempt, get, getNode, isEphemeral, urlOf } from './api.js';
+import { attempt, get, getNode, getNodes, isEphemeral, maxTxnItems, urlOf } from './api.js';
 import { badge, button, card, h, note, patch, pathLink, problem, sentence, sessionLink, table } from './dom.js';
 import { age, count, dateTime, plural, unmasked } from './format.js';
 import { RECORD_SUFFIX, jobsCard } from './jobs.js';
@@ -52,6 +52,15 @@ export function lineTable({ path, holders, waiters, numWaiters, guess }) {
   guess && note(sentence(guess)));
 }
 
+/** The semaphores among these nodes' parents. Other programs name nodes as kazoo does its leases, but make no gate. */
+async function kazooSemaphores(nodes, signal) {
+  const all = [...new Set(nodes.filter(path => KAZOO_LEASE.test(path)).map(parentOf))];
+  const asked = all.slice(0, await maxTxnItems());
+  const { value: gates = [] } = asked.length > 0
+    ? await attempt(getNodes(asked.map(path => `${path}-__lock__`), signal)) : {};
+  return { locks: asked.filter((_, i) => gates[i]?.error !== 'no_node'), partial: all.length > asked.length };
+}
+
 /** Null if the server has left out sessions or nodes, which the login may be able to list. */
 async function scanSessions(signal) {
   const { sessions, next, only_own: onlyOwn } = await get('commands/sessions', { limit: SCAN_MAX }, signal);
@@ -67,7 +76,9 @@ async function scanSessions(signal) {
   }
   const partial = next !== null || large.length > LARGE_SESSIONS_MAX;
   const paths = sessions.flatMap(session => session.ephemerals);
-  return { locks: paths.filter(path => NUMBERED.test(path) || KAZOO_LEASE.test(path)).map(parentOf), partial };
+  const semaphores = await kazooSemaphores(paths, signal);
+  return { locks: [...paths.filter(path => NUMBERED.test(path)).map(parentOf), ...semaphores.locks],
+    partial: partial || semaphores.partial };
 }
 
 async function scanTree(root, signal) {
@@ -141,7 +152,7 @@ export function locksView(root, signal) {
   const list = h('div.stack');
   const scans = [scanner(signal), cached(WALK_PERIOD_MS, top => scanKeys(top, signal)),
     cached(JOBS_PERIOD_MS, top => scanNames(top, RECORD_SUFFIX, node => node.path.endsWith(RECORD_SUFFIX), signal)),
-    cached(JOBS_PERIOD_MS, top => scanNames(top, 'lock', isPersistentContender, signal))];
+    cached(JOBS_PERIOD_MS, top => scanNames(top, 'lock__', isPersistentContender, signal))];
   const filter = h('input', {
     type: 'search', 'aria-label': 'Filter', 'data-key': '/', placeholder: 'Filter by path', oninput: () => refresh(),
   });

@@ -102,18 +102,24 @@ export function offerUndo(text, path, zxid, { back = path, warnings = [] } = {})
 }
 
 /** Shows the plan of a restore, and then carries out that plan or none. */
-export async function askToRestore(path, at, done) {
+export async function askToRestore(path, at, done, { reopen = false } = {}) {
   const url = urlOf('history/restore', path), title = `Restore ${unmasked(path)}?`;
-  const { value, failure } = await attempt(request(url, { method: 'POST', query: { at, ...DRY_RUN } }));
+  const { value, failure } = await attempt(request(url, { method: 'POST', query: { at, reopen, ...DRY_RUN } }));
   const tooLarge = leftToCommand('this is too large for one transaction of the page',
-    commandLine('restore', '--at', hex(at), path));
+    commandLine('restore', ...reopen ? ['--reopen'] : [], '--at', hex(at), path));
   if (failure || value.body.tooLarge) {
     return dialog(title, problem(failure && failure.status !== 413 ? failure : tooLarge));
   }
-  const { writes, base, needsForce, unknown, conflicts } = value.body, plan = planView(value.body, 'restore');
+  const { writes, base, needsForce, unknown, conflicts, steps } = value.body;
+  const planToReopen = ({ target }) => {
+    target.closest('dialog').close();
+    return askToRestore(path, at, done, { reopen: true });
+  };
+  const plan = [planView(value.body, 'restore'), steps.some(step => step.action === 'skip-reopen')
+    && note('Some old ACLs give everybody more than today’s. ', button('Include those', whileBusy(planToReopen)))];
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
-    const query = { at, 'if-unchanged-since': base, force: needsForce, 'skip-conflicts': conflicts > 0 };
+    const query = { at, reopen, 'if-unchanged-since': base, force: needsForce, 'skip-conflicts': conflicts > 0 };
     const { value: reply, failure: stop } = await attempt(write(url, { method: 'POST', query }));
     if (stop && !(unknown > 0 && stop.code === 'incomplete')) throw stop.status === 413 ? tooLarge : stop;
     offerUndo(`Restored ${unknown + conflicts > 0 ? 'a part of ' : ''}${path}.`, path,
