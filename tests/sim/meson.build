@@ -93,6 +93,8 @@ foreach seed : ['410004162', '410006803']
 endforeach
 # A key leaves its lease between two slices of the lease's listing.
 test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: ['big', 'slow'], timeout: 300)
+# A clogged link swallows the first chunk of a snapshot.
+test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'big', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
   timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',

@@ -291,9 +291,11 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	}
 	if ((is_stalled(sim, l) || l->is_clogged) && sim->trouble_us < sim->now_us)
 		sim->trouble_us = sim->now_us;
-	if (l->is_clogged)
-		return;
 	transfer_watch(sim, l, message); /* first, so that its own loss counts as a disturbance */
+	if (l->is_clogged) {
+		l->transfer.disturbed = true;
+		return;
+	}
 	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&
 		sim_draw(&sim->net, sim->plan.stray) == 0) {
 		fate = (unsigned)sim_draw(&sim->net, IN_ORDER);
