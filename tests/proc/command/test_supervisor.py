@@ -10,6 +10,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
@@ -275,7 +276,7 @@ def descendants_keep_the_lock(t, server):
     with Holder(server, "lock", "/behind", "--", "sh", "-c", "nohup sleep 10000 & echo $!") as holder:
         worker, = holder.pids()
         holder.says(f"descendants run: {worker} (sleep); to leave them running without the lock, start them with "
-                    "setsid, or use --no-wait-all")
+                    "setsid -f, or use --no-wait-all")
         Tool(t, server).fails(10, "held by another client since 2", "lock", "-w", "0", "/behind", "--", "true")
         os.kill(worker, signal.SIGKILL)
         t.eq((holder.wait(), len(holder.err.lines)), (0, 1), "the command's status, and one message")
@@ -431,6 +432,7 @@ def a_second_signal_stops_the_step(t, server):
             holder.process.terminate()
             until("the first signal", lambda: pauses(shell) > mark)
             t.ok(alive(step), "the step goes on")
+            time.sleep(2.2)  # signals within 2 s are one request
             holder.process.terminate()
             t.eq((holder.wait(), alive(step)), (status, False), "the status, and the step")
         t.eq(len(children(server, "/twice/entries")), 1, "the item is not done")

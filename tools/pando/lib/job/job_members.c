@@ -50,8 +50,9 @@ static bool is_abandoned_step(const struct job_shared *s, uint64_t note)
 	pid_t leader = noted_id(note);
 	if ((getsid(leader) < 0 && errno == ESRCH) || proc_read(leader).state == 'Z')
 		return true;
-	bool was_cut_short = s->status == TIMED_OUT_STATUS ||
-			     (s->status > 128 && s->status < 128 + NSIG);
+	bool was_cut_short =
+		s->status == TIMED_OUT_STATUS ||
+		(s->status > 128 && s->status < 128 + NSIG && s->status != 128 + SIGPIPE);
 	return was_cut_short && noted_ms(note) >= s->seen_running_ms - NOTICE_MS;
 }
 

@@ -2,6 +2,7 @@
 #include "tools/pando/lib/job/run.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -38,7 +39,7 @@ struct run {
 	bool interrupted;       /* only pando got a SIGINT */
 	bool was_asked_to_stop; /* the command alone; its steps must not outlast it */
 	bool group_has_sigterm; /* so those steps need no other */
-	unsigned asked_round;   /* the signals of one round are one request */
+	int64_t asked_ms;       /* when that was */
 	bool was_cut_short;     /* by a second request, so status 0 does not mean success */
 	bool login_refused;
 	void (*withdraw)(void *arg); /* NULL unless it is a service */
@@ -54,18 +55,22 @@ static void stop_job(struct run *r, unsigned flags)
 
 /* ---- signals ---- */
 
+/* A service manager, a wrapper and an outer pando may each pass on one stop, moments apart. */
+enum { ONE_REQUEST_MS = 2000 };
+
 /* A shell runs its trap only after the running step, so a second request goes to the whole job. */
 static void ask_to_stop(struct run *r, unsigned flags, bool was_hit)
 {
 	const struct job_shared *s = r->job.shared;
-	if (r->was_asked_to_stop && r->asked_round != s->round && s->kill_at_ms == 0) {
+	if (!r->was_asked_to_stop)
+		r->asked_ms = job_now();
+	if (job_now() - r->asked_ms >= ONE_REQUEST_MS && s->kill_at_ms == 0) {
 		r->was_cut_short = true;
 		stop_job(r, flags | (was_hit ? JOB_WAS_HIT : 0));
 	} else {
 		job_forward(&r->job, SIGTERM, flags);
 	}
 	r->was_asked_to_stop = true;
-	r->asked_round = s->round;
 	r->group_has_sigterm |= flags != 0;
 }
 
@@ -187,9 +192,24 @@ static void name_processes(struct run *r, const char *what, struct procs list, c
 	procs_done(&list);
 }
 
+static bool any_is_awake(const struct procs *list)
+{
+	for (size_t i = 0; i < list->count; i++)
+		if (list->items[i].state == 'R' || list->items[i].state == 'D')
+			return true;
+	return false;
+}
+
+/* One that is awake may be on its way out, as sudo's monitor is just after sudo. */
 static void name_daemons(struct run *r)
 {
+	enum { SETTLE_MS = 500, LOOK_MS = 5 };
 	struct procs list = job_daemons(&r->job);
+	for (int64_t end_ms = job_now() + SETTLE_MS; any_is_awake(&list) && job_now() < end_ms;) {
+		procs_done(&list);
+		(void)poll(NULL, 0, LOOK_MS);
+		list = job_daemons(&r->job);
+	}
 	if (list.count > 0)
 		name_processes(r, "the command has left daemons, which run on without the lock",
 			list, "to hold it for them too, use --wait-all");
@@ -219,7 +239,7 @@ static int follow_descendants(struct run *r, int limit_ms)
 				: "the command has failed, so its descendants are stopped",
 			list,
 			r->job.spares_daemons
-				? "to leave them running without the lock, start them with setsid, or use --no-wait-all"
+				? "to leave them running without the lock, start them with setsid -f, or use --no-wait-all"
 				: "to leave them running without the lock, use --no-wait-all");
 	if (s->status != 0)
 		job_stop(&r->job, 0);
