@@ -75,8 +75,10 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
 endforeach
 # A follower stalls in the middle of a snapshot, and the log moves on.
 test('sim outdated snapshot', sim_exe, args: ['--seed', '900000571', '--count', '1'], suite: 'big', timeout: 300)
-test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--count', '1'], suite: ['big', 'slow'],
+test('sim outdated large snapshot', sim_exe, args: ['--seed', '700001229', '--count', '1'], suite: 'big',
   timeout: 300)
+# Found by a request that met libpando's limit of 20 connections. Other changes can send this seed down another path.
+test('sim many connections', sim_exe, args: ['--seed', '800002774', '--count', '1'], suite: 'big', timeout: 300)
 # An entry of an old term is committed, although a later leader has made another at its index.
 test('sim outlived entry', sim_exe, args: ['--seed', '410000689', '--count', '1'], suite: 'big', timeout: 300)
 # The leader cannot commit, and a member that is behind claims overdue sessions.
@@ -92,7 +94,7 @@ foreach seed : ['410004162', '410006803']
   test('sim lone holder ' + seed, sim_exe, args: ['--seed', seed, '--count', '1'], suite: 'big', timeout: 300)
 endforeach
 # A key leaves its lease between two slices of the lease's listing.
-test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: ['big', 'slow'], timeout: 300)
+test('sim listed lease', sim_exe, args: ['--seed', '410009320', '--count', '1'], suite: 'big', timeout: 300)
 # A clogged link swallows the first chunk of a snapshot.
 test('sim swallowed chunk', sim_exe, args: ['--seed', '410017295', '--count', '1'], suite: 'big', timeout: 300)
 test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
