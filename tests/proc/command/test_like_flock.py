@@ -157,7 +157,8 @@ def ctrl_z_then_bg_then_fg(bash):
 
 
 def ctrl_z_in_a_pipeline(bash):
-    job = bash.start(f"head -n 1 | $L {READER} | cat")
+    # The job waits for a line from the first command, which ignores Ctrl-Z until bash has executed it.
+    job = bash.start(f"sh -c 'echo; exec head -n 1' | $L {READER.replace('echo job', 'read _; echo job')} | cat")
     bash.suspend(job)
     bash.resume(job)
     bash.answer()
