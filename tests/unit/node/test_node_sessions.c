@@ -463,6 +463,21 @@ TEST(test_a_member_that_sends_only_heartbeats_is_not_waited_for_without_end, .to
 	ck_assert_int_le(granted_ago_ms(), TICK);
 }
 
+/* No session could end meanwhile, and the member's other clients could go nowhere. */
+TEST(test_a_member_keeps_its_contact_while_the_leader_cannot_commit)
+{
+	open_at(3);
+	make_open(&bytes, 0,
+		&(struct disk_entry_session_open){ .server_id = 2, .timeout_ms = 100 * TIMEOUT });
+	propose_bytes(0);
+	for (int64_t ms = 0; ms < 4 * TIMEOUT; ms += TICK) {
+		live(TICK);
+		ck_assert_int_le(granted_ago_ms(), TICK);
+	}
+	commit_all();
+	ck_assert_int_le(time_until_expiry(), PROMISE + TIMEOUT / 4);
+}
+
 /* It never applies the handshake, so each of its answers is a claim. With _i, the client has moved away from it. */
 TEST(test_a_member_that_only_claims_a_client_is_not_waited_for_without_end, .to = 2)
 {
