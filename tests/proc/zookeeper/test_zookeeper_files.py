@@ -560,10 +560,14 @@ def only_the_importer_leads(t, p):
 
 def no_election_without_the_importer(t, p):
     """Member 4 joins and stalls, so three of seven have the tree. With votes, 2 and 3 would be a quorum of those."""
+    def modes():
+        return {e[2].mode(), e[3].mode()}
+
     def check_that_neither_leads():
+        wait_until(lambda: "leader" not in modes(), "a leader from before to lose its quorum")
         deadline = time.monotonic() + 3
         while time.monotonic() < deadline:
-            t.ok("leader" not in (e[2].mode(), e[3].mode()), "neither member leads")
+            t.ok("leader" not in modes(), "neither member leads")
             time.sleep(0.2)
 
     h, empty = small()
@@ -582,7 +586,7 @@ def no_election_without_the_importer(t, p):
         check_that_neither_leads()
         e[1].start()
         e[4].resume()
-        wait_until(lambda: e[2].mode() == e[3].mode() == "follower", "their votes", pause=0.002)
+        wait_until(lambda: modes() <= {"follower", "leader"}, "their votes", pause=0.002)
         for number in 1, 4:
             e[number].kill9()
         check_that_neither_leads()
