@@ -239,7 +239,8 @@ static int follow_descendants(struct run *r, int limit_ms)
 				: "the command has failed, so its descendants are stopped",
 			list,
 			r->job.spares_daemons
-				? "to leave them running without the lock, start them with setsid -f, or use --no-wait-all"
+				? "to leave them running without the lock, start them with setsid -f, "
+				  "or use --no-wait-all"
 				: "to leave them running without the lock, use --no-wait-all");
 	if (s->status != 0)
 		job_stop(&r->job, 0);
