@@ -181,9 +181,7 @@ void acl_json(struct out *o, const struct pando_acl *acl)
 
 bool acl_is_open(const struct pando_acl *acl)
 {
-	return acl == NULL ||
-	       (acl[0].scheme != NULL && acl[1].scheme == NULL && acl[0].perms == PANDO_ALL &&
-		       strcmp(acl[0].scheme, "world") == 0);
+	return acl == NULL || acl_equal(acl, OPEN_TO_ALL, ACL_EXACT);
 }
 
 /* ---- What a node is to be ---- */
