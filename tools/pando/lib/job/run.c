@@ -39,7 +39,7 @@ struct run {
 	bool interrupted;       /* only pando got a SIGINT */
 	bool was_asked_to_stop; /* the command alone; its steps must not outlast it */
 	bool group_has_sigterm; /* so those steps need no other */
-	int64_t asked_ms;       /* when that was */
+	int64_t asked_ms;       /* of the first request to stop */
 	bool was_cut_short;     /* by a second request, so status 0 does not mean success */
 	bool login_refused;
 	void (*withdraw)(void *arg); /* NULL unless it is a service */
