@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "ee074c17548b0773"
+    pando/template: "520ef49996978ab8"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.13.0-dev"
+          image: "pando:0.13.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
