@@ -275,6 +275,15 @@ def below_the_feature_version(t):
         s.run("admin add ann", "feature version 12", status=1)
 
 
+def top_on_an_open_tree(t):
+    with ensemble(t) as s, client(s.server, "app:pw") as own:
+        s.run("access mode off", who=CALLERS["A"])
+        own.must("sync", "/")
+        before = own.call("exists", "/app").zxid
+        s.run("top -n 3 -d 100ms", hex(own.session.id), who="app:pw")
+        t.eq(own.call("exists", "/app").zxid, before, "no session was opened")
+
+
 def own_sessions(t):
     with ensemble(t) as s, client(s.server, "app:pw") as own, client(s.server, "app:pw") as shared, \
             s.server.client() as nameless:
@@ -495,9 +504,9 @@ def strict_without_conf(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for test in (commands, http, consul, etcd, only_by_an_explicit_grant, below_the_feature_version, own_sessions,
-                 a_shared_certificate, gradual_change, another_login_in_the_file, the_super_users_new_password,
-                 a_new_password_is_no_outage, an_outage_after_the_move, an_outage_during_the_move,
-                 when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
+                 top_on_an_open_tree, a_shared_certificate, gradual_change, another_login_in_the_file,
+                 the_super_users_new_password, a_new_password_is_no_outage, an_outage_after_the_move,
+                 an_outage_during_the_move, when_it_is_needed, a_tree_that_began_with_logins, strict_without_conf):
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
 

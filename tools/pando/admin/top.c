@@ -38,8 +38,12 @@ static int look(struct app *a, struct look *ret)
 	bool hides_roles = false;
 	for (int i = 0; i < ret->n; i++)
 		hides_roles |= four_number(&ret->mntr[i], "zk_pando_access_mode") == POLICY_ENFORCE;
-	if (r == OK && hides_roles)
-		r = four_repeat_with_login(a, "mntr", ret->mntr);
+	if (r != OK)
+		return r;
+	/* A login for each refresh fills the audit log and waits for a quorum. Accounts alone are not worth that. */
+	if (!hides_roles)
+		return four_ask(a, "cons", ret->mntr, &ret->cons, &ret->cons_n);
+	r = four_repeat_with_login(a, "mntr", ret->mntr);
 	return r == OK ? four_ask_sessions(a, ret->mntr, &ret->cons, &ret->cons_n) : r;
 }
 
