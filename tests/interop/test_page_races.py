@@ -372,12 +372,13 @@ def a_conflict_that_goes(t, page, server):
 
 
 def a_parent_that_cannot_be_read(t, page, server):
-    server.api.put("/nodes/box?json", {"acl": ["world:anyone:cw"]})
-    page.load(server.api.port, "tree/box")
-    page.click("button", "New child")
-    page.fill(name="mine")
-    page.click("dialog .primary")
-    t.eq(page.text("#notice .text"), "Created /box/mine.", "without a login")
+    for permissions in "cw", "cwa":
+        server.api.put(f"/nodes/{permissions}?json", {"acl": ["world:anyone:" + permissions]})
+        page.load(server.api.port, "tree/" + permissions)
+        page.click("button", "New child")
+        page.fill(name="mine")
+        page.click("dialog .primary")
+        t.eq(page.text("#notice .text"), f"Created /{permissions}/mine.", "without a login")
 
 
 def main():

@@ -1,6 +1,6 @@
 // Creating a node, below the parent that the user has seen and no other.
 import { aclTable, readAcl } from './acl.js';
-import { attempt, checkPath, getNodes, transact } from './api.js';
+import { attempt, checkPath, getNode, getNodes, transact } from './api.js';
 import { deleted, dialog, field, h, note, patch, refusal } from './dom.js';
 import { unmasked } from './format.js';
 import { childOf, parentOf, treeHref } from './paths.js';
@@ -37,11 +37,12 @@ export function askToCreate(parent) {
 
   const submit = async () => {
     const { value: { stat } = {}, failure: unread } = await shown;
-    // A parent that may not be read cannot be compared.
     if (unread && unread.code !== 'forbidden' && !await isMissing) throw await explainChange();
+    // A parent that may not be read cannot be compared, although the admin permission shows its ACL.
+    const isComparable = stat && (await attempt(getNode(parent, { stat: true }))).failure?.code !== 'forbidden';
     const meant = await meantPath();
     const { value, failure } = await attempt(transact({
-      if: stat && [{ path: parent, czxid: stat.czxid }, { path: parent, aversion: stat.aversion }],
+      if: isComparable ? [{ path: parent, czxid: stat.czxid }, { path: parent, aversion: stat.aversion }] : undefined,
       ops: [{ op: 'create', path: meant, data: data.value.toWellFormed(), sequential: sequential.checked,
         parents: await isMissing || parentOf(meant) !== parent }],
     }, { verb: 'create' }));
