@@ -537,16 +537,35 @@ def released_and_back(t, k):
     newest = int(re.search(r"const LEVEL (\d+)", (pages.ROOT / "schema/disk.def").read_text())[1])
     target = install_secure(k, adapt=lambda text: text.replace(CHART, "released/" + CHART))
     with attached.Applications(target) as applications, shared_lock.shared(t, target) as check_lock:
-        k.step(applications, f"helm upgrade pando released/{CHART} --reuse-values --set settings.entryLevel=11"
+        old = k.must(f"curl -fs {k.pods()['pando-0']['status']['podIP']}:8080/metrics | "
+                     "sed -n 's/^pando_feature_version //p'").strip()
+        k.step(applications, f"helm upgrade pando released/{CHART} --reuse-values --set settings.entryLevel={old}"
                              f"; {ROLLOUT}")
         k.step(applications, "change image.tag=" + version)
-        has("the upgrade", version, 10)
+        has("the upgrade", version, old)
         k.step(applications, "change image.tag=" + RELEASE)
-        has("going back", RELEASE, 10)
+        has("going back", RELEASE, old)
         k.step(applications, f"change image.tag={version},settings.entryLevel=")
         has("the upgrade without entryLevel", version, newest)
         k.must(login("tulip"))
+        t.eq(k.must(f"{ADMIN} admin list 2>/dev/null"), "", "the administrators")
         applications.hand_over()
+
+
+def released_open(t, k):
+    """An open tree with data gets this release and the guide's accounts in one step."""
+    install(k, adapt=lambda text: re.sub("accounts: .*", "accounts: {superUser: CN=admin}", text)
+            .replace(CHART, "released/" + CHART))
+    k.bootstrap()
+    anybody = "pando --ca pki/ca.crt --timeout 60s -s pando"
+    k.must(f"{anybody} create /data before")
+    (k.folder / "secure.yaml").write_text(guide("superUser:"))
+    k.must(f"helm upgrade pando {CHART} --reuse-values -f secure.yaml; {ROLLOUT}")
+    k.eventually(f"{ADMIN} user list | grep user:app")
+    t.ok(RELEASE not in k.must(f"{ADMIN} status"), "the members are upgraded")
+    t.ok("enforce" not in k.must(f"{ADMIN} access mode"), "the tree is open")
+    k.must(f"PANDO_AUTH=digest:app:tulip {anybody} set /data after")
+    t.eq(k.must(f"{ADMIN} admin list 2>/dev/null"), "", "the administrators")
 
 
 def released_secure(t, k):
@@ -614,7 +633,7 @@ CASES = {case.__name__ + " without a release": functools.partial(without_release
     case.__name__.replace("_", " "): case
     for case in (scaling, restoring, survivor, reconfig, restoring_with_a_member_down, survivor_with_a_member_down,
                  volumes, stopping, changing_values, released_secure, restoring_on_a_new_install, released_and_back,
-                 one_member, installing, importing, importing_with_a_member_down, addresses,
+                 released_open, one_member, installing, importing, importing_with_a_member_down, addresses,
                  a_neighbour_of_pod_names, undoing_a_restore, no_room_to_grow, one_command, one_node, failed_checks,
                  leaving_the_service)}
 

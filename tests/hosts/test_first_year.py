@@ -67,6 +67,7 @@ def upgrade_and_back(t, s, check_lock):
     else:
         expect(t, s.run("prod/install old/*.deb"), 1, "Keeping a way back")
     t.ok(RELEASE not in s.must("pando status"), "all are upgraded")
+    t.eq(s.must("pando admin list 2>/dev/null"), "", "the administrators")
     s.members[1].must("pando status", USER)
     s.check("the upgrade")
     check_lock("the upgrade without entryLevel")

@@ -18,7 +18,7 @@ from proxy import Proxy  # noqa: E402
 def an_upgrade_is_unfinished(t, s):
     setting = "entryLevel"
     give_packages(s.admin, debian.released_packages(RELEASE_COMMIT))
-    s.install(setting + "=10")
+    s.install(setting + "=11")
     s.must("prod/bootstrap; pando cert issue prod shop; pando access grant shop all /shop; pando create /shop\n"
            "pando access bind shop x509:CN=shop; pando access mode enforce")
     s.attach(cert=s.directory / "shop.crt", key=s.directory / "shop.key")
@@ -28,7 +28,7 @@ def an_upgrade_is_unfinished(t, s):
     s.gone()
     s.edit(setting)
     s.must(f"pando setup prod; prod/hosts/{name_of(s.members[0])}/install")
-    s.finds("uses feature version 10, although", "upgrade all members, and give them the same entryLevel")
+    s.finds("uses feature version 11, although", "upgrade all members, and give them the same entryLevel")
     s.waits_for_all(s.apply)
 
 
