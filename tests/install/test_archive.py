@@ -37,8 +37,10 @@ class Root:
         if cpu != platform.machine():
             qemu = shutil.which("qemu-" + cpu) or pandotest.skip("qemu-user")
             self.prefix.append(qemu)
-            for file in [qemu, *re.findall(r"/\S+", subprocess.check_output(["ldd", qemu], text=True))]:
-                shutil.copy(file, self.file(file))
+            shutil.copy(qemu, self.file(qemu))
+            # The root has no ld.so.cache, so libraries go where the loader looks without one.
+            for name, file in re.findall(r"(?:(\S+) => )?(/\S+)", subprocess.check_output(["ldd", qemu], text=True)):
+                shutil.copy(file, self.file("/lib/" + name if name else file))
 
     def file(self, name):
         path = self.path / name.lstrip("/")
