@@ -237,6 +237,14 @@ static int end_script(struct app *a, int status)
 	return status;
 }
 
+/* zkCli's own config has only flags, and only prints, so no later line depends on it. */
+static bool is_zkcli_config(char *const *words, int count)
+{
+	while (count > 1 && words[count - 1][0] == '-')
+		count--;
+	return count == 1 && strcmp(words[0], "config") == 0;
+}
+
 /* A line may begin with pando and its options, so that a command from a message or a guide can be pasted. */
 static int run_words(struct app *a, const struct words *w)
 {
@@ -258,10 +266,8 @@ static int run_words(struct app *a, const struct words *w)
 	}
 	if (a->shell->edit == NULL) {
 		int r = app_run(a, &c, w->word + used, end - used);
-		/* zkCli's own config only prints, so no later line depends on it. */
-		bool lists_members = a->shell->zkcli && strcmp(w->word[used], "config") == 0 &&
-				     (used + 1 == end || w->word[used + 1][0] == '-');
-		bool ends = (a->is_unparsed && !lists_members) || strcmp(w->word[used], "cd") == 0;
+		bool is_harmless = a->shell->zkcli && is_zkcli_config(w->word + used, end - used);
+		bool ends = (a->is_unparsed && !is_harmless) || strcmp(w->word[used], "cd") == 0;
 		return ends ? end_script(a, r) : r;
 	}
 	if (end == w->n && operators_check(a, &c, w, used) != OK) {
