@@ -122,7 +122,7 @@ def released_packages(commit):
         releases.unpack(commit, out / "source")
         call(out / "source/tools/package",
              env={**os.environ, "BUILD": str(out), "DEB_BUILD_OPTIONS": "noautodbgsym noopt", "DEB_CFLAGS_STRIP": "-g",
-                  "DEBFULLNAME": "pando test", "DEBEMAIL": "test@example.org"})
+                  "CC": "cc", "DEBFULLNAME": "pando test", "DEBEMAIL": "test@example.org"})
         shutil.rmtree(out / "source")
 
     return cached(commit, fill)
