@@ -443,6 +443,7 @@ static bool writes_have_stopped(void)
 static void deleted(void)
 {
 	start_consumers(length);
+	WAIT_UNTIL(children_of("") == 4);
 	WAIT_UNTIL(line_after_false_alarm() == length);
 	CHECK(children_of("") == 4);
 	CHECK_IS(await(pando_delete_recursive_async(client, dir, 0, 0, on_reply, NULL)), PANDO_OK);
@@ -456,6 +457,7 @@ static void no_line(void)
 	const struct pando_acl unreadable[] = { { PANDO_CREATE | PANDO_DELETE, "world", "anyone" },
 		{ 0 } };
 	start_consumers(length);
+	WAIT_UNTIL(children_of("") == 4);
 	CHECK_IS(await(pando_set_acl_async(
 			 client, below("/takers"), unreadable, -1, 0, on_reply, NULL)),
 		PANDO_OK);
