@@ -167,7 +167,7 @@ def a_script_ends_where_it_cannot_be_read(t, tool, client):
         tool.fails(status, "stopped at line 2", "shell", data=f"sync\n{line}\ndelete /old\n".encode())
     tool.fails(0, "no such node", "shell", data=b"get /missing\ndelete /old\n")
     t.eq(client.err("exists", "/old"), NONODE, "it goes on after other failures")
-    tool.fails(0, "use `members`", "shell", "--zkcli", data=b"config\nconfig -s\ncreate /old\n")
+    tool.fails(0, "use `members`", "shell", "--zkcli", data=b"config\nconfig -s\nconfig -w true\ncreate /old\n")
     for line in b"config sett a b=c", b"config --root /x sett a b=c":
         tool.fails(USAGE, "stopped at line 1", "shell", "--zkcli", data=line + b"\ndelete /old\n")
     t.eq(client.err("exists", "/old"), 0, "and after zkCli's config, which only prints")

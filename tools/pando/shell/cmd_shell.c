@@ -237,12 +237,11 @@ static int end_script(struct app *a, int status)
 	return status;
 }
 
-/* zkCli's own config has only flags, and only prints, so no later line depends on it. */
+/* zkCli's own config only prints, so no later line depends on it. Its options are -c, -w and -s. */
 static bool is_zkcli_config(char *const *words, int count)
 {
-	while (count > 1 && words[count - 1][0] == '-')
-		count--;
-	return count == 1 && strcmp(words[0], "config") == 0;
+	return strcmp(words[0], "config") == 0 &&
+	       (count == 1 || (words[1][0] == '-' && strspn(words[1] + 1, "cws") > 0));
 }
 
 /* A line may begin with pando and its options, so that a command from a message or a guide can be pasted. */
