@@ -59,6 +59,10 @@ def write(server, level, gateway):
         pandotest.wait_until(lambda: accepts("kv/put", key="YQ=="), "a key")
         as_super("acl set -R /etcd world:anyone:r")
         assert accepts("lease/grant", TTL=86400) == (level >= 10)
+    if level >= 10:
+        as_super("access mode enforce")
+        assert accepts("lease/grant", TTL=86400)  # 12
+        as_super("access mode dry-run")
     client.must("create", "/last", acl=acl_world(READ))
     return client
 
@@ -100,7 +104,7 @@ def main():
     if options.record:
         record(runner, options.record)
         return
-    for level in range(1, 12):
+    for level in range(1, 13):
         runner.run("feature version %d" % level, opens, level)
     runner.finish()
 

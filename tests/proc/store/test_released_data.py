@@ -8,9 +8,9 @@ leases, a folded history, and an encrypted value with its key ring. From 0.4.0 o
 revisions, and a state file that has shrunk. From 0.5.0 on they have teams, a session of each, a session that a
 revocation has ended but that has not expired yet, and Spring roots. From 0.6.0 on their history has commands, and
 large values with small edits. From 0.8.0 on they come with an etcd token that their key has encrypted. From 0.12.0 on
-their history has a lock with a templated name, and a node that has inherited its ACL.
-Archives are never regenerated.
-docs/internals/releasing.md says how to add those of a new release.
+their history has a lock with a templated name, and a node that has inherited its ACL. From 0.13.0 on their sessions
+have owners, and a lease without keys has its creator's roles.
+Archives are never regenerated. docs/internals/releasing.md says how to add those of a new release.
 """
 
 import base64
@@ -265,6 +265,11 @@ def add_team(server, root):
         team[state] = client.session.id, client.session.password.hex()
         client.drop()
     as_super(server, "token", "revoke", name, "job")
+    as_super(server, "access", "grant", name, "all", "/etcd")
+    as_super(server, "access", "mode", "enforce")
+    header = {"Authorization": etcd(server, "auth/authenticate", name=name, password=password)["token"]}
+    assert server.gateway.request("POST", "/v3/lease/grant", header, '{"TTL": 86400}').status == 200
+    as_super(server, "access", "mode", "dry-run")
     return team
 
 
