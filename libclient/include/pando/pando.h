@@ -21,7 +21,7 @@ extern "C" {
 
 /* The version of the headers. */
 #define PANDO_VERSION_MAJOR 0
-#define PANDO_VERSION_MINOR 13
+#define PANDO_VERSION_MINOR 14
 #define PANDO_VERSION_PATCH 0
 
 struct pando;       /* a client */

@@ -19,7 +19,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: import
-          image: pando:0.13.0
+          image: pando:0.14.0-dev
           # Add --zookeeper-log-dir if ZooKeeper had a dataLogDir.
           args: [--import-zookeeper, /zookeeper]
           envFrom:

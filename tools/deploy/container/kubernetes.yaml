@@ -134,7 +134,7 @@ metadata:
     pando/members: "3"
     pando/domain: ""
     pando/reconfig: "false"
-    pando/template: "520ef49996978ab8"
+    pando/template: "59bab04ea749abe8"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -179,7 +179,7 @@ spec:
                     app.kubernetes.io/name: pando
       containers:
         - name: pando
-          image: "pando:0.13.0"
+          image: "pando:0.14.0-dev"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
