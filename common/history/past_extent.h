@@ -55,7 +55,7 @@ struct past_extent {
 		char *path;
 		size_t top_len;
 		bool is_subtree, has_acl_change, has_deletion;
-	} * regions;
+	} *regions;
 	char **paths; /* of the regions */
 	size_t region_count;
 	size_t bytes; /* of memory, roughly, for the caller to bound */

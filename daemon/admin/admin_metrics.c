@@ -236,9 +236,9 @@ static void stage_durations(const struct metric_input *in, struct metric_value *
 
 /* A row's source: a 64-bit field as it stands (the compiler refuses any other), or a function. */
 #define FIELD(type, field)                                                                         \
-	_Generic(((type *)0)->field, uint64_t                                                      \
-		 : offsetof(type, field), int64_t                                                  \
-		 : offsetof(type, field))
+	_Generic(((type *)0)->field,                                                               \
+		uint64_t: offsetof(type, field),                                                   \
+		int64_t: offsetof(type, field))
 #define REPORT(field) METRIC_OF_REPORT, FIELD(struct admin_report, field), NULL
 #define SHARDS(field) REPORT(shards.field)
 #define STATUS(field) REPORT(status.field)

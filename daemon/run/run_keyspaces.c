@@ -8,13 +8,11 @@
 #define SETTLE_MS 2000 /* members that start together have met by then */
 
 #define PORT_KIND(name, dialect, key, page)                                                        \
-	{                                                                                          \
-		name, dialect,                                                                     \
-			key " is an ordinary znode, overlaps another keyspace, or has no parent; " \
-			    "set another " key ", or move the znode away",                         \
-			"a login is required, but everybody may read " key                         \
-			"; restrict its ACL as " page " describes"                                 \
-	}
+	{ name, dialect,                                                                           \
+		key " is an ordinary znode, overlaps another keyspace, or has no parent; "         \
+		    "set another " key ", or move the znode away",                                 \
+		"a login is required, but everybody may read " key "; restrict its ACL as " page   \
+		" describes" }
 
 struct port_kind {
 	const char *name;

@@ -40,7 +40,7 @@ static const struct {
 } modes[MODES] = {
 	[PUT] = { "put", "/etcdserverpb.KV/Put", 7 },
 	[GET] = { "get", "/etcdserverpb.KV/Range", VALUE_BYTES },
-	[PAGE] = { "page", "/etcdserverpb.KV/Range", (size_t)BATCH *VALUE_BYTES },
+	[PAGE] = { "page", "/etcdserverpb.KV/Range", (size_t)BATCH * VALUE_BYTES },
 	[FILL] = { "fill", "/etcdserverpb.KV/Txn", BATCH },
 };
 

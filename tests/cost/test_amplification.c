@@ -49,7 +49,7 @@ static struct outcome {
 	struct cost cost;
 	bool decoded;
 	bool succeeded;
-} * outcome;
+} *outcome;
 
 static struct inproc *server;
 static struct zk_client *owner, *watcher;

@@ -129,7 +129,7 @@ static void show_counters(struct scenario *s)
 {
 #define COUNTER(name)                                                                              \
 	{                                                                                          \
-#name, now.name - s->shown.name                                                    \
+		#name, now.name - s->shown.name                                                    \
 	}
 	struct srv_stats now;
 	srv_stats(s->shard, &now);

@@ -33,7 +33,7 @@ int32_t roles_draw_write(struct sim_client *c, struct rt_buf *body)
 	struct rt_buf text;
 	struct make_list acl;
 	int32_t op = mtree_get(&c->sim->check.model.tree, path, MTREE_NOW) == NULL ? WIRE_OP_CREATE
-		     : sim_draw(&c->sim->load, 8) == 0                             ? WIRE_OP_DELETE
+		     : sim_draw(&c->sim->load, 8) == 0 ? WIRE_OP_DELETE
 						       : WIRE_OP_SET_DATA;
 	rt_buf_init(&text, TEXT_BYTES);
 	draw_policy(&c->sim->load, c->sim->seed % 16 == 10, &text);

@@ -45,10 +45,7 @@ struct script {
 	void (*run)(unsigned variant);
 	unsigned variants;
 };
-#define SCRIPT(run, variants)                                                                      \
-	{                                                                                          \
-		"script " #run, run, variants                                                      \
-	}
+#define SCRIPT(run, variants) { "script " #run, run, variants }
 
 /* Each list ends with a script that has no name. */
 extern const struct script table_scripts[], table_grant_scripts[];

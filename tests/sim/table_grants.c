@@ -925,8 +925,8 @@ static void use_without_memory(struct pando_grant *g, bool is_set)
 		int result = PENDING;
 		leaks_may_refuse = true;
 		int accepted =
-			call == 0 ? pando_fence_is_current_async(
-					    c, PATH, pando_grant_fence(g), 0, keep_result, &result)
+			call == 0   ? pando_fence_is_current_async(
+					      c, PATH, pando_grant_fence(g), 0, keep_result, &result)
 			: call == 1 ? pando_grant_revoke_async(c, ROOT, 0, keep_result, &result)
 			: call == 2 ? pando_grant_holders_async(c, PATH, 0, free_holders, &result)
 			: call == 3 ? pando_fenced_set_async(

@@ -136,7 +136,7 @@ struct members {
 		const yaml_node_t *key;
 		int value;
 		unsigned depth; /* of the mapping that it comes from */
-	} * v;
+	} *v;
 	unsigned depth; /* of the outermost one */
 };
 

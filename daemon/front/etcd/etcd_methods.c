@@ -4,17 +4,17 @@
 #include "schema/runtime/rt_hash.h"
 
 #define SERVED(grpc, gateway, of_kind, type, fn, ...)                                              \
-	{                                                                                          \
-		.grpc_path = grpc, .gateway_path = gateway, .kind = METHOD_##of_kind,              \
-		.request_type = &type##__descriptor, .handler = fn, __VA_ARGS__                    \
-	}
+	{ .grpc_path = grpc,                                                                       \
+		.gateway_path = gateway,                                                           \
+		.kind = METHOD_##of_kind,                                                          \
+		.request_type = &type##__descriptor,                                               \
+		.handler = fn,                                                                     \
+		__VA_ARGS__ }
 #define AUTH(grpc, gateway, type, fn)                                                              \
 	SERVED("/etcdserverpb.Auth/" grpc, "/auth/" gateway, UNARY,                                \
 		etcdserverpb__##type##_request, handle_auth, .auth = (fn))
 #define ABSENT(grpc, gateway, text)                                                                \
-	{                                                                                          \
-		.grpc_path = (grpc), .gateway_path = (gateway), .instead = "pando: " text          \
-	}
+	{ .grpc_path = (grpc), .gateway_path = (gateway), .instead = "pando: " text }
 
 static const struct method methods[] = {
 	SERVED("/etcdserverpb.KV/Range", "/kv/range", UNARY, etcdserverpb__range_request,

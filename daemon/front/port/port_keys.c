@@ -286,7 +286,7 @@ static bool send_again(struct lane *lane, struct port_pending *pending, uint8_t 
 	if (status != KEYS_STATUS_NOT_SMALL && status != KEYS_STATUS_WOULD_BLOCK)
 		return false;
 	uint8_t *flags = flags_of(pending->frame);
-	*flags &= (uint8_t) ~(KEYS_SPACE_FLAG_SMALL | KEYS_SPACE_FLAG_NONBLOCKING);
+	*flags &= (uint8_t)~(KEYS_SPACE_FLAG_SMALL | KEYS_SPACE_FLAG_NONBLOCKING);
 	enum lane_kind kind = LANE_WRITES; /* P6 */
 	if (pending->op == WIRE_OP_PANDO_KEYS_READ) {
 		kind = LANE_ARCHIVE_READS;

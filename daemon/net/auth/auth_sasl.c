@@ -118,10 +118,7 @@ static int ignore_authorization_id(sasl_conn_t *conn, void *context, const char 
 	return SASL_OK;
 }
 
-#define CALLBACK(id, function)                                                                     \
-	{                                                                                          \
-		id, (int (*)(void))(void (*)(void))(function), NULL                                \
-	}
+#define CALLBACK(id, function) { id, (int (*)(void))(void (*)(void))(function), NULL }
 static const sasl_callback_t callbacks[] = {
 	CALLBACK(SASL_CB_GETOPT, get_option),
 	CALLBACK(SASL_CB_VERIFYFILE, choose_file),

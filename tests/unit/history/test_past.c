@@ -210,11 +210,11 @@ TEST(test_system_nodes_are_left_alone)
 
 TEST(test_an_acl_precedes_secret_data_and_follows_public_data)
 {
-	struct made *secret = node("/a", "old"), *public = node("/a", "old");
+	struct made *secret = node("/a", "old"), *readable = node("/a", "old");
 	secret->node.acl = masked_acl;
-	public->node.acl = read_only;
+	readable->node.acl = read_only;
 	expect_plan(NODES(secret), NODES(node("/a", "new")), "set-acl /a; set /a; ");
-	expect_plan(NODES(public, node("/a/b", "")), NODES(node("/a", "new")),
+	expect_plan(NODES(readable, node("/a/b", "")), NODES(node("/a", "new")),
 		"set /a; create /a/b; set-acl /a; ");
 }
 

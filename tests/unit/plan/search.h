@@ -10,7 +10,7 @@ enum { HOSTS_MAX = 6, FOREIGN_ID = 99, ADVICE_MAX = 30 };
 #define BIT(i) ((uint8_t)(1u << (i)))
 #define FOR_EACH(i, mask)                                                                          \
 	for (int(i) = 0; (i) < HOSTS_MAX; (i)++)                                                   \
-		if (((mask)&BIT(i)) != 0)
+		if (((mask) & BIT(i)) != 0)
 
 /* How a host begins. */
 enum host_kind {

@@ -224,7 +224,7 @@ static void act(struct world *w, const struct plan *p, const struct plan_step *s
 
 static void check_result(const struct world *w, const struct plan *p, const struct command *c)
 {
-	uint8_t expected = w->all & (uint8_t) ~(w->lost | c->lost);
+	uint8_t expected = w->all & (uint8_t)~(w->lost | c->lost);
 	int tree = tree_of(w, __builtin_ctz(w->first));
 	FOR_EACH (i, expected)
 		if ((c->goal != GOAL_REJOIN || facts.hosts[i].was_lost) &&

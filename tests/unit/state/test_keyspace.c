@@ -376,12 +376,12 @@ TEST(test_a_write_weighs_what_it_can_add)
 	ck_assert(w.decodes && w.memory > KEYS_KEY_BYTES * (KEYS_KEY_DEPTH / 2));
 	ck_assert(state_write_survey(
 		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 0, DISK_LEVEL)
-			  .grows);
+			.grows);
 	rt_buf_clear(&body);
 	MAKE(&body, keys_txn_request, { rig.space, { .success = RIG_OPS(DELETE("/a", "/b")) } });
 	ck_assert(!state_write_survey(
 		WIRE_OP_PANDO_KEYS_WRITE, make_slice(&body), (struct rt_vec){ 0 }, 0, DISK_LEVEL)
-			   .grows);
+			.grows);
 	rt_buf_done(&body);
 }
 

@@ -7,10 +7,7 @@
 #include "tests/lib/c/keyspace_rig.h"
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
-#define KEY(text)                                                                                  \
-	{                                                                                          \
-		(const uint8_t *)(text), sizeof(text) - 1                                          \
-	}
+#define KEY(text) { (const uint8_t *)(text), sizeof(text) - 1 }
 #define LEASES 4 /* ids 1 to 3; 0 is none */
 #define STEPS 500
 #define OPS_MAX 4

@@ -228,10 +228,7 @@ static int key_rebind(struct app *a, const struct call *c)
 	return run_job(a, c, from);
 }
 
-#define DRY_RUN_OPT                                                                                \
-	{                                                                                          \
-		'n', "dry-run", NULL, "report, and change nothing"                                 \
-	}
+#define DRY_RUN_OPT { 'n', "dry-run", NULL, "report, and change nothing" }
 
 static const struct opt new_opts[] = {
 	{ OPT_NAME, "name", "NAME", "the key's name (the date and part of its id)" },

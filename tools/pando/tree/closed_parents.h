@@ -10,7 +10,7 @@ struct closed_parents {
 	struct closed_parent {
 		char *path;
 		struct item *item; /* for its ACL; NULL once it has been reported */
-	} * above;                 /* of the latest node */
+	} *above;                  /* of the latest node */
 	size_t depth, cap, count;
 };
 

@@ -12,8 +12,8 @@ _Static_assert(KEYS_KEY_BYTES <= UINT16_MAX, "its length has two bytes");
 /* The size of the numbers that a trailer with these parts holds. */
 static uint32_t numbers_bytes(uint32_t parts)
 {
-	uint32_t singles = (uint32_t) !!(parts & CREATED) + !!(parts & MODIFIED);
-	uint32_t doubles = (uint32_t) !!(parts & LEASED) + !!(parts & ATTRIBUTED);
+	uint32_t singles = (uint32_t)!!(parts & CREATED) + !!(parts & MODIFIED);
+	uint32_t doubles = (uint32_t)!!(parts & LEASED) + !!(parts & ATTRIBUTED);
 	return (uint32_t)NUMBER_BYTES * (singles + 2 * doubles);
 }
 

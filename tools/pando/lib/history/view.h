@@ -5,10 +5,7 @@
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/tree/walk.h"
 
-#define VIEW_AT_OPTION                                                                             \
-	{                                                                                          \
-		OPT_AT, "at", POINT, "as it was at this zxid or time, such as 10m ago"             \
-	}
+#define VIEW_AT_OPTION { OPT_AT, "at", POINT, "as it was at this zxid or time, such as 10m ago" }
 
 /* As walk_new, walk_next and walk_free. */
 struct view *view_new(

@@ -9,9 +9,7 @@
 
 enum { OPT_PLAINTEXT = OPT_LONG + 251 };
 #define PLAINTEXT_OPTION                                                                           \
-	{                                                                                          \
-		OPT_PLAINTEXT, "plaintext", NULL, "let a plain value replace an encrypted one"     \
-	}
+	{ OPT_PLAINTEXT, "plaintext", NULL, "let a plain value replace an encrypted one" }
 
 /* Makes the reads that follow show every write that was acknowledged to anybody. It does not wait. */
 void set_sync(struct app *a);
