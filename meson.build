@@ -3,12 +3,16 @@ project('pando', 'c',
   license: 'Apache-2.0',
   meson_version: '>=1.0.0',
   default_options: [
-    # C23, under the name that Debian 12's meson and compilers know.
-    'c_std=gnu2x', 'warning_level=2', 'buildtype=debugoptimized',
+    'warning_level=2', 'buildtype=debugoptimized',
     'b_ndebug=false', 'b_pie=true', 'prefix=/usr/local',
   ])
 
 cc = meson.get_compiler('c')
+oldest_compilers = {'gcc': '16', 'clang': '22'}
+if cc.get_id() not in oldest_compilers or cc.version().version_compare('<' + oldest_compilers[cc.get_id()])
+  error('pando needs GCC 16 or clang 22, or later, and this is @0@ @1@. '.format(cc.get_id(), cc.version()) +
+    'Name one in CC, and use a new build directory. On Debian: apt-get install clang-22, and set CC=clang-22.')
+endif
 python = find_program('python3')
 
 with_programs = get_option('programs').disable_auto_if(meson.is_subproject()).allowed()
@@ -25,11 +29,8 @@ add_project_arguments(cc.get_supported_arguments([
   '-Wimplicit-fallthrough', '-Wno-unused-parameter', '-Wno-sign-conversion', '-fno-strict-aliasing',
   '-fno-omit-frame-pointer', '-fvisibility=hidden', '-fno-common',
 ]), language: 'c')
-add_project_arguments('-D_GNU_SOURCE', language: 'c')
-if meson.is_subproject()
-  # c_std is then the parent's.
-  add_project_arguments('-std=gnu2x', language: 'c')
-endif
+# Not c_std: meson 1.0 does not know this name, and in a subproject that option is the parent's.
+add_project_arguments('-std=gnu23', '-D_GNU_SOURCE', language: 'c')
 subdir('tools/hardening')
 
 if get_option('checks') or get_option('buildtype') == 'debug'
@@ -44,7 +45,7 @@ hot_code = get_option('b_sanitize') != 'none' and get_option('optimization') == 
 
 if get_option('fuzz')
   if cc.get_id() != 'clang'
-    error('fuzz=true needs clang: CC=clang meson setup -Dfuzz=true BUILD')
+    error('fuzz=true needs clang: CC=clang-22 meson setup -Dfuzz=true BUILD')
   endif
   add_project_arguments('-fsanitize=fuzzer-no-link', '-DSLAB_BITS=5u', '-DLARGE_NODES=0u', language: 'c')
   add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')

@@ -3,17 +3,34 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# first_of_version MAJOR COMPILER...: prints the first that is installed in that version or a later one.
+first_of_version() {
+	local name version
+	for name in "${@:2}"; do
+		version=$("$name" -dumpversion 2>/dev/null) || continue
+		((${version%%.*} < $1)) || { echo "$name" && return; }
+	done
+	return 1
+}
+
+# The compilers that meson.build accepts. GCC is empty if the machine has none that is new enough. Debian has none to
+# install, so clang then stands in for it.
+GCC=$(first_of_version 16 gcc gcc-16) || true
+CLANG=$(first_of_version 22 clang-22 clang) || CLANG=clang-22
+
 # What Debian 12 and 13 call what a build needs, and what the tests need beside it.
-PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev
+COMPILER_PACKAGES=(libc6-dev binutils)
+[[ -n $GCC ]] || command -v "$CLANG" >/dev/null || COMPILER_PACKAGES+=(clang-22)
+PRODUCT_PACKAGES=("${COMPILER_PACKAGES[@]}" meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev
 	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev
 	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 MANUAL_PACKAGES=(python3-sphinx python3-myst-parser furo)
 PACKAGING_PACKAGES=(build-essential debhelper "${MANUAL_PACKAGES[@]}")
-CLANG_PACKAGES=(clang libclang-rt-dev llvm lld)
+CLANG_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22 lld-22)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser cmake musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
-LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
+LINT_PACKAGES=(clang-format-22 clang-tidy-22 flake8 mypy shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
 	e2fsprogs xfsprogs git locales xz-utils
 	python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
@@ -38,7 +55,7 @@ declare -A MODULES=([libevent-dev]=libevent [libsqlite3-dev]=sqlite3 [libssl-dev
 	[libyaml-dev]=yaml-0.1 [libedit-dev]=libedit [libsnappy-dev]=snappy [libzstd-dev]=libzstd [zlib1g-dev]=zlib
 	[check]=check [libsasl2-dev]=libsasl2 [libkrb5-dev]=krb5-gssapi [libnghttp2-dev]=libnghttp2
 	[libprotobuf-c-dev]=libprotobuf-c)
-declare -A PROGRAMS=([gcc]=gcc [meson]=meson [ninja-build]=ninja [pkgconf]=pkg-config [python3]=python3
+declare -A PROGRAMS=([clang-22]=clang-22 [meson]=meson [ninja-build]=ninja [pkgconf]=pkg-config [python3]=python3
 	[protobuf-c-compiler]=protoc-c)
 # A build without these lacks SASL logins, or etcd's API.
 OPTIONAL_PACKAGES=(libsasl2-dev libkrb5-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
@@ -79,7 +96,7 @@ check_packages() {
 		if [[ " ${OPTIONAL_PACKAGES[*]} " == *" $package "* ]]; then
 			optional+=("$name")
 		else
-			missing+=("$name")
+			missing+=("${name/#clang-22/(GCC 16 or clang 22)}")
 		fi
 	done
 	((${#optional[@]} == 0)) || say "Going on without these, which SASL logins or etcd's API need: ${optional[*]}"
@@ -138,8 +155,12 @@ need_packages() {
 	done
 }
 
-# compiler NAME: the value for CC. meson finds ccache by itself only while CC is unset.
-compiler() { if command -v ccache >/dev/null; then say "ccache $1"; else say "$1"; fi; }
+# compiler gcc|clang: the value for CC. meson finds ccache by itself only while CC is unset.
+compiler() {
+	local name=$CLANG
+	[[ $1 == clang ]] || name=${GCC:-$CLANG}
+	if command -v ccache >/dev/null; then say "ccache $name"; else say "$name"; fi
+}
 
 # has_options FOLDER OPTION...: whether meson has recorded each -DNAME=VALUE for that build. meson configure makes ninja
 # regenerate the build and link the server again, even if nothing changes.
@@ -157,7 +178,7 @@ set_up() {
 	local dir=$1
 	shift
 	if [[ ! -f $dir/build.ninja ]]; then
-		meson setup "$dir" "$@"
+		CC=${CC:-$(compiler gcc)} meson setup "$dir" "$@"
 	elif ! has_options "$dir" "$@"; then
 		meson configure "$dir" "$@"
 	fi
@@ -183,15 +204,11 @@ set_up_sanitized() {
 }
 build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
 
-# A report of a sanitizer ends its program with an error. Some kernels place memory so much at random
-# that clang 14's sanitizers do not find theirs: hence no randomness.
+# A report of a sanitizer ends its program with an error.
 # An allocation that cannot be is our own error's business, which a test looks for.
 export ASAN_OPTIONS=${ASAN_OPTIONS:-abort_on_error=1:detect_stack_use_after_return=1}
 export UBSAN_OPTIONS=${UBSAN_OPTIONS:-halt_on_error=1:abort_on_error=1:print_stacktrace=1}
 export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1:allocator_may_return_null=1}
-plain_addresses() {
-	if setarch -R true 2>/dev/null; then setarch -R "$@"; else "$@"; fi
-}
 
 # Which of the sanitizers' builds run which tests; the rest says nothing new there, or is too slow.
 ADDRESS_TESTS=(--no-suite={long,apps,ci,interop,tidy,big,store,tsan})

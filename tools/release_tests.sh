@@ -98,7 +98,7 @@ same_simulation() {
 	local runs=(--seed 1 --count 10) plain sanitized
 	ninja -C build-address tests/sim/sim &&
 		plain=$("$gcc_build/tests/sim/sim" "${runs[@]}") &&
-		sanitized=$(plain_addresses build-address/tests/sim/sim "${runs[@]}") &&
+		sanitized=$(build-address/tests/sim/sim "${runs[@]}") &&
 		diff <(say "$plain") <(say "$sanitized")
 }
 

@@ -44,7 +44,7 @@ expect_logs() {
 
 # run_tests DIRECTORY LOG [TEST | --OPTION=VALUE]...: runs those that have not passed in this log.
 run_tests() {
-	timed "$1" "$2" plain_addresses tools/test_results.py run "$commit" "$1/meson-logs/$2.json" "${@:3}" ||
+	timed "$1" "$2" tools/test_results.py run "$commit" "$1/meson-logs/$2.json" "${@:3}" ||
 		die "the tests of $1 could not be run"
 }
 

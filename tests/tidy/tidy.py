@@ -89,7 +89,7 @@ STRICT = ["-pedantic", "-Wall", "-Wextra", "-Wconversion", "-Wshadow", "-Werror"
 
 
 def compiles_alone(cc, root, build, path):
-    flags = [["-x", "c", "-std=gnu2x", "-D_GNU_SOURCE", "-DPANDO_CHECKS=0", "-w", "-I" + root, "-I" + build]]
+    flags = [["-x", "c", "-std=gnu23", "-D_GNU_SOURCE", "-DPANDO_CHECKS=0", "-w", "-I" + root, "-I" + build]]
     if path.startswith(("common/include/", "libclient/include/", "recipes/include/")):
         flags = [language + STRICT for language in PUBLIC_LANGUAGES]
     for some in flags:

@@ -11,7 +11,7 @@ foreach arg : get_option('c_args')
     partial_link += arg
   endif
 endforeach
-if cc.get_id() == 'gcc' and cc.version().version_compare('>=9')
+if cc.get_id() == 'gcc'
   partial_link += '-flinker-output=nolto-rel'
 endif
 archive_options = {
