@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/samuel/go-zookeeper/zk"
+	"github.com/go-zookeeper/zk"
 )
 
 // byName tries the servers in turn. The default resolves their names, which TLS needs for checking certificates.

@@ -136,6 +136,7 @@ def main():
     rows = [row for row in ROWS if re.search(options.only, title(row))]
     use_default_java()
     run = figures.Run(options)
+    golang.need(HERE / "shapes.go")
     wires.enter()
 
     body = []

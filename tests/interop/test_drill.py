@@ -162,8 +162,7 @@ def attached_checks(site, stack):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
     attached.need()
-    golang.need("go.etcd.io/etcd/clientv3", "golang-etcd-server-dev")
-    golang.need("github.com/samuel/go-zookeeper", "golang-github-samuel-go-zookeeper-dev")
+    golang.need(HERE / "drill/clientv3.go", HERE / "drill/go_zookeeper.go")
     if "PANDO_ZK_WATCHER" not in os.environ:
         pandotest.skip("the drill needs the package libzookeeper-mt-dev")
     makers = {"zookeeper": zookeeper_checks, "etcd": etcd_checks, "consul": consul_checks}

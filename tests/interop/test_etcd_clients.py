@@ -8,7 +8,6 @@ import json
 import logging
 import pathlib
 import queue
-import shutil
 import signal
 import subprocess
 import sys
@@ -126,9 +125,8 @@ def etcdctl_lock_and_elect(t, cluster):
 
 
 def go_recipes(t, cluster):
-    """registries.py may have built the program, with a newer clientv3."""
     with tempfile.TemporaryDirectory() as directory, Service(
-            [shutil.which("etcd_client") or golang.build(HERE / "etcd_client.go", directory), cluster.endpoints],
+            [golang.build(HERE / "etcd_client.go", directory), cluster.endpoints],
             stdin=subprocess.PIPE, env=etcd_cluster.environment()) as program:
         program.wait_until(lambda: "running" in program.output.lines, "its workers")
         cluster.kill_leader()
@@ -288,7 +286,7 @@ def on_all_members(t, test, cluster):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
     etcd_cluster.need(etcdctl="etcd-client")
-    golang.need("go.etcd.io/etcd/clientv3", "golang-etcd-server-dev")
+    golang.need(HERE / "etcd_client.go")
     logging.disable()  # Patroni logs each connection that breaks
     with etcd_cluster.start(t) as cluster:
         # Patroni is last, since its threads cannot be stopped.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Builds go_client.go on Debian's go-zookeeper, without a network, and runs it against a server."""
+"""Builds go_client.go and runs it against a server."""
 
 import os
 import subprocess
@@ -29,7 +29,7 @@ def go_client(t):
 
 def main():
     options, server_class = pandotest.arguments(__doc__)
-    golang.need("github.com/samuel/go-zookeeper", "golang-github-samuel-go-zookeeper-dev")
+    golang.need(os.path.join(HERE, "go_client.go"))
     runner = pandotest.Runner(options, server_class)
     runner.run("go-zookeeper", go_client)
     runner.finish()

@@ -286,7 +286,7 @@ def write_lock_to_read(t, _program):
 def main():
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
     if shutil.which("javac") is None or jvm.missing("curator"):
-        pandotest.skip("a Java compiler and Apache Curator: openjdk-17-jdk-headless, libcurator-recipes-java")
+        pandotest.skip("a JDK 25 in the PATH, and the package libcurator-recipes-java")
     try:
         import httpapi  # noqa: F401 pylint: disable=import-outside-toplevel,unused-import
         import kazoo  # noqa: F401 pylint: disable=import-outside-toplevel,unused-import

@@ -264,7 +264,7 @@ def main():
                             help="to make meanwhile, half of them while it is away (default: 960)")
     options, server_class = pandotest.arguments(__doc__, more)
     if shutil.which("javac") is None:
-        pandotest.skip("a Java compiler is missing (package openjdk-17-jdk-headless)")
+        pandotest.skip("a Java compiler is missing; put a JDK 25 in the PATH")
     if jvm.missing():
         pandotest.skip("ZooKeeper's Java client is missing (package libzookeeper-java)")
     runner = pandotest.Runner(options, server_class)

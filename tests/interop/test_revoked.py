@@ -107,7 +107,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(
         __doc__, lambda parser: parser.add_argument("--consul-lock", action="store_true", help="Consul's command too")))
     etcd_cluster.need(etcdctl="etcd-client")
-    golang.need("github.com/samuel/go-zookeeper", "golang-github-samuel-go-zookeeper-dev")
+    golang.need(HERE / "revoked/holder.go")
     if jvm.missing("curator"):
         pandotest.skip(jvm.missing("curator") + " is missing")
     etcd, consul = web.Port(), web.Port()

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/samuel/go-zookeeper/zk"
+	"github.com/go-zookeeper/zk"
 )
 
 func check(err error) {

@@ -1,24 +1,41 @@
-"""Builds Go programs on Debian's libraries, without a network."""
+"""Builds Go programs, each with the modules of the go.mod above it. Go's own cache keeps the compiled libraries."""
 
+import fcntl
 import os
+import pathlib
 import shutil
 import subprocess
 
 import pandotest
 
-GOPATH = "/usr/share/gocode"
+
+def _go(source, *words):
+    """One at a time, or tests that start together would all compile the same libraries."""
+    with open(__file__, "rb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run(["go", *words, source.name], cwd=source.parent, env={**os.environ, "CGO_ENABLED": "0"},
+                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
 
 
-def need(library, package):
-    """Skips the test unless Go and the library with that import path are installed."""
-    if shutil.which("go") is None or not os.path.isdir(os.path.join(GOPATH, "src", library)):
-        pandotest.skip("the Go client needs the packages golang-go and " + package)
+def need(*sources):
+    """Fetches what they import, or skips the test. Call it before entering a network of the test's own."""
+    if shutil.which("go") is None:
+        pandotest.skip("the Go programs need Go 1.27 in the PATH")
+    for source in map(pathlib.Path, sources):
+        try:
+            _go(source, "list")
+        except subprocess.CalledProcessError as error:
+            pandotest.skip(f"the modules of {source.name} could not be fetched: {error.output[-600:]}")
 
 
-def build(source, directory):
-    """The path of the program. The compiled libraries are kept in PANDO_GO_CACHE, or else in Go's own cache."""
-    program = os.path.join(directory, os.path.splitext(os.path.basename(source))[0])
-    env = dict(os.environ, GO111MODULE="off", GOPATH=GOPATH, GOPROXY="off", GOFLAGS="", CGO_ENABLED="0",
-               GOCACHE=os.environ.get("PANDO_GO_CACHE", ""))
-    subprocess.run(["go", "build", "-o", program, source], env=env, check=True)
+def build(source, directory, modfile=None):
+    """The path of the program. A modfile stands in for the go.mod."""
+    source = pathlib.Path(source)
+    program = os.path.abspath(os.path.join(directory, source.stem))
+    try:
+        _go(source, "build", "-gcflags=all=-dwarf=false", "-ldflags=-s", *([f"-modfile={modfile}"] if modfile else []),
+            "-o", program)
+    except subprocess.CalledProcessError as error:
+        error.add_note(error.output)
+        raise
     return program

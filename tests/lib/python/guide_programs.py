@@ -34,7 +34,7 @@ done"""
 
 
 def need():
-    golang.need("github.com/samuel/go-zookeeper/zk", "golang-github-samuel-go-zookeeper-dev")
+    golang.need(EXAMPLES / "leader.go")
     if jvm.missing("curator", "netty") or not importlib.util.find_spec("kazoo"):
         pandotest.skip("the guide's programs need the packages libcurator-recipes-java and python3-kazoo")
 

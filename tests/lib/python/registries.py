@@ -15,6 +15,7 @@ import sys
 import tempfile
 
 import apps
+import golang
 import pandotest
 
 TABLE = apps.TABLE.with_name("registries.txt")
@@ -48,20 +49,10 @@ def _pypi(work, packages):
     _run(work, sys.executable, "-m", "pip", "install", "--quiet", "--only-binary=:all:", "--target=out", *packages)
 
 
-def _go_sources(packages):
-    """By the programs' names. The import paths of Debian's etcd 3.4 become those of later releases."""
-    return {path.stem: path.read_text().replace("etcd/clientv3", "etcd/client/v3")
-            .replace("etcd/etcdserver", "etcd/server/v3/etcdserver")
-            for path in (TABLE.parent / word for word in packages if word.endswith(".go"))}
-
-
-def _go(work, packages):
-    for name, text in _go_sources(packages).items():
-        (work / name).mkdir()
-        (work / name / "main.go").write_text(text)
-    modules = [word for word in packages if "@" in word]
-    for words in ["mod", "init", "test"], ["get", *modules], ["build", "-mod=mod", "-o", "out/", "./..."]:
-        _run(work, "go", *words, CGO_ENABLED="0")
+def _go(work, files):
+    modfile, *sources = (TABLE.parent / word for word in files)
+    for source in sources:
+        golang.build(source, work / "out", modfile)
 
 
 def _cargo(work, packages):
@@ -76,8 +67,8 @@ def _cargo(work, packages):
 def fetch(name):
     """The directory with its jars, modules or programs. Call it before entering a network of the test's own."""
     registry, *packages = PROGRAMS[name]
-    recipe = repr([packages, _go_sources(packages),
-                   *((TABLE.parent / word).read_text() for word in packages if word.endswith(".rs"))])
+    recipe = repr([(TABLE.parent / word).read_text() if word.endswith((".go", ".mod", ".rs")) else word
+                   for word in packages])
     home = apps.HOME / ("%s-%s" % (name, hashlib.sha256(recipe.encode()).hexdigest()[:8]))
     apps.HOME.mkdir(parents=True, exist_ok=True)
     with open(apps.HOME / (registry + ".lock"), "wb") as lock, tempfile.TemporaryDirectory(dir=apps.HOME) as work:
