@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""python3-consul and Patroni's Consul store (without a PostgreSQL) on three members, whose leader is killed meanwhile.
+"""py-consul and Patroni's Consul store (without a PostgreSQL) on three members, whose leader is killed meanwhile.
 With --consul the members are real ones."""
 
 import concurrent.futures
@@ -22,7 +22,7 @@ try:
     import consul
     from patroni.dcs import get_dcs
 except ImportError as missing:
-    pandotest.skip("%s; install the packages python3-consul and patroni" % missing)
+    pandotest.skip(str(missing))
 
 
 def client_of(member):
@@ -50,7 +50,7 @@ def keys(t, c):
     t.eq(c.kv.get("app/", keys=True, separator="/")[1], ["app/a", "app/b/"], "one level")
     t.eq([entry["Value"] for entry in c.kv.get("app", recurse=True)[1]], [b"x", b"z"], "all below")
     stored = False
-    with contextlib.suppress(ValueError, OSError):  # the error is no JSON, or comes before the value is sent
+    with contextlib.suppress(consul.exceptions.ClientError, OSError):  # it may come before the value is sent
         stored = c.kv.put("large", bytes(5 << 20))
     t.eq(stored, False, "a value that is too large")
     t.ok(c.status.leader() in c.status.peers() and len(c.status.peers()) == 3, "the leader is one of three")
@@ -80,9 +80,9 @@ def across_a_failover(t):
              "its lock is free, and delayed")
 
         t.eq([leader_for(one), leader_for(two)], ["one", "one"], "Patroni's leader")
-        t.ok(one.update_leader(1000) and not two.attempt_to_acquire_leader(), "it still leads")
-        waiting = pool.submit(two.watch, two.cluster.leader.index, PATIENCE)
-        t.ok(leader_for(one) == "one" and one.delete_leader(), "the leader steps down")
+        t.ok(one.update_leader(one.get_cluster(), 1000) and not two.attempt_to_acquire_leader(), "it still leads")
+        waiting = pool.submit(two.watch, two.cluster.leader.version, PATIENCE)
+        t.ok(leader_for(one) == "one" and one.delete_leader(one.cluster.leader), "the leader steps down")
         t.ok(waiting.result(), "the other notices")
         # Patroni asks for half its TTL, and relies on getting all of it.
         two.set_ttl(20)

@@ -134,12 +134,12 @@ def zookeeper_checks(clients, cluster, folder):
 def etcd_checks(clients, cluster, folder):
     return {"clientv3": clients.contenders(
                 "/clientv3", [golang.build(HERE / "drill/clientv3.go", folder), cluster.endpoints]),
-            **{"python3-etcd3 at member %d" % n: clients.watcher("/py%d" % n, [*PYTHON, "etcd3", member.endpoint])
+            **{"python-etcd3 at member %d" % n: clients.watcher("/py%d" % n, [*PYTHON, "etcd3", member.endpoint])
                for n, member in enumerate(cluster, 1)}}
 
 
 def consul_checks(clients, cluster, folder):
-    return {"python3-consul at member %d" % n:
+    return {"py-consul at member %d" % n:
             clients.contenders("/py%d" % n, [*PYTHON, "consul", member.consul.address])
             for n, member in enumerate(cluster, 1)}
 

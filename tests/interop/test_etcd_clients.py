@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """etcd's clients on three members, whose leader is killed meanwhile: etcdctl, the Go client with its recipes,
-python3-etcd3, etcd3gw, and Patroni's etcd3 store (without a PostgreSQL). With --etcd the members are real ones."""
+python-etcd3, etcd3gw, and Patroni's etcd3 store (without a PostgreSQL). With --etcd the members are real ones."""
 
 import concurrent.futures
 import contextlib
@@ -27,14 +27,14 @@ from pandotest import wait_until  # noqa: E402
 from programs import Service  # noqa: E402
 
 try:
-    import etcd3
     import etcd3gw.watch
     import grpc
     from patroni.dcs import get_dcs
     from patroni.exceptions import DCSError
     import patroni.dcs.etcd3  # noqa: F401
+    from python_etcd3 import etcd3
 except ImportError as missing:
-    pandotest.skip("%s; install the packages python3-etcd3, python3-etcd3gw, patroni and python3-etcd" % missing)
+    pandotest.skip(str(missing))
 
 
 class Etcdctl(Service):
@@ -249,13 +249,13 @@ def patroni_store(t, cluster):
     cluster.kill_leader()
     for store in one, two:
         eventually(store.get_cluster, "the store after the failover")
-    eventually(lambda: one.update_leader(1000), "the leader's renewal")
+    eventually(lambda: one.update_leader(one.get_cluster(), 1000), "the leader's renewal")
     t.eq(eventually(lambda: [two.attempt_to_acquire_leader()], "an attempt")[0] or False, False, "it still leads")
-    t.eq([bool(two.set_config_value(json.dumps({"loop_wait": n}), config.index)) for n in (2, 3)], [True, False],
+    t.eq([bool(two.set_config_value(json.dumps({"loop_wait": n}), config.version)) for n in (2, 3)], [True, False],
          "two edits of one version")
     eventually(lambda: one.get_cluster().config.data == {"loop_wait": 2}, "the edit at the leader")
 
-    t.ok(one.delete_leader(), "the leader steps down")
+    t.ok(one.delete_leader(one.get_cluster().leader), "the leader steps down")
     eventually(lambda: leader_for(two) is None, "the other to notice")
     two.set_ttl(2)
     eventually(two.attempt_to_acquire_leader, "a switchover")

@@ -60,9 +60,8 @@ class Contender:
 
 
 class Rival(subprocess.Popen):
-    def __init__(self, words, recipes, **variables):
-        super().__init__(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
-                         env={**os.environ, **variables})
+    def __init__(self, words, recipes):
+        super().__init__(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         self.recipes, self.contenders, self.leaders = recipes, {}, {}
         threading.Thread(target=self.listen, args=(os.dup(self.stdout.fileno()),), daemon=True).start()
 
@@ -144,10 +143,8 @@ class World(contextlib.ExitStack):
         kazoo = [sys.executable, os.path.join(HERE, "rivals/with_kazoo.py"), server.hosts]
         recipes = "Lock", "WriteLock", "ReadLock", "Election"
         self.kazoo = self.enter_context(Rival(kazoo, recipes))
-        self.rivals = {"Curator": self.curator, "Debian's kazoo": self.kazoo}
+        self.rivals = {"Curator": self.curator, "kazoo": self.kazoo}
         if newest:
-            self.rivals["the newest kazoo"] = self.enter_context(
-                Rival(kazoo, recipes, PYTHONPATH=str(registries.fetch("kazoo"))))
             self.rivals["go-zookeeper"] = self.enter_context(
                 Rival([registries.fetch("go-zookeeper") / "zk_rival", server.hosts], ["Lock"]))
             self.rivals["the last release"] = Command(server, releases.tool(runner))
@@ -203,8 +200,6 @@ def take_turns(t, w, queue):
 
 def in_every_order(t, w, rival):
     for ours, recipe, order in itertools.product(w.ours, rival.recipes, ORDERS):
-        if rival is w.kazoo and recipe == "ReadLock" and order == "OTO":
-            continue  # in kazoo 2.8 it waits for later writers too, and so deadlocks beside kazoo's own
         path = new_path()
         take_turns(t, w, [w.join(*(ours if who == "O" else (rival, recipe)), path) for who in order])
     t.eq(w.command.warnings, [], "warnings")

@@ -15,7 +15,6 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 
 import consul  # noqa: E402
-import etcd3  # noqa: E402
 from kazoo.client import KazooClient  # noqa: E402
 
 import consul_cluster  # noqa: E402
@@ -23,6 +22,7 @@ import jvm  # noqa: E402
 import key_commands  # noqa: E402
 import pandotest  # noqa: E402
 from command import Tool, expect, pando  # noqa: E402
+from python_etcd3 import etcd3  # noqa: E402
 
 DIRECTORIES = ["", "/a", "/a/b", "/c"]
 LEAVES = [directory + name for directory in DIRECTORIES for name in ("/x", "/y")]

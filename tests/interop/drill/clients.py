@@ -1,7 +1,8 @@
 """Python's clients in the drill; test_drill.py describes their input and output. The first argument names one.
 
-python3-etcd3 and python3-consul know one member and never reconnect, so these do what their users must."""
+python-etcd3 and py-consul know one member and never reconnect, so these do what their users must."""
 
+import os
 import sys
 import threading
 import time
@@ -21,6 +22,7 @@ def contend(acquire, release):
 
 
 def use_etcd3(endpoint, key):
+    os.environ["PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION"] = "python"  # see python_etcd3.py
     import etcd3
     import grpc
     revision = None

@@ -45,6 +45,7 @@ def use_c(say, hosts, credential, path):
 
 
 def use_etcd3(say, endpoint, credential, path):
+    os.environ["PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION"] = "python"  # see python_etcd3.py
     import etcd3
     import grpc
     user, password = credential.split(":")

@@ -1,4 +1,4 @@
-"""etcd's calls, over gRPC and over the JSON gateway. The messages are python3-etcd3's, and owe nothing to pandod's.
+"""etcd's calls, over gRPC and over the JSON gateway. The messages are python-etcd3's, and owe nothing to pandod's.
 
     with Grpc(server) as api:                            or Gateway(server)
         api.call("Put", key=b"/a", value=b"1").header.revision
@@ -18,10 +18,9 @@ import zkwire
 
 try:
     import grpc
-    from etcd3.etcdrpc import auth_pb2, kv_pb2, rpc_pb2
-    from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+    from python_etcd3 import auth_pb2, descriptor_pb2, descriptor_pool, json_format, kv_pb2, message_factory, rpc_pb2
 except ImportError:
-    pandotest.skip("etcd's calls need the package python3-etcd3")
+    pandotest.skip("etcd's calls need the Python package etcd3")
 
 ROUTES = {"Range": "kv/range", "Put": "kv/put", "DeleteRange": "kv/deleterange", "Txn": "kv/txn",
           "Compact": "kv/compaction", "LeaseGrant": "lease/grant", "LeaseRevoke": "lease/revoke",
@@ -30,7 +29,7 @@ ROUTES = {"Range": "kv/range", "Put": "kv/put", "DeleteRange": "kv/deleterange",
 
 
 def _load():
-    """python3-etcd3 has the messages of etcd 3.3. This adds what 3.4 has added to watches."""
+    """python-etcd3 has the messages of etcd 3.3. This adds what 3.4 has added to watches."""
     pool, field = descriptor_pool.DescriptorPool(), descriptor_pb2.FieldDescriptorProto
     rpc = descriptor_pb2.FileDescriptorProto.FromString(rpc_pb2.DESCRIPTOR.serialized_pb)
     messages = {message.name: message for message in rpc.message_type}
@@ -45,20 +44,20 @@ def _load():
             messages[message].field.add(name=name, number=number, type=kind, label=field.LABEL_OPTIONAL, **more)
     for file in kv_pb2.DESCRIPTOR.serialized_pb, auth_pb2.DESCRIPTOR.serialized_pb, rpc.SerializeToString():
         pool.AddSerializedFile(file)
-    return pool.FindFileByName(rpc.name), message_factory.MessageFactory(pool)
+    return pool.FindFileByName(rpc.name)
 
 
-_FILE, _FACTORY = _load()
+_FILE = _load()
 _METHODS = {method.name: method for service in _FILE.services_by_name.values() for method in service.methods}
 
 
 def request(name, /, **fields):
     """The request of that call. Nested messages are dicts, and enums are names."""
-    return _FACTORY.GetPrototype(_METHODS[name].input_type)(**fields)
+    return message_factory.GetMessageClass(_METHODS[name].input_type)(**fields)
 
 
 def _response_class(name):
-    return _FACTORY.GetPrototype(_METHODS[name].output_type)
+    return message_factory.GetMessageClass(_METHODS[name].output_type)
 
 
 def as_json(message):
