@@ -105,12 +105,12 @@ class Side:
         fields = {}
         for field, value in message.ListFields():
             if field.message_type is not None:
-                value = [*map(self.plain, value)] if field.label == field.LABEL_REPEATED else self.plain(value)
+                value = [*map(self.plain, value)] if field.is_repeated else self.plain(value)
             elif field.name in REVISIONS:
                 value = self.ranks.get(value, "the unknown revision %d" % value)
             elif field.name in ("cluster_id", "member_id", "raft_term"):
                 value = True
-            elif field.label == field.LABEL_REPEATED:
+            elif field.is_repeated:
                 value = list(value)
             fields[field.name] = value
         return fields
