@@ -5,7 +5,7 @@ Several sessions take turns: one sends a batch and reads its answers, then the n
 requests in one order, and what each session is told, and when, follows from that alone. Compared are the events,
 codes and every field of the answers; of zxids only their order, since the two servers count differently, and of
 times that they are those of their zxids. Where pandod means to differ, ACCEPTED says so, with the words under which
-pando-protocol(7) explains it.
+the manual explains it.
 
     tests/interop/test_differential.py --requests 300000 --seed 7
 """
@@ -144,7 +144,7 @@ def descendants_of_empty_path(request, pando, real):
     return request[:2] == ("all_children_number", ("",)) and pando[:3] == real[:3] and pando[3] + 1 == real[3]
 
 
-# How pando-protocol(7), or for 3.9 compatibility.md, begins to explain it, and whether a difference is that one.
+# How pando-protocol(7), operations.md or compatibility.md begins to explain it, and whether a difference is that one.
 ACCEPTED = (
     ("create2 in a multi is answered with type 15", multi_create2),
     ("checkWatches considers only the connection's own watches", check_watches),
