@@ -129,7 +129,7 @@ def the_service_with_standbys(t, admin, members):
     for host in members:
         host.must("systemctl reload scheduler")
     first.logs("got HUP", "-u scheduler")
-    admin.must(SECURED + recipe("pando revoke"), USER)
+    admin.must(SECURED + recipe("pando revoke /app/locks"), USER)
     second.logs("acquired", "-u scheduler")
     t.ok("acquired" not in third.must("journalctl -u scheduler"), "the third still waits")
     for host in reversed(members):
