@@ -35,7 +35,7 @@ def _run(work, *command, **variables):
 
 def _maven(work, packages):
     def dependency(package, more=""):
-        fields = zip(("groupId", "artifactId", "version"), package.split(":"))
+        fields = zip(("groupId", "artifactId", "version", "classifier"), package.split(":"))
         return "<dependency>%s%s</dependency>" % ("".join(f"<{key}>{value}</{key}>" for key, value in fields), more)
 
     (work / "pom.xml").write_text(POM % (

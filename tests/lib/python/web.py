@@ -13,8 +13,9 @@ import zkwire
 
 HOST = "127.0.0.1"
 # What ZooKeeper needs for its own /commands.
-ADMIN_SERVER_JARS = jvm.debian(*("jetty9-" + part for part in ("server", "servlet", "util", "http", "io", "security")),
-                               "jackson-core", "jackson-databind", "jackson-annotations", "servlet-api")
+ADMIN_SERVER_JARS = jvm.other("jetty", "jakarta.servlet", "jackson") or jvm.debian(
+    *("jetty9-" + part for part in ("server", "servlet", "util", "http", "io", "security")),
+    "jackson-core", "jackson-databind", "jackson-annotations", "servlet-api")
 
 
 class Reply:
