@@ -28,13 +28,13 @@ class TlsHandler(SequentialThreadingHandler):  # type: ignore[misc]
 
     def read_files(self) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=self.ca_file)
-        context.check_hostname = False  # kazoo passes on only the server's address
         if self.cert_file:
             context.load_cert_chain(self.cert_file)
         return context
 
-    def create_connection(self, address: tuple[str, int], timeout: float, **_: object) -> socket.socket:
-        return self.read_files().wrap_socket(super().create_connection(address, timeout))
+    def create_connection(self, address: tuple[str, int], hostname: str, timeout: float, **_: object) -> socket.socket:
+        plain = super().create_connection(address, timeout=timeout)
+        return self.read_files().wrap_socket(plain, server_hostname=hostname)
 
 
 def lead(client: KazooClient, lock: Lock, state: str) -> None:

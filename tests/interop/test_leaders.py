@@ -112,15 +112,23 @@ def public_certificate(t, e):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(other.cert, other.key)
     e.environment["SSL_CERT_FILE"] = public.cert
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        e.words[e.words.index(e.target.servers)] = "127.0.0.1:%d" % server.getsockname()[1]
-        e.start()
-        server.settimeout(attached.PATIENCE)
-        try:
-            context.wrap_socket(server.accept()[0], server_side=True).close()
-            t.fail("it trusts one of the system's CAs")
-        except ssl.SSLError as error:
-            t.eq(error.reason, "TLSV1_ALERT_UNKNOWN_CA", "its reason")
+    words = e.words[:]
+
+    def refusal(ca):
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            swaps = {e.target.servers: "127.0.0.1:%d" % server.getsockname()[1], e.target.ca: ca}
+            e.words = [swaps.get(word, word) for word in words]
+            program = e.start()
+            server.settimeout(attached.PATIENCE)
+            try:
+                context.wrap_socket(server.accept()[0], server_side=True).close()
+            except ssl.SSLError as error:
+                return error.reason
+            finally:
+                program.kill()
+
+    t.eq(refusal(e.target.ca), "TLSV1_ALERT_UNKNOWN_CA", "a certificate from one of the system's CAs")
+    t.ok("ALERT_BAD_CERTIFICATE" in str(refusal(public.cert)), "one from its own CA, for another name")
 
 
 def main():
