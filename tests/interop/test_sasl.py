@@ -177,7 +177,8 @@ def key_versions(t, realm):
 def zookeeper_with(realm, module):
     server = pandotest.ZooKeeper(PROVIDER, start=False)
     server.java = server.java + ["-D%s=%s" % (JAAS, write(realm, "zookeeper.conf", "Server { %s };" % module)),
-                                 "-Djava.security.krb5.conf=" + realm.configuration]
+                                 "-Djava.security.krb5.conf=" + realm.configuration,
+                                 *("-D%s=%s" % pair for pair in jvm.DIGEST_MD5.items())]
     return server.start()
 
 

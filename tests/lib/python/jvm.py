@@ -31,7 +31,7 @@ LIBRARIES = {
     "commons-io": ["commons-io"],
     "dnsjava": [],
 }
-# The properties that a client needs to log in with a password: from 3.9.4 on, it refuses to by default.
+# The properties that logins with a password need, in the client from 3.9.4 on, and in the server of 3.10.
 DIGEST_MD5 = {"zookeeper.fips-mode": "false"}
 # Always Debian's, so that logging is set up in one way.
 LOGGING = ["slf4j-api", "slf4j-simple", "log4j-1.2"]
