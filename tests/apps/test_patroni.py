@@ -22,7 +22,9 @@ import web  # noqa: E402
 from programs import Service  # noqa: E402
 
 BIN = next(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"), pathlib.Path("/none/initdb")).parent
-USER = "postgres" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root
+# PostgreSQL refuses to run as root. Patroni must still read this Python, which may be in root's home.
+AS_USER = [] if os.geteuid() else ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups",
+                                   "--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]
 
 
 class Patroni(Service):
@@ -40,9 +42,9 @@ class Patroni(Service):
                            "authentication": {"superuser": {"username": "postgres"},
                                               "replication": {"username": "replicator"}},
                            "parameters": {"unix_socket_directories": "", "fsync": "off", "shared_buffers": "8MB"}}}))
-        if USER:
-            shutil.chown(self.folder, USER)
-        super().__init__(["patroni", "patroni.yml"], cwd=self.folder, user=USER,
+        if AS_USER:
+            shutil.chown(self.folder, "postgres")
+        super().__init__([*AS_USER, sys.executable, "-B", "-m", "patroni", "patroni.yml"], cwd=self.folder,
                          env={"HOME": str(self.folder), "PATH": os.defpath})
 
     def kill(self):
@@ -95,7 +97,7 @@ def start_pair(stack, scope, store):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
-    etcd_cluster.need(patroni="patroni", **{str(BIN / "initdb"): "postgresql"})
+    etcd_cluster.need(**{str(BIN / "initdb"): "postgresql"})
     with drill.start(t) as site, contextlib.ExitStack() as stack:
         drill.run(t, site, {"Patroni on " + protocol: start_pair(stack, protocol, store_of(site.cluster, protocol))
                             for protocol in site.protocols})
