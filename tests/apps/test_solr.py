@@ -12,8 +12,8 @@ import application  # noqa: E402
 import web  # noqa: E402
 
 NODE = """<solr><solrcloud><str name="host">127.0.0.1</str><int name="hostPort">%d</int>
-<str name="hostContext">solr</str><int name="zkClientTimeout">30000</int></solrcloud></solr>"""
-CONFIG = """<config><luceneMatchVersion>9.12</luceneMatchVersion><schemaFactory class="ClassicIndexSchemaFactory"/>
+<int name="zkClientTimeout">30000</int></solrcloud></solr>"""
+CONFIG = """<config><luceneMatchVersion>10.4</luceneMatchVersion><schemaFactory class="ClassicIndexSchemaFactory"/>
 <updateHandler class="solr.DirectUpdateHandler2"><updateLog/></updateHandler>
 <requestHandler name="/select" class="solr.SearchHandler"/></config>"""
 SCHEMA = """<schema name="load" version="1.7"><uniqueKey>id</uniqueKey>

@@ -38,9 +38,13 @@ def _maven(work, packages):
         fields = zip(("groupId", "artifactId", "version", "classifier"), package.split(":"))
         return "<dependency>%s%s</dependency>" % ("".join(f"<{key}>{value}</{key}>" for key, value in fields), more)
 
+    exclusions = "<exclusions>%s</exclusions>" % "".join(
+        "<exclusion><groupId>%s</groupId><artifactId>*</artifactId></exclusion>" % p[1:]
+        for p in packages if p.startswith("-"))
+    packages = [p for p in packages if not p.startswith("-")]
     (work / "pom.xml").write_text(POM % (
         "".join(dependency(p, "<type>pom</type><scope>import</scope>") for p in packages if "-dependencies:" in p),
-        "".join(dependency(p) for p in packages if "-dependencies:" not in p)))
+        "".join(dependency(p, exclusions) for p in packages if "-dependencies:" not in p)))
     _run(work, "mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DincludeScope=runtime",
          "-DoutputDirectory=out", MAVEN_OPTS=os.environ.get("MAVEN_OPTS", "") + " -XX:TieredStopAtLevel=1")
 
