@@ -596,8 +596,6 @@ def released_secure(t, k):
 def importing(t, k):
     """The applications come along from a real ZooKeeper."""
     k.must(INSTALL)
-    # Java 17 crashes on the cgroups that it sees here.
-    pandotest.ZooKeeper.java = ["-XX:-UseContainerSupport"]
     with pandotest.ZooKeeper() as old, attached.Applications(attached.Target(f"{old.hosts},{members()}")) as moving:
         old.terminate()
         prepare_import(k, old.data)

@@ -141,8 +141,6 @@ def replacing_zookeeper(t):
 
     block = pages.block(GUIDE, "--env-file zoo1.env")
     pathlib.Path("zoo1.env").write_text(pages.block(GUIDE, "ZOO_MY_ID=1").replace("'", ""))
-    # Java 17 crashes on the cgroups that it sees here.
-    pandotest.ZooKeeper.java = ["-XX:-UseContainerSupport"]
     with pandotest.ZooKeeper() as old, attached.Applications(attached.Target(f"{old.hosts},{members(2181)}")) as moving:
         old.terminate()
         for volume, without in (("zoo1-data", "log.*"), ("zoo1-log", "snapshot.*")):
