@@ -1,6 +1,7 @@
 rt_lib = static_library('pando_rt',
   'runtime/rt_assert.c', 'runtime/rt_blob.c', 'runtime/rt_buf.c', 'runtime/rt_crc32c.c', 'runtime/rt_err.c',
   'runtime/rt_heap.c', 'runtime/rt_mem.c', 'runtime/rt_names.c', 'runtime/rt_rand.c', 'runtime/rt_set.c',
+  'runtime/rt_text.c',
   include_directories: root_inc,
   override_options: hot_code)
 rt_dep = declare_dependency(link_with: rt_lib, include_directories: root_inc)

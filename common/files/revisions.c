@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_buf.h"
+#include "schema/runtime/rt_text.h"
 
 /* Returns the first revision with that digest, or else the last. */
 static struct revision read_until(const char *beside, uint64_t digest)
@@ -15,8 +16,7 @@ static struct revision read_until(const char *beside, uint64_t digest)
 	rt_buf_init(&path, SIZE_MAX);
 	rt_buf_fmt(&path, "%.*s" REVISIONS_FILE, slash != NULL ? (int)(slash + 1 - beside) : 0,
 		beside);
-	rt_buf_char(&path, '\0');
-	FILE *file = fopen((const char *)path.p, "re");
+	FILE *file = fopen(rt_buf_text(&path), "re");
 	rt_buf_done(&path);
 	if (file == NULL)
 		return found;

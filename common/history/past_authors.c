@@ -4,6 +4,7 @@
 
 #include "common/history/past_undo.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 enum { SESSION_DIGITS_MAX = 16 };
 
@@ -28,8 +29,7 @@ static char *text_of(void (*put)(struct rt_buf *, const struct pando_change *),
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
 	put(&text, change);
-	rt_buf_char(&text, 0);
-	return (char *)text.p;
+	return rt_buf_text(&text);
 }
 
 char *past_author_text(const struct pando_change *change)

@@ -8,6 +8,7 @@
 #include "common/history/past_moves.h"
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 /* One query reads several transactions of a session if they are this close. It also gets the values of all that the
  * session has written in between, so a larger distance would trade round trips for megabytes. */
@@ -461,8 +462,7 @@ char *past_verdict_text(const struct past_verdict *v)
 			v->risk == PAST_UNFINISHED ? "the rest of its move is not recorded"
 			: v->has_gap ? "the history has a gap in what was written with it"
 				     : "not all that was written with it could be read");
-	rt_buf_char(&text, 0);
-	return (char *)text.p;
+	return rt_buf_text(&text);
 }
 
 void past_moves_done(struct past_moves *m)

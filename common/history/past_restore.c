@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 enum { ATTEMPTS_MAX = 8 };
 
@@ -43,9 +44,8 @@ static void object_to_change(
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
 	past_describe(&text, change);
-	rt_buf_char(&text, 0);
 	object(x, outcome, change->path);
-	x->culprit_change = (char *)text.p;
+	x->culprit_change = rt_buf_text(&text);
 	x->culprit_zxid = change->zxid;
 }
 
@@ -248,9 +248,8 @@ static void add_records(struct past_restore *x)
 	else
 		rt_buf_fmt(&why, "%s 0x%llx", o->is_undo ? "undo --since" : "restore --at",
 			(unsigned long long)o->at);
-	rt_buf_char(&why, '\0');
 	past_config_record(&x->config, x->txn.steps, x->txn.step_count,
-		&(struct past_record_notes){ o->author, (const char *)why.p, !x->has_no_login });
+		&(struct past_record_notes){ o->author, rt_buf_text(&why), !x->has_no_login });
 	rt_buf_done(&why);
 	x->txn.records = x->config.records;
 	x->txn.record_count = x->config.record_count;

@@ -16,6 +16,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_hex.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 #define CHECKPOINT_BYTES 256u    /* within a sector, so that it is replaced in one piece */
 #define STREAM_CHUNK_BYTES 2048u /* and one line: usually a single write to a pipe */
@@ -101,8 +102,7 @@ static void read_rotated_tail(const struct audit_writer *w, struct audit_tail *i
 		return;
 	rt_buf_init(&name, SIZE_MAX);
 	audit_files_name(numbers[count - 1], &name);
-	rt_buf_char(&name, '\0');
-	int fd = openat(w->dir_fd, (const char *)name.p, O_RDONLY | O_CLOEXEC);
+	int fd = openat(w->dir_fd, rt_buf_text(&name), O_RDONLY | O_CLOEXEC);
 	if (fd >= 0 && audit_files_read_tail(fd, w->options.key, UINT64_MAX, &tail) == 0) {
 		inout->last = tail.last;
 		inout->last_authentic = tail.last_authentic;

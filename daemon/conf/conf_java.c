@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 #define BLANKS " \t\n\r"
 
@@ -211,8 +212,7 @@ static void check_script(
 		run_conf_fail(report,
 			"%s; it may hold settings that closed ZooKeeper, so let pandod read it, or move it away",
 			why.text);
-	rt_buf_char(&text, '\0');
-	for (char *rest = (char *)text.p, *line; (line = strsep(&rest, "\r\n")) != NULL;)
+	for (char *rest = rt_buf_text(&text), *line; (line = strsep(&rest, "\r\n")) != NULL;)
 		if (line[strspn(line, BLANKS)] != '#' && strstr(line, "CLIENT_JVMFLAGS=") == NULL)
 			check_text(conf, where, line, report);
 	rt_buf_done(&path);

@@ -13,6 +13,7 @@
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_say.h"
+#include "schema/runtime/rt_text.h"
 
 #define HISTORY_BYTES (INT64_C(1) << 40) /* so that nothing is pruned */
 
@@ -64,11 +65,10 @@ static int configure(struct run_conf *conf, const char *scratch, struct rt_err *
 	conf->auth.digest_enabled = true;
 	rc = digest_identity(
 		run_conf_digest_algorithm(conf), rt_buf_view(&login), &digest, ret_err);
-	rt_buf_char(&digest, '\0');
 	free(conf->super_digest);
 	free(conf->data_dir);
 	free(conf->data_log_dir);
-	conf->super_digest = (char *)digest.p;
+	conf->super_digest = rt_buf_text(&digest);
 	conf->data_dir = folder_join(scratch, ".");
 	conf->data_log_dir = NULL;
 	conf->server_id = 0;

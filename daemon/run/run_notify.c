@@ -4,6 +4,7 @@
 
 #include "daemon/admin/admin_standing.h"
 #include "daemon/os/os_service.h"
+#include "schema/runtime/rt_text.h"
 
 #define DAY_US "86400000000"
 
@@ -32,8 +33,7 @@ static void send_line(void)
 	else
 		rt_buf_fmt(&text, "STATUS=%s", line.mode);
 	rt_buf_str(&text, line.reload);
-	rt_buf_char(&text, '\0');
-	line.sent = os_service_notify((const char *)text.p, false);
+	line.sent = os_service_notify(rt_buf_text(&text), false);
 	rt_buf_done(&text);
 }
 

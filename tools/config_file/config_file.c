@@ -7,6 +7,7 @@
 #include "common/text/utf16.h"
 #include "common/text/utf8.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/text.h"
 
 #define WARNINGS_MAX 20u
@@ -197,9 +198,8 @@ static bool store_for_profiles(
 		rt_buf_clear(&name);
 		rt_buf_fmt(&name, "%.*s,%.*s%s", (int)stem, r->layer, (int)profile.len,
 			(const char *)profile.p, r->layer + stem);
-		rt_buf_char(&name, '\0');
 		good = good && ((*inout_copies)++ == 0 || count_document(r)) &&
-		       store_document(r, (const char *)name.p);
+		       store_document(r, rt_buf_text(&name));
 	}
 	rt_buf_done(&name);
 	return good;

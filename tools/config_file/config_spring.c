@@ -6,6 +6,7 @@
 
 #include "common/settings/spring_root.h"
 #include "common/settings/spring_scalar.h"
+#include "schema/runtime/rt_text.h"
 
 #define OPTIONAL "optional:"
 #define BLANKS " \t\n"
@@ -48,9 +49,9 @@ static bool note_imports(struct config_reader *r, const struct config_entry *e)
 static void set_prefixed(
 	struct pairs *layer, const char *prefix, const char *key, const char *value)
 {
-	char *name;
-	MUST(asprintf(&name, "%s%s", prefix, key) >= 0 && pairs_set(layer, name, value));
-	free(name);
+	char *name = rt_format("%s%s", prefix, key);
+	MUST(pairs_set(layer, name, value));
+	rt_free(name);
 }
 
 static bool store_entry(struct config_reader *r, struct pairs *layer, const struct config_entry *e)

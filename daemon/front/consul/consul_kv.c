@@ -1,6 +1,8 @@
 /* /v1/kv: reads, listings and single writes. */
 #include "daemon/front/consul/consul_int.h"
 
+#include "schema/runtime/rt_text.h"
+
 #define PLAIN_IN_URL "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~/"
 
 /* ---- Reads ---- */
@@ -161,8 +163,7 @@ static void redirect(struct http_request *req, struct rt_slice path)
 		rt_buf_fmt(&location, strchr(PLAIN_IN_URL, path.p[i]) != NULL ? "%c" : "%%%02x",
 			path.p[i]);
 	rt_buf_str(&location, http_query_text(req));
-	rt_buf_char(&location, '\0');
-	if (http_set_header(req, "Location", (const char *)location.p))
+	if (http_set_header(req, "Location", rt_buf_text(&location)))
 		http_reply(req, 301, NULL, rt_slice_str(""));
 	else
 		consul_reply_text(req, 400, "The URL contains a control character");

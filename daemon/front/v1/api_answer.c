@@ -4,6 +4,7 @@
 #include "common/history/past.h"
 #include "common/lock_guard/node_use.h"
 #include "common/text/base64.h"
+#include "schema/runtime/rt_text.h"
 
 static const struct {
 	int32_t err;
@@ -115,10 +116,9 @@ bool call_refuse(struct call *call, const char *format, ...)
 	va_start(args, format);
 	rt_buf_vfmt(&message, format, args);
 	va_end(args);
-	rt_buf_char(&message, '\0');
 	call_fail(call, (struct http_error){ .status = 400,
 				.code = "bad_request",
-				.message = (const char *)message.p,
+				.message = rt_buf_text(&message),
 				.remedy = "correct the request; /v1/openapi.yaml describes it" });
 	rt_buf_done(&message);
 	return false;

@@ -6,6 +6,7 @@
 #include "common/settings/spring_root.h"
 #include "common/settings/spring_scalar.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_text.h"
 
 /* A literal is sent as a number or a boolean, if it is one in JSON too. */
 static void put_record(struct rt_buf *records, const char *key, const char *value, bool is_literal)
@@ -55,10 +56,9 @@ static enum spring_type type_of(const struct pairs *layer, const struct pair *pa
 {
 	if (pairs_get(layer, SPRING_TYPED) == NULL)
 		return SPRING_STRING;
-	char *note;
-	MUST(asprintf(&note, SPRING_TEXT "%s", pair->key) >= 0);
+	char *note = rt_format(SPRING_TEXT "%s", pair->key);
 	bool is_text = pairs_get(layer, note) != NULL;
-	free(note);
+	rt_free(note);
 	return is_text ? SPRING_STRING : spring_scalar_type(pair->value);
 }
 

@@ -9,6 +9,7 @@
 #include "common/backup/backup.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/app.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/lib/four.h"
@@ -116,9 +117,8 @@ static const char *path_in(struct job *job, const char *dir, const uint64_t *num
 		audit_files_name(*number, &path);
 	else
 		rt_buf_str(&path, AUDIT_FILE_NAME);
-	rt_buf_char(&path, '\0');
 	job->names = rt_array_grow(job->names, job->name_count, sizeof *job->names);
-	return job->names[job->name_count++] = (char *)path.p;
+	return job->names[job->name_count++] = rt_buf_text(&path);
 }
 
 static bool is_same_file(int fd, int other_fd)
@@ -182,7 +182,6 @@ static int print_verdict(struct job *job, const struct audit_verdict *verdict, b
 	struct rt_buf last;
 	rt_buf_init(&last, SIZE_MAX);
 	audit_head_print(&verdict->last, &last);
-	rt_buf_char(&last, '\0');
 	if (o->json) {
 		js_open(o, '{');
 		js_put_bool(o, "intact", verdict->faults == 0);
@@ -190,14 +189,14 @@ static int print_verdict(struct job *job, const struct audit_verdict *verdict, b
 		js_put_i64(o, "lines", (int64_t)verdict->lines);
 		js_put_i64(o, "first_seq", (int64_t)verdict->first_seq);
 		js_put_i64(o, "gaps", (int64_t)verdict->gaps);
-		js_put_str(o, "head", (const char *)last.p);
+		js_put_str(o, "head", rt_buf_text(&last));
 		js_close(o, '}');
 		js_end(o);
 	} else if (verdict->faults == 0) {
 		out_fmt(o, "intact: seq %llu to %llu, recorded gaps: %llu, head %s\n",
 			(unsigned long long)verdict->first_seq,
 			(unsigned long long)verdict->last.seq, (unsigned long long)verdict->gaps,
-			(const char *)last.p);
+			rt_buf_text(&last));
 	}
 	rt_buf_done(&last);
 	(void)out_flush(o);

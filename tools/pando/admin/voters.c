@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/text/host_port.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/admin/links.h"
 
 enum { VOTERS_BYTES = 512 };
@@ -63,8 +64,7 @@ void voters_correct_roles(struct app *a, struct rt_slice members, struct rt_buf 
 	ask_voters(a, voters);
 	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_slice(&text, members);
-	rt_buf_char(&text, '\0');
-	for (char *rest = (char *)text.p; rest != NULL;) {
+	for (char *rest = rt_buf_text(&text); rest != NULL;) {
 		correct_line(a, voters, strsep(&rest, "\n"), out);
 		if (rest != NULL)
 			rt_buf_char(out, '\n');
@@ -133,8 +133,7 @@ static int read_members(struct app *a, struct rt_buf *ret)
 	r = ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k), NULL);
 	if (r == OK) {
 		rt_buf_fmt(ret, "\n%s", (const char *)k->reply->data);
-		rt_buf_char(ret, '\0');
-		ret->len--;
+		rt_buf_text(ret);
 	}
 	ask_free(k);
 	return r;
@@ -161,9 +160,8 @@ int voters_ask_all(struct app *a, struct health *ret)
 	four_done(conf, count);
 	if (r == OK && all.len > 0) {
 		const char *given = a->servers;
-		rt_buf_char(&all, '\0');
 		health_done(ret);
-		a->servers = (const char *)all.p + 1; /* after the first comma */
+		a->servers = rt_buf_text(&all) + 1; /* after the first comma */
 		r = links_ask_settled(a, ret);
 		a->servers = given;
 	}

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 void cwd_set(struct app *a, const char *path)
 {
@@ -29,8 +30,7 @@ char *cwd_resolve(const char *cwd, const char *path)
 		}
 	}
 	rt_buf_str(&out, out.len > 1 && path[strlen(path) - 1] == '/' ? "/" : "");
-	rt_buf_char(&out, '\0');
-	return (char *)out.p;
+	return rt_buf_text(&out);
 }
 
 int cwd_change(struct app *a, const struct call *c)

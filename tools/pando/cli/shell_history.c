@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
 
 /* Every command rewrites the file, so one pasted megabyte would slow down the next thousand. */
@@ -111,7 +112,7 @@ static const char *add_to_file(const char *file, const char *line)
 
 static void forget_file(struct shell_history *h)
 {
-	free(h->file);
+	rt_free(h->file);
 	h->file = NULL;
 }
 
@@ -122,7 +123,7 @@ void shell_history_init(struct shell_history *h)
 	*h = (struct shell_history){ .lines = new_lines() };
 	if (file != NULL ? *file == '\0' : home == NULL)
 		return;
-	MUST(asprintf(&h->file, "%s%s", file ?: home, file != NULL ? "" : "/.pando_history") >= 0);
+	h->file = rt_format("%s%s", file ?: home, file != NULL ? "" : "/.pando_history");
 	/* A device is the usual way to ask for no history. Even opening one, or a pipe, can have an effect. */
 	if (stat(h->file, &st) == 0 && !S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode))
 		forget_file(h);

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/tree/node.h"
 
 static const char shared[] = LAYER_SHARED "-";
@@ -81,12 +82,11 @@ int config_import_read(struct app *a, const char *path, const char *format, cons
 		r = app_fail(a, USAGE,
 			"%s: the name does not tell the layer; add --layer APPLICATION[,PROFILE][@LABEL]",
 			path);
-	rt_buf_char(&name, '\0');
-	if (r == OK && !layer_name_ok((const char *)name.p))
+	if (r == OK && !layer_name_ok(rt_buf_text(&name)))
 		r = app_fail(a, USAGE,
 			"a layer's name cannot be empty or contain / [ ]; choose one with --layer");
 	if (r == OK)
-		r = config_import_parse(a, path, known, (const char *)name.p, &ret->file);
+		r = config_import_parse(a, path, known, rt_buf_text(&name), &ret->file);
 	if (r == OK && strncmp(base, shared, strlen(shared)) == 0)
 		app_warn(a,
 			"%s: an application's own layers override this file, unlike in Spring's Config Server; "
@@ -99,16 +99,13 @@ int config_import_read(struct app *a, const char *path, const char *format, cons
 int config_read_layer(const struct app *a, struct pando *client, const char *root, const char *name,
 	struct pairs *ret)
 {
-	struct rt_buf path;
 	struct pando_reply *reply = NULL;
-	rt_buf_init(&path, SIZE_MAX);
-	rt_buf_fmt(&path, "%s/layers/%s", root, name);
-	rt_buf_char(&path, '\0');
-	int rc = pando_get(client, (const char *)path.p, NULL, (int)a->timeout_ms, &reply);
+	char *path = rt_format("%s/layers/%s", root, name);
+	int rc = pando_get(client, path, NULL, (int)a->timeout_ms, &reply);
 	if (rc == PANDO_OK && reply->data != NULL)
 		MUST(pairs_read(ret, reply->data, reply->data_len));
 	pando_reply_free(reply);
-	rt_buf_done(&path);
+	rt_free(path);
 	return rc == PANDO_NO_NODE ? PANDO_OK : rc;
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/files/atomic_file.h"
 #include "common/pki/secret.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
 
 /* The lock is on the directory, because the file is replaced. Some network file systems have no such locks. */
@@ -130,7 +131,7 @@ int keyring_file_retire(
 	struct app *a, const struct keyring_file *f, const struct keyring_key *key, char **ret_path)
 {
 	struct keyring_file retired = { .directory = -1 };
-	MUST(asprintf(&retired.path, "%s.retired", f->path) > 0);
+	retired.path = rt_format("%s.retired", f->path);
 	*ret_path = strdup(retired.path);
 	MUST(*ret_path != NULL);
 	int r = read_ring(a, retired.path, true, &retired) ?: add_retired(a, &retired, key);

@@ -4,6 +4,7 @@
 
 #include "common/settings/spring_root.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/import_secrets.h"
@@ -64,15 +65,14 @@ static int read_layer(struct plan *p, const char *name, bool is_marked)
 
 static int read_stored(struct plan *p, bool is_marked)
 {
-	char *path;
 	struct pando_reply *reply = NULL;
-	MUST(asprintf(&path, "%s/layers", p->import->root) >= 0);
+	char *path = rt_format("%s/layers", p->import->root);
 	int rc = pando_children(p->import->client, path, NULL, (int)p->app->timeout_ms, &reply);
 	int status = rc == PANDO_OK || rc == PANDO_NO_NODE ? OK : app_refused(p->app, rc, path);
 	for (size_t i = 0; rc == PANDO_OK && status == OK && i < reply->names_count; i++)
 		status = read_layer(p, reply->names[i], is_marked);
 	pando_reply_free(reply);
-	free(path);
+	rt_free(path);
 	return status;
 }
 

@@ -9,6 +9,7 @@
 #include "common/settings/spring_search.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/git_branch.h"
 #include "tools/pando/config/spring_unserved.h"
@@ -81,17 +82,16 @@ void spring_repository_done(struct spring_repository *repository)
 void spring_note_directory(struct pairs *notes, const char *key, const char *folder)
 {
 	const char *list = pairs_get(notes, key) ?: "", *at = list;
-	char *item, *longer;
-	int len = asprintf(&item, "%.*s,", (int)strcspn(folder, ","), folder);
-	MUST(len > 0);
-	while (strchr(at, ',') != NULL && strncmp(at, item, (size_t)len) < 0)
+	char *item = rt_format("%.*s,", (int)strcspn(folder, ","), folder);
+	size_t len = strlen(item);
+	while (strchr(at, ',') != NULL && strncmp(at, item, len) < 0)
 		at = strchr(at, ',') + 1;
-	if (strncmp(at, item, (size_t)len) != 0) {
-		MUST(asprintf(&longer, "%.*s%s%s", (int)(at - list), list, item, at) >= 0 &&
-			pairs_set(notes, key, longer));
-		free(longer);
+	if (strncmp(at, item, len) != 0) {
+		char *longer = rt_format("%.*s%s%s", (int)(at - list), list, item, at);
+		MUST(pairs_set(notes, key, longer));
+		rt_free(longer);
 	}
-	free(item);
+	rt_free(item);
 }
 
 /* ---- Files ---- */
@@ -164,9 +164,8 @@ static int read_config_file(
 	struct reading *r, const struct folder *in, const char *path, const char *name)
 {
 	size_t kind = kind_of(name);
-	char *key;
-	MUST(asprintf(&key, SPRING_DIRECTORIES "%.*s",
-		     (int)(strlen(name) - strlen(kinds[kind].extension)), name) >= 0);
+	char *key = rt_format(SPRING_DIRECTORIES "%.*s",
+		(int)(strlen(name) - strlen(kinds[kind].extension)), name);
 	const char *stem = key + strlen(SPRING_DIRECTORIES);
 	int status = OK;
 	if (in->is_searched) {
@@ -180,7 +179,7 @@ static int read_config_file(
 		r->out->unserved_file = r->out->unserved_file ?: rt_strdup(path);
 		r->depth = 0; /* one is enough */
 	}
-	free(key);
+	rt_free(key);
 	return status;
 }
 
@@ -256,10 +255,9 @@ static int read_directory(struct reading *r, const struct folder *folder, const 
 			"%s: %s; --spring takes the readable directory of a repository", path,
 			strerror(errno));
 	for (int i = 0; i < count; i++) {
-		char *below;
-		MUST(asprintf(&below, "%s/%s", path, entries[i]->d_name) >= 0);
+		char *below = rt_format("%s/%s", path, entries[i]->d_name);
 		status = read_entry(r, folder, below, entries[i]->d_name) ?: status;
-		free(below);
+		rt_free(below);
 		free(entries[i]);
 	}
 	free(entries);

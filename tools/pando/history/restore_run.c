@@ -2,6 +2,7 @@
 
 #include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/history/changesets.h"
 #include "tools/pando/history/cmd_history.h"
@@ -315,8 +316,7 @@ static int fail_moved(struct app *a, const struct past_restore *x, enum status s
 		rt_buf_fmt(&rest, "; `pando undo %s` reverses the whole move",
 			past_id_format(x->verdict.id).text);
 	}
-	rt_buf_char(&rest, 0);
-	int r = app_fail(a, status, "%s%s", risk, (const char *)rest.p);
+	int r = app_fail(a, status, "%s%s", risk, rt_buf_text(&rest));
 	rt_buf_done(&rest);
 	rt_free(risk);
 	return r;

@@ -9,6 +9,7 @@
 
 #include "common/policy/acl_list.h"
 #include "common/settings/settings_acl.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
@@ -52,10 +53,9 @@ static int run_on(
 		r = app_fail(
 			w->app, FAILED, "cannot pass the item to the command: %s", strerror(errno));
 	} else {
-		char *node;
-		MUST(asprintf(&node, "PANDO_NODE=%s", item->node) >= 0);
+		char *node = rt_format("PANDO_NODE=%s", item->node);
 		r = run_program(w->app, w->command, (const char *const[]){ node }, 1, guard);
-		free(node);
+		rt_free(node);
 	}
 	if (own >= 0) {
 		dup2(own, STDIN_FILENO);
@@ -77,8 +77,7 @@ static int run_claimed(const struct queue_worker *w, const struct pando_item *it
 			.spares_daemons = true,
 			.stops_by_itself = true } };
 	sigemptyset(&claim.guard.forwarded);
-	char *taken;
-	MUST(asprintf(&taken, "%s/taken%s", w->path, strrchr(item->node, '/')) >= 0);
+	char *taken = rt_format("%s/taken%s", w->path, strrchr(item->node, '/'));
 	struct pando_watch *watch = pando_watch_new(c, on_claim, &claim);
 	struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_exists_async(c, taken, watch, 0, ask_done, k), taken);
@@ -91,7 +90,7 @@ static int run_claimed(const struct queue_worker *w, const struct pando_item *it
 	*ret_stops = !k->answered || is_lost || claim.guard.interrupted || app_told_to_end();
 	pando_watch_free(watch);
 	ask_free(k);
-	free(taken);
+	rt_free(taken);
 	return is_lost ? fail_lost(w) : r;
 }
 
@@ -111,8 +110,8 @@ static int await_end(const struct queue_worker *w, struct ask *k, int accepted)
 /* The next priority after the item's that has items, or else its own. Among its own, it would starve the others. */
 static int next_priority(const struct queue_worker *w, const struct pando_item *item, int *ret)
 {
-	char *entries, after[32];
-	MUST(asprintf(&entries, "%s/entries", w->path) >= 0);
+	char after[32];
+	char *entries = rt_format("%s/entries", w->path);
 	(void)snprintf(after, sizeof after, "entry-%03d.", item->priority);
 	const struct pando_page page = { .after = after, .prefix = "entry-", .limit = 1 };
 	struct ask *k = ask_new();
@@ -124,7 +123,7 @@ static int next_priority(const struct queue_worker *w, const struct pando_item *
 		       ? (int)strtol(k->reply->names[0] + strlen(page.prefix), NULL, 10)
 		       : item->priority;
 	ask_free(k);
-	free(entries);
+	rt_free(entries);
 	return r;
 }
 
@@ -134,8 +133,7 @@ static int copy_to_end(
 	int priority, r = next_priority(w, item, &priority);
 	if (r != OK)
 		return r;
-	char *path;
-	MUST(asprintf(&path, "%s/entries/entry-%03d-", w->path, priority) >= 0);
+	char *path = rt_format("%s/entries/entry-%03d-", w->path, priority);
 	struct pando_multi *m = pando_multi_new(w->app->main.client);
 	pando_item_done_in(m, item);
 	pando_multi_create(m, path,
@@ -144,7 +142,7 @@ static int copy_to_end(
 	struct ask *k = ask_new_quiet();
 	int accepted = pando_multi_run_async(w->app->main.client, m, 0, ask_done, k);
 	pando_multi_free(m);
-	free(path);
+	rt_free(path);
 	return await_end(w, k, accepted);
 }
 
@@ -152,8 +150,7 @@ static int copy_to_end(
 static int requeue(const struct queue_worker *w, const struct pando_item *item)
 {
 	struct app *a = w->app;
-	char *entries;
-	MUST(asprintf(&entries, "%s/entries", w->path) >= 0);
+	char *entries = rt_format("%s/entries", w->path);
 	struct ask *own = ask_new(), *queue = NULL;
 	int r = ask_acl(a, own, &a->main, item->node);
 	bool inherits = r == OK && acl_is_masked(own->reply->acl);
@@ -171,7 +168,7 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 		r = copy_to_end(w, item, inherits ? NULL : own->reply->acl);
 	ask_free(own);
 	ask_free(queue);
-	free(entries);
+	rt_free(entries);
 	return r;
 }
 

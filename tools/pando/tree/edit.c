@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/job/run.h"
@@ -53,12 +54,12 @@ static int write_draft(struct app *a, const char *path, struct rt_slice text, ch
 static int run_editor(struct app *a, char *file)
 {
 	const char *editor = variable("VISUAL") ?: variable("EDITOR") ?: "vi";
-	char shell[] = "/bin/sh", option[] = "-c", *command;
+	char shell[] = "/bin/sh", option[] = "-c";
 	/* The trap keeps the shell alive through a Ctrl-C that the editor handles. */
-	MUST(asprintf(&command, "trap : INT QUIT; %s \"$1\"", editor) >= 0);
+	char *command = rt_format("trap : INT QUIT; %s \"$1\"", editor);
 	int status = run_program(
 		a, (char *[]){ shell, option, command, shell, file, NULL }, NULL, 0, NULL);
-	free(command);
+	rt_free(command);
 	if (app_told_to_end())
 		return INTERRUPTED;
 	app_calm();

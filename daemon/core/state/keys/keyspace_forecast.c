@@ -48,7 +48,7 @@ static int add_key(struct forecast *f, const struct keys_pair *pair, bool is_ans
 
 static int add_keys(struct forecast *f, struct keyspace_scan scan, bool is_answered)
 {
-	int outcome = scan.left > KEYS_TXN_KEYS ? KEYS_STATUS_TOO_MANY_KEYS : ZK_OK;
+	int outcome = scan.left > KEYS_TXN_KEYS ? (int)KEYS_STATUS_TOO_MANY_KEYS : ZK_OK;
 	while (outcome == ZK_OK && scan.left > 0) {
 		uint8_t *here = &f->is_written[scan.rank], *next = memchr(here, false, scan.left);
 		if (next == NULL)

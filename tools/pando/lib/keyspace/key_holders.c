@@ -5,6 +5,7 @@
 
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/history/tenure.h"
@@ -213,9 +214,8 @@ static int warn_of_delay(
 	rt_buf_init(&delay, SIZE_MAX);
 	rt_buf_fmt(&key, "%s%s", path, suffix);
 	key_delay_path(rt_slice_str(ks->root), rt_slice_of(key.p, key.len), &delay);
-	rt_buf_char(&delay, '\0');
 	struct pando_stat stat = { 0 };
-	int result, r = tree_stat(a, &a->main, (const char *)delay.p, &result, &stat);
+	int result, r = tree_stat(a, &a->main, rt_buf_text(&delay), &result, &stat);
 	if (r == OK && result == PANDO_OK) {
 		char when[32];
 		text_time(when, stat.ctime, false);

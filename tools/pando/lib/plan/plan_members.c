@@ -7,6 +7,8 @@
  * before the first step. Each later plan takes the same path with new facts, as far as its first look. */
 #include "tools/pando/lib/plan/plan_int.h"
 
+#include "schema/runtime/rt_text.h"
+
 /* In the order in which they are applied: votes are added before any is taken. */
 enum edit_kind { EDIT_JOIN, EDIT_VOTER, EDIT_MOVE, EDIT_OBSERVER, EDIT_LEAVE, EDIT_NONE };
 
@@ -180,14 +182,13 @@ static void check_other_changes(const struct change *c)
 		rt_buf_fmt(&text,
 			" Make %s/ensemble.conf agree, or undo that with `pando members`.",
 			c->f->place);
-		rt_buf_char(&text, '\0');
 		if (c->is_edited)
 			hold(c, "the member list has been changed without this directory.%s",
-				(const char *)text.p);
+				rt_buf_text(&text));
 		else
 			plan_addf(c->p, STEP_PRINT, NULL,
 				"The member list has been changed without this directory, and is left as it is.%s",
-				(const char *)text.p);
+				rt_buf_text(&text));
 	}
 	rt_buf_done(&text);
 }

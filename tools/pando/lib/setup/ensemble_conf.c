@@ -6,6 +6,7 @@
 
 #include "common/text/host_port.h"
 #include "common/text/properties.h"
+#include "schema/runtime/rt_text.h"
 
 #define DIGITS "0123456789"
 
@@ -276,14 +277,13 @@ static int append_line(struct app *a, struct ensemble_conf *conf)
 			  rt_slice_eq(rt_buf_view(&line), rt_buf_view(&next));
 	}
 	int r = OK;
-	rt_buf_char(&line, 0);
 	if (follows)
-		rt_buf_fmt(&conf->text, "server.%d=%s\n", host->id, (const char *)line.p);
+		rt_buf_fmt(&conf->text, "server.%d=%s\n", host->id, rt_buf_text(&line));
 	else
 		r = app_fail(a, USAGE,
 			"the members have ports or client addresses of their own, so those of %s are not "
 			"known; add its line to ensemble.conf yourself, as in server.%d=%s",
-			host->name, host->id, (const char *)line.p);
+			host->name, host->id, rt_buf_text(&line));
 	rt_buf_done(&next);
 	rt_buf_done(&line);
 	return r;

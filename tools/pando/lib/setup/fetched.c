@@ -7,6 +7,7 @@
 
 #include "common/files/revisions.h"
 #include "common/text/host_port.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_shell.h"
 
@@ -59,9 +60,8 @@ static int run(const struct fetched *f, const char *verb, const char *path, cons
 	struct rt_buf script;
 	rt_buf_init(&script, SIZE_MAX);
 	rt_buf_slice(&script, setup_script("fetch.sh"));
-	rt_buf_char(&script, 0);
 	int r = setup_shell(f->dir->app,
-		(const char *[]){ "-c", (const char *)script.p, "sh", verb, path, host, NULL });
+		(const char *[]){ "-c", rt_buf_text(&script), "sh", verb, path, host, NULL });
 	rt_buf_done(&script);
 	return r;
 }

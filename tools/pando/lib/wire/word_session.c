@@ -1,5 +1,6 @@
 #include "tools/pando/lib/wire/word_session.h"
 
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/wire/frame.h"
 
 enum { SESSION_MS = 10000, WORD_XID = 2, CLOSE_XID = 3 };
@@ -52,8 +53,7 @@ static void take_text(struct word_session *s, struct rt_reader *reply)
 		wire_word_response_decode(reply, &response) != 0)
 		return;
 	rt_buf_slice(&s->text, response.text);
-	rt_buf_char(&s->text, '\0');
-	s->text.len--;
+	rt_buf_text(&s->text);
 }
 
 static void take_reply(struct word_session *s, struct rt_slice reply)
