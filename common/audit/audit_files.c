@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define TAIL_BYTES (AUDIT_UNSYNCED_BYTES + 3 * AUDIT_LINE_BYTES)
@@ -24,12 +25,9 @@ static bool parse_name(const char *name, uint64_t *ret_number)
 	struct rt_slice rest = rt_slice_str(name);
 	if (!audit_take_text(&rest, "audit-") || !audit_take_number(&rest, ret_number))
 		return false;
-	struct rt_buf ours;
-	rt_buf_init(&ours, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf ours = { .max = SIZE_MAX };
 	audit_files_name(*ret_number, &ours);
-	bool same = rt_slice_is(rt_slice_of(ours.p, ours.len), name);
-	rt_buf_done(&ours);
-	return same;
+	return rt_slice_is(rt_slice_of(ours.p, ours.len), name);
 }
 
 static int ascending(const void *a, const void *b)
@@ -79,8 +77,7 @@ int audit_files_rotate(int dir_fd, uint64_t last_seq, size_t keep)
 	int rc = audit_files_list(dir_fd, &numbers, &count);
 	if (rc != 0)
 		return rc;
-	struct rt_buf name;
-	rt_buf_init(&name, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	uint64_t newest = count > 0 ? numbers[count - 1] : 0;
 	uint64_t number = last_seq > newest ? last_seq : newest + 1;
 	if (renameat(dir_fd, AUDIT_FILE_NAME, dir_fd, name_of(number, &name)) != 0 &&
@@ -89,7 +86,6 @@ int audit_files_rotate(int dir_fd, uint64_t last_seq, size_t keep)
 	for (size_t i = 0; rc == 0 && i < count && count - i >= keep; i++)
 		if (unlinkat(dir_fd, name_of(numbers[i], &name), 0) != 0 && errno != ENOENT)
 			rc = -errno;
-	rt_buf_done(&name);
 	rt_free(numbers);
 	return rc;
 }

@@ -12,6 +12,7 @@
 
 #include "common/backup/backup_int.h"
 #include "common/files/atomic_file.h"
+#include "schema/runtime/rt_auto.h"
 
 #define SUFFIX ".backup"
 #define DIGIT "[0-9]"
@@ -51,8 +52,7 @@ static int newest_first(const void *a, const void *b)
 static size_t list_series(
 	DIR *dir, const struct backup_origin *origin, const char *tail, struct rt_buf *ret)
 {
-	struct rt_buf pattern;
-	rt_buf_init(&pattern, NAME_MAX);
+	AUTO(rt_buf_done) struct rt_buf pattern = { .max = NAME_MAX };
 	rt_buf_str(&pattern, "pando-" TIME_PATTERN);
 	put_series(origin, &pattern);
 	rt_buf_fmt(&pattern, "%s%s%c", ZXID_PATTERN SUFFIX, tail, 0);
@@ -65,7 +65,6 @@ static size_t list_series(
 		memcpy(entry.name, e->d_name, strnlen(e->d_name, NAME_MAX));
 		rt_buf_put(ret, &entry, sizeof entry);
 	}
-	rt_buf_done(&pattern);
 	size_t count = ret->len / sizeof(struct entry);
 	if (count > 0)
 		qsort(ret->p, count, sizeof(struct entry), newest_first);
@@ -80,7 +79,7 @@ static const char *name_at(const struct rt_buf *entries, size_t i)
 int64_t backup_series_newest_ms(
 	const char *dir, const struct backup_origin *origin, struct rt_buf *path)
 {
-	struct rt_buf entries;
+	AUTO(rt_buf_done) struct rt_buf entries = { 0 };
 	struct stat st;
 	int64_t ms = 0;
 	DIR *d = opendir(dir);
@@ -91,7 +90,6 @@ int64_t backup_series_newest_ms(
 		ms = (int64_t)st.st_mtim.tv_sec * 1000 + st.st_mtim.tv_nsec / 1000000;
 		rt_buf_fmt(path, "%s/%s%c", dir, name_at(&entries, 0), 0);
 	}
-	rt_buf_done(&entries);
 	closedir(d);
 	return ms;
 }
@@ -100,9 +98,9 @@ int64_t backup_series_newest_ms(
 static int remove_oldest(DIR *d, const char *dir, const struct backup_origin *origin,
 	const char *tail, size_t spare, struct rt_err *ret_err)
 {
-	struct rt_buf entries, own;
+	AUTO(rt_buf_done) struct rt_buf entries = { 0 };
+	AUTO(rt_buf_done) struct rt_buf own = { .max = NAME_MAX };
 	int rc = 0;
-	rt_buf_init(&own, NAME_MAX);
 	backup_series_name(origin, &own);
 	size_t count = list_series(d, origin, tail, &entries);
 	for (size_t i = 0; i < count; i++) {
@@ -115,8 +113,6 @@ static int remove_oldest(DIR *d, const char *dir, const struct backup_origin *or
 			rc = rt_err_set(ret_err, PANDO_EIO, "%s/%s: cannot remove: %s", dir, name,
 				strerror(errno));
 	}
-	rt_buf_done(&entries);
-	rt_buf_done(&own);
 	return rc;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"
 
 enum { NONCE_DIGITS = 6, ZXID_DIGITS_MAX = 16 };
@@ -47,8 +48,7 @@ bool past_id_parse(const char *text, struct past_id *ret)
 struct past_id_text past_id_format(struct past_id id)
 {
 	struct past_id_text out = { "" };
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	unsigned long long after = (uint64_t)id.after_zxid, last = (uint64_t)id.last_zxid;
 	if (id.is_command)
 		rt_buf_fmt(&text, "%llx-%06x", after, id.nonce);
@@ -58,7 +58,6 @@ struct past_id_text past_id_format(struct past_id id)
 		rt_buf_fmt(&text, "0x%llx..0x%llx", after + 1, last);
 	ASSERT(text.len < sizeof out.text);
 	memcpy(out.text, text.p, text.len);
-	rt_buf_done(&text);
 	return out;
 }
 

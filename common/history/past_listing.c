@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
+#include "schema/runtime/rt_text.h"
 #include "schema/wire_gen.h"
 
 enum {
@@ -115,8 +117,7 @@ static void take(void *listing, const struct past_changeset *c)
 	struct past_listing *l = listing;
 	if (!is_listed(l, c))
 		return;
-	struct rt_buf name;
-	rt_buf_init(&name, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	struct past_group *client = group_in(l, NULL, c->client ?: "", 0), *alike = NULL;
 	struct rt_slice place = rt_slice_str(c->top);
 	for (size_t most = PLACES_MAX; alike == NULL; most *= 2) {
@@ -124,13 +125,12 @@ static void take(void *listing, const struct past_changeset *c)
 		place = place.len > 1 ? path_parent(place) : place;
 	}
 	rt_buf_clear(&name);
-	rt_buf_fmt(&name, "%llx%c", c->origin ?: (unsigned long long)c->who.session_id, 0);
-	struct past_group *source = group_in(l, alike, (const char *)name.p, SOURCES_MAX);
+	rt_buf_fmt(&name, "%llx", c->origin ?: (unsigned long long)c->who.session_id);
+	struct past_group *source = group_in(l, alike, rt_buf_text(&name), SOURCES_MAX);
 	if (source != NULL)
 		source->is_source = true;
 	group_add(l, source ?: alike, c, 1, c->first_ms);
 	l->total++;
-	rt_buf_done(&name);
 }
 
 size_t past_listing_weight(const struct past_listing *l, const struct pando_change *change)

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 
@@ -241,8 +242,7 @@ static void raise_next(struct past_restore *x)
 static void add_records(struct past_restore *x)
 {
 	const struct past_restore_options *o = &x->options;
-	struct rt_buf why;
-	rt_buf_init(&why, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf why = { .max = SIZE_MAX };
 	if (o->extent != NULL)
 		rt_buf_fmt(&why, "undo %s", past_id_format(o->extent->id).text);
 	else
@@ -250,7 +250,6 @@ static void add_records(struct past_restore *x)
 			(unsigned long long)o->at);
 	past_config_record(&x->config, x->txn.steps, x->txn.step_count,
 		&(struct past_record_notes){ o->author, rt_buf_text(&why), !x->has_no_login });
-	rt_buf_done(&why);
 	x->txn.records = x->config.records;
 	x->txn.record_count = x->config.record_count;
 }

@@ -4,6 +4,7 @@
  * root, which also holds the leases. */
 #include "common/policy/policy_int.h"
 #include "common/text/key_path.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 
 static bool is_endless(struct rt_slice to) { return to.len == 1 && to.p[0] == 0; }
@@ -134,8 +135,7 @@ const struct policy_rule *policy_range_on_path(const struct policy *p,
 	struct rt_slice root = { 0 };
 	struct policy_range keys = { 0 };
 	bool has_keys = false;
-	struct rt_buf room;
-	rt_buf_init(&room, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf room = { .max = SIZE_MAX };
 	for (uint32_t i = 0; found == NULL && i < p->range_count; i++) {
 		const struct policy_rule *r = &p->rules[p->grant_count + i];
 		bool counts_within = policy_gives(r, who, rights_within);
@@ -154,6 +154,5 @@ const struct policy_rule *policy_range_on_path(const struct policy *p,
 					       : reaches_unslashed(r, path)))
 			found = r;
 	}
-	rt_buf_done(&room);
 	return found;
 }

@@ -2,6 +2,7 @@
 
 #include "common/text/path.h"
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Whether the path is outside the part of a keyspace to which keys map. */
@@ -30,9 +31,8 @@ struct spellings key_spellings(struct key_root root, const char *path)
 		s.path[0][--len] = 0;
 	if (is_literal(root, s.path[0]) || strlen(path) <= root.path.len + 1)
 		return s;
-	struct rt_buf prefix, out;
-	rt_buf_init(&prefix, SIZE_MAX);
-	rt_buf_init(&out, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf prefix = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf out = { .max = SIZE_MAX };
 	bool has_slash = strcmp(path, s.path[0]) != 0;
 	rt_buf_fmt(&prefix, "%s/", path + root.path.len);
 	if (!names_a_key(path) && state_path_valid(rt_slice_str(path))) {
@@ -46,8 +46,6 @@ struct spellings key_spellings(struct key_root root, const char *path)
 		key_directory_path(root, rt_slice_of(prefix.p + skip, len - has_slash), &out);
 		add(&s, &out);
 	}
-	rt_buf_done(&prefix);
-	rt_buf_done(&out);
 	return s;
 }
 
@@ -65,12 +63,9 @@ bool key_spelling_is_unslashed(struct key_root root, const char *path)
 
 bool key_spelling_is_valid(struct key_root root, const char *path)
 {
-	struct rt_buf key;
-	rt_buf_init(&key, SIZE_MAX);
-	bool is_valid = is_literal(root, path) ||
-			key_of_path(root, rt_slice_str(path), &key) != KEY_PATH_INVALID;
-	rt_buf_done(&key);
-	return is_valid;
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
+	return is_literal(root, path) ||
+	       key_of_path(root, rt_slice_str(path), &key) != KEY_PATH_INVALID;
 }
 
 char *key_spelling_of_new(struct key_root root, const char *path, bool is_key, bool is_unslashed)
@@ -90,8 +85,7 @@ char *key_spelling_of_new(struct key_root root, const char *path, bool is_key, b
 void key_spelling_of_lease(int64_t id, bool is_session, char ret[LEASE_SPELLING_SIZE])
 {
 	unsigned long long bits = (unsigned long long)id;
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (is_session)
 		rt_buf_fmt(&text, "%08llx-%04llx-%04llx-0000-000000000000", bits >> 32,
 			bits >> 16 & 0xffff, bits & 0xffff);
@@ -100,7 +94,6 @@ void key_spelling_of_lease(int64_t id, bool is_session, char ret[LEASE_SPELLING_
 	rt_buf_char(&text, '\0');
 	ASSERT(text.p != NULL && text.len <= LEASE_SPELLING_SIZE);
 	memcpy(ret, text.p, text.len);
-	rt_buf_done(&text);
 }
 
 struct spelling_choice key_spelling_choose(struct key_root root, const struct spellings *s,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "daemon/os/os_clock.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PATHS_A_SESSION 100u /* in a page of several sessions */
@@ -175,12 +176,11 @@ static json_t *id_item(struct rt_slice record)
 static void add_under_number(struct layout_list *list, int64_t number, struct rt_slice record)
 {
 	char digits[24];
-	struct rt_buf key;
+	AUTO(rt_buf_done) struct rt_buf key = { 0 };
 	rt_buf_init(&key, sizeof digits);
 	rt_buf_borrow(&key, digits, sizeof digits);
 	rt_buf_i64(&key, number);
 	layout_add_under(list, rt_buf_view(&key), record);
-	rt_buf_done(&key);
 }
 
 struct expiry {

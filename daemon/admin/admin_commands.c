@@ -3,19 +3,18 @@
 
 #include "config.h"
 #include "daemon/admin/admin_standing.h"
+#include "schema/runtime/rt_auto.h"
 
 #define TEXT_BYTES (1u << 20)
 
 json_t *command_text(const char *fmt, ...)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = TEXT_BYTES };
 	va_list ap;
-	rt_buf_init(&text, TEXT_BYTES);
 	va_start(ap, fmt);
 	rt_buf_vfmt(&text, fmt, ap);
 	va_end(ap);
 	json_t *string = os_json_text(rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
 	return string;
 }
 
@@ -38,11 +37,9 @@ static void fill_configuration(const struct command_input *in, json_t *reply)
 
 static void fill_initial_configuration(const struct command_input *in, json_t *reply)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = TEXT_BYTES };
 	run_conf_print(in->report->conf, false, &text);
 	os_json_set(reply, "initial_configuration", os_json_text(rt_slice_of(text.p, text.len)));
-	rt_buf_done(&text);
 }
 
 static uint64_t data_dir_bytes(const struct admin_report *r)
@@ -61,8 +58,7 @@ static void fill_dirs(const struct command_input *in, json_t *reply)
 /* The KEY=VALUE lines of envi. */
 static void fill_environment(const struct command_input *in, json_t *reply)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = TEXT_BYTES };
 	words_print(words_find("envi"), in->report, &text);
 	rt_buf_char(&text, '\0');
 	for (char *rest = (char *)text.p, *value; (value = strsep(&rest, "\n")) != NULL;) {
@@ -71,7 +67,6 @@ static void fill_environment(const struct command_input *in, json_t *reply)
 		if (value != NULL && json_object_get(reply, "user.dir") == NULL)
 			os_json_set(reply, key, os_json_text(rt_slice_str(value)));
 	}
-	rt_buf_done(&text);
 }
 
 static void fill_trace_mask(const struct command_input *in, json_t *reply)

@@ -3,6 +3,7 @@
 
 #include "common/text/host_port.h"
 #include "daemon/admin/admin_standing.h"
+#include "schema/runtime/rt_auto.h"
 
 void capture_members(const struct admin_report *r, struct command_page page, struct rt_buf *out)
 {
@@ -39,11 +40,9 @@ static json_t *address(struct rt_slice host, int32_t port)
 {
 	if (host.len == 0)
 		host = rt_slice_str("0.0.0.0");
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	host_port_put(&text, host, (uint32_t)port);
 	json_t *value = command_text("%.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
 	return value;
 }
 

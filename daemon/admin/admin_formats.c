@@ -4,6 +4,7 @@
 
 #include "daemon/admin/admin_metrics.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 
 #define TEXT_BYTES 4096
 
@@ -25,8 +26,7 @@ static struct metric_input input_of(const struct admin_report *r)
 static bool visit_one(
 	const struct metric *row, const struct metric_input *in, sample_fn *visit, void *arg)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = TEXT_BYTES };
 	struct sample sample = { row, in->member, { .text = &text }, in->tenant };
 	const char *fields = row->source == METRIC_OF_TREE   ? (const char *)&in->tree
 			     : row->source == METRIC_OF_ROLE ? (const char *)in->tenant
@@ -37,7 +37,6 @@ static bool visit_one(
 		memcpy(&sample.value.number, fields + row->offset, sizeof sample.value.number);
 	if (!sample.value.absent)
 		visit(&sample, arg);
-	rt_buf_done(&text);
 	return !sample.value.absent;
 }
 
@@ -147,15 +146,13 @@ void metrics_print(const struct admin_report *r, struct rt_buf *out)
 
 static void add_monitor_member(const struct sample *sample, void *object)
 {
-	struct rt_buf name;
-	rt_buf_init(&name, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = TEXT_BYTES };
 	put_mntr_name(sample, &name);
 	rt_buf_char(&name, '\0');
 	os_json_set(object, (const char *)name.p + strlen("zk_"),
 		sample->row->flags & METRIC_TEXT
 			? os_json_text(text_of(sample))
 			: json_decimal(sample->value.number, sample->value.decimals));
-	rt_buf_done(&name);
 }
 
 void metrics_add_monitor(const struct admin_report *r, json_t *object)
@@ -280,15 +277,13 @@ static void put_histogram(
 	struct rt_buf *out, const struct sample *sample, const struct label *label)
 {
 	const struct histogram *h = sample->value.histogram;
-	struct rt_buf bound;
+	AUTO(rt_buf_done) struct rt_buf bound = { .max = TEXT_BYTES };
 	uint64_t count = 0;
-	rt_buf_init(&bound, TEXT_BYTES);
 	for (unsigned i = 0; i <= HISTOGRAM_BOUNDS; i++) {
 		count += h->buckets[i];
 		put_series(out, sample->row, "_bucket", label, bound_text(i, &bound));
 		rt_buf_fmt(out, "%llu\n", (unsigned long long)count);
 	}
-	rt_buf_done(&bound);
 	put_series(out, sample->row, "_sum", label, NULL);
 	rt_buf_fixed(out, h->sum_us, 6);
 	rt_buf_char(out, '\n');

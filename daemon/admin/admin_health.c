@@ -2,6 +2,7 @@
 
 #include "daemon/admin/admin_commands_int.h"
 #include "daemon/admin/admin_standing.h"
+#include "schema/runtime/rt_auto.h"
 
 #define REASON_BYTES 4096
 
@@ -56,11 +57,9 @@ static json_t *why_not_serving(const struct health *health)
 {
 	if (health->status->not_serving == NULL)
 		return health->started ? NULL : json_string("the server is starting");
-	struct rt_buf text;
-	rt_buf_init(&text, REASON_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = REASON_BYTES };
 	standing_put_reason(health->status, &text);
 	json_t *reason = os_json_text(rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
 	return reason;
 }
 

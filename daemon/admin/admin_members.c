@@ -1,6 +1,7 @@
 #include "daemon/admin/admin_members.h"
 
 #include "daemon/os/os_say.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 
 #define LOG_AFTER_MS 2000
@@ -51,13 +52,11 @@ static void log_roster(struct admin_members_logger *logger, const struct node_st
 	logger->roster = roster;
 	if (!changed)
 		return;
-	struct rt_buf text;
-	rt_buf_init(&text, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = TEXT_BYTES };
 	for (uint32_t i = 0; i < st->member_count; i++)
 		rt_buf_fmt(&text, "%s%u%s", i > 0 ? ", " : "", st->members[i].server_id,
 			st->members[i].votes ? "" : " (no vote)");
 	say(RUN_CONF_INFO, "the members are changing to %.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
 }
 
 void admin_members_log(
@@ -73,9 +72,7 @@ void admin_members_log(
 		now_ms < logger->lines_ms)
 		return;
 	logger->lines_ms = now_ms + LOG_EVERY_MS;
-	struct rt_buf text;
-	rt_buf_init(&text, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = TEXT_BYTES };
 	admin_members_put_wait(&st->lines, &text);
 	say(RUN_CONF_WARN, "membership change pending: %.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
 }

@@ -11,6 +11,7 @@
 #include "daemon/os/os_json.h"
 #include "daemon/os/os_say.h"
 #include "schema/disk_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -198,10 +199,9 @@ static void find_hidden_roles(struct monitor *m, const struct admin_report *repo
 	rt_list_each (&m->served, link, next) {
 		struct waiter *waiter = rt_list_entry(link, struct waiter, link);
 		const struct http_caller *caller = http_caller(waiter->req);
-		struct rt_buf encoded;
+		AUTO(rt_buf_done) struct rt_buf encoded = { 0 };
 		waiter->hidden_roles =
 			viewer_hidden_roles(report, identities_of(m, caller, &encoded));
-		rt_buf_done(&encoded);
 	}
 }
 
@@ -229,7 +229,7 @@ static void answer_served(struct monitor *m)
 {
 	const struct command *command = m->query.command;
 	struct admin_report report;
-	struct rt_buf captured;
+	AUTO(rt_buf_done) struct rt_buf captured = { 0 };
 	rt_buf_init(&captured, buffer_bytes(m) / LIST_SHARE);
 	(void)m->source.lock_tree(m->source.arg);
 	m->source.report(m->source.arg, true, &report);
@@ -254,7 +254,6 @@ static void answer_served(struct monitor *m)
 		complete = complete && !report.lines[i].overflow;
 	while (!rt_list_empty(&m->served))
 		answer_alike(m, &report, rt_slice_of(captured.p, captured.len), complete);
-	rt_buf_done(&captured);
 }
 
 void monitor_gathered(struct monitor *m)
@@ -292,25 +291,23 @@ static void submit(struct monitor *m, struct http_request *req, struct query que
 static void audit_refusal(const struct monitor *m, const struct http_caller *caller,
 	const struct word *word, const char *reason, bool dry_run)
 {
-	struct rt_buf encoded;
+	AUTO(rt_buf_done) struct rt_buf encoded = { 0 };
 	audit_record(&m->source.audit,
 		&(struct audit_event){ .kind = dry_run ? AUDIT_DRY_RUN : AUDIT_DENIED,
 			.operation = word->name,
 			.reason = reason,
 			.identities = identities_of(m, caller, &encoded),
 			.http = true });
-	rt_buf_done(&encoded);
 }
 
 static bool has_monitor_right(
 	struct monitor *m, const struct http_caller *caller, const struct word *word)
 {
-	struct rt_buf encoded;
+	AUTO(rt_buf_done) struct rt_buf encoded = { 0 };
 	struct rt_vec identities = identities_of(m, caller, &encoded);
 	const struct state *tree = m->source.lock_tree(m->source.arg);
 	enum policy_verdict verdict = access_to_monitor(state_policy(tree), identities);
 	m->source.unlock_tree(m->source.arg);
-	rt_buf_done(&encoded);
 	if (verdict == POLICY_ALLOWED)
 		return true;
 	bool refused = verdict == POLICY_REFUSED;
@@ -329,21 +326,18 @@ static bool needs_login(struct monitor *m, const struct http_caller *caller)
 	if (schemes == NULL || caller->login.count > 0 ||
 		(caller->identity_count > 0 && strstr(schemes, "x509") != NULL))
 		return false;
-	struct rt_buf encoded;
+	AUTO(rt_buf_done) struct rt_buf encoded = { 0 };
 	struct rt_vec identities = identities_of(m, caller, &encoded);
 	const struct state *tree = m->source.lock_tree(m->source.arg);
 	bool sees_all = viewer_of(m->source.conf, tree, identities, true).sees_all;
 	m->source.unlock_tree(m->source.arg);
-	rt_buf_done(&encoded);
 	return !sees_all;
 }
 
 static bool may_own_sessions(struct monitor *m, const struct http_caller *caller)
 {
-	struct rt_buf encoded;
-	bool is_named = caller_of(identities_of(m, caller, &encoded)).is_named;
-	rt_buf_done(&encoded);
-	return is_named;
+	AUTO(rt_buf_done) struct rt_buf encoded = { 0 };
+	return caller_of(identities_of(m, caller, &encoded)).is_named;
 }
 
 /* Why the caller could not run the command's four-letter one; NULL if it could. */
@@ -417,11 +411,9 @@ static bool parse_page(const struct http_request *req, struct command_page *ret)
 
 static void serve_index(struct http_request *req)
 {
-	struct rt_buf page;
-	rt_buf_init(&page, TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf page = { .max = TEXT_BYTES };
 	commands_print_index(&page);
 	http_reply(req, 200, "text/html; charset=utf-8", rt_buf_view(&page));
-	rt_buf_done(&page);
 }
 
 static void serve_command(struct http_request *req, void *m)

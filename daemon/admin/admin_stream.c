@@ -1,5 +1,6 @@
 #include "daemon/admin/admin_stream.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -60,11 +61,9 @@ static void on_close(struct http_request *req, void *reader)
 static void on_drain(struct http_request *req, void *arg)
 {
 	struct reader *reader = arg;
-	struct rt_buf piece;
-	rt_buf_init(&piece, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf piece = { .max = SIZE_MAX };
 	bool is_last = layout_read(&reader->reply->layout, &reader->at, PIECE_BYTES, &piece);
 	(void)http_stream_write(req, rt_buf_view(&piece)); /* or on_close follows */
-	rt_buf_done(&piece);
 	if (is_last) {
 		http_stream_end(req);
 		reader_free(reader);
@@ -75,14 +74,12 @@ static void on_drain(struct http_request *req, void *arg)
 static size_t measure(const struct layout *layout)
 {
 	struct layout_cursor at = { 0 };
-	struct rt_buf piece;
-	rt_buf_init(&piece, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf piece = { .max = SIZE_MAX };
 	size_t bytes = 0;
 	for (bool is_last = false; !is_last && bytes <= HTTP_MEASURED_BYTES; bytes += piece.len) {
 		rt_buf_clear(&piece);
 		is_last = layout_read(layout, &at, PIECE_BYTES, &piece);
 	}
-	rt_buf_done(&piece);
 	return bytes;
 }
 
@@ -110,11 +107,9 @@ static void begin_stream(const struct reader *begun, struct rt_slice piece)
 void shared_reply_send(struct shared_reply *reply, struct http_request *req)
 {
 	struct reader reader = { .reply = reply, .req = req };
-	struct rt_buf piece;
-	rt_buf_init(&piece, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf piece = { .max = SIZE_MAX };
 	if (layout_read(&reply->layout, &reader.at, PIECE_BYTES, &piece))
 		http_reply(req, reply->status, reply->content_type, rt_buf_view(&piece));
 	else
 		begin_stream(&reader, rt_buf_view(&piece));
-	rt_buf_done(&piece);
 }

@@ -27,6 +27,7 @@
 #include "daemon/base/path_list.h"
 #include "daemon/core/state/keys/keyspace.h"
 #include "schema/disk_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -259,9 +260,9 @@ void archive_maintain(struct archive *a, int64_t wall_ms)
 static void purge(struct archive *a, struct rt_slice purges)
 {
 	struct rt_reader r = rt_reader_of(purges.p, purges.len);
-	struct rt_buf key, entries;
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
+	struct rt_buf entries;
 	struct archive_sketch_entry purged = { .revision = 0 };
-	rt_buf_init(&key, SIZE_MAX);
 	for (struct disk_history_purge p; disk_history_purge_decode(&r, &p) == 0;) {
 		if (p.zxid <= a->summary.purge_zxid || !keys_below(a, p.path, &key, &purged.keys))
 			continue;
@@ -273,7 +274,6 @@ static void purge(struct archive *a, struct rt_slice purges)
 		rt_buf_put(&entries, &purged, sizeof purged);
 		sketch_add(&a->summary.sketch, &entries);
 	}
-	rt_buf_done(&key);
 	a->summary.purge_zxid = archive_newest_purge(purges);
 }
 

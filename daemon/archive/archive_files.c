@@ -5,6 +5,7 @@
 #include "daemon/archive/archive_int.h"
 #include "daemon/core/state/keys/keyspace.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -164,14 +165,12 @@ bool record_next(struct rt_reader *frames, struct record *ret)
 
 static const char *name_of(const struct segment *s, char name[NAME_BYTES])
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_fmt(&text, "%llx-%x-%x", (unsigned long long)s->first.revision, s->first.number,
 		s->minute);
 	ASSERT(text.len < NAME_BYTES);
 	memcpy(name, text.p, text.len);
 	name[text.len] = '\0';
-	rt_buf_done(&text);
 	return name;
 }
 

@@ -6,6 +6,7 @@
  * and exclusions. */
 #include "daemon/archive/archive_int.h"
 #include "schema/peer_gen.h"
+#include "schema/runtime/rt_auto.h"
 
 static void put_message(
 	const struct archive *a, int64_t last, struct rt_slice entries, struct rt_buf *out)
@@ -29,15 +30,13 @@ static void lend(struct archive *a, int64_t last, struct rt_buf *out)
 	if (last <= s->sketch_floor || last >= a->head.revision)
 		return;
 	bool is_whole = true;
-	struct rt_buf sketch;
-	rt_buf_init(&sketch, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf sketch = { .max = SIZE_MAX };
 	sketch_merge(&sketch, rt_slice_of(s->sketch.p, s->sketch.len), last);
 	for (size_t i = 0; i < a->count && a->segments[i].first.revision <= last; i++)
 		if (key_place_precedes(s->sketched, segment_end(a, i)))
 			is_whole &= segment_sketch(a, i, last, &sketch);
 	if (is_whole)
 		put_message(a, last, rt_buf_view(&sketch), out);
-	rt_buf_done(&sketch);
 }
 
 void archive_hear_peer(struct archive *a, struct rt_slice message, struct rt_buf *out)

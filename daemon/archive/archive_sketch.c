@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "daemon/core/state/keys/keyspace.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 
 #define ENTRIES_MAX 4096u
@@ -109,7 +110,7 @@ static uint32_t bytes_to_join(const struct archive_sketch_entry *v, size_t count
 
 void sketch_add(struct rt_buf *sketch, struct rt_buf *entries)
 {
-	struct rt_buf old = *sketch;
+	AUTO(rt_buf_done) struct rt_buf old = *sketch;
 	struct rt_reader r = rt_reader_of(old.p, old.len);
 	for (struct archive_sketch_entry e; next_entry(&r, &e);)
 		rt_buf_put(entries, &e, sizeof e);
@@ -129,7 +130,6 @@ void sketch_add(struct rt_buf *sketch, struct rt_buf *entries)
 	rt_buf_init(sketch, SIZE_MAX);
 	for (size_t i = 0; i < count; i++)
 		put_entry(sketch, &v[i]);
-	rt_buf_done(&old);
 	rt_buf_done(entries);
 }
 

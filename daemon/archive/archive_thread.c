@@ -8,6 +8,7 @@
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SEGMENT_BYTES (2u << 20)
@@ -77,15 +78,13 @@ static void send_load(struct archive_tap *tap, struct archive_load *load)
 static void exchange_with_peers(
 	struct archive_thread *t, uint32_t peer, const struct rt_blob *message)
 {
-	struct rt_buf out;
-	rt_buf_init(&out, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf out = { .max = SIZE_MAX };
 	if (message != NULL)
 		archive_hear_peer(t->tap.archive, rt_blob_slice(message), &out);
 	else
 		archive_ask_peers(t->tap.archive, &out);
 	if (out.len > 0)
 		t->tell(t->answer_arg, peer, rt_slice_of(out.p, out.len));
-	rt_buf_done(&out);
 }
 
 /* Returns false once it has read the message that stops the thread. */

@@ -1,6 +1,7 @@
 #include "daemon/audit/audit_aggregate.h"
 
 #include "daemon/audit/audit_format.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -86,13 +87,11 @@ bool audit_aggregate_add(struct audit_aggregate *a, struct rt_slice address, str
 static void flush_mixed(const struct audit_aggregate *a, struct rt_slice address, uint64_t count,
 	audit_count_fn *fn, void *arg)
 {
-	struct rt_buf fields;
-	rt_buf_init(&fields, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf fields = { .max = SIZE_MAX };
 	if (address.len > 0)
 		audit_put_text(&fields, "ip", address, address.len);
 	audit_put_kind(&fields, a->kind);
 	fn(arg, rt_slice_of(fields.p, fields.len), count);
-	rt_buf_done(&fields);
 }
 
 void audit_aggregate_flush(struct audit_aggregate *a, audit_count_fn *fn, void *arg)

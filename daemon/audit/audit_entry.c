@@ -7,6 +7,7 @@
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/wire_gen.h"
 
 /* The limit on a path, on all identities, and on an ACL. Even escaped, the three together fit AUDIT_LINE_BYTES. */
@@ -41,12 +42,10 @@ static void put_changed_accounts(struct rt_buf *out, const struct change_node *n
 	struct accounts *before = node->past != NULL ? accounts_parse(node->past->data, NULL)
 						     : NULL;
 	struct accounts *after = accounts_parse(rt_blob_slice(node->data), NULL);
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	accounts_describe_change(before, after, &text);
 	if (text.len > 0)
 		audit_put_text(out, "detail", rt_slice_of(text.p, text.len), TEXT_BYTES);
-	rt_buf_done(&text);
 	accounts_free(before);
 	accounts_free(after);
 }

@@ -16,6 +16,7 @@
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define GATHER_MS 5   /* between two batches, so that producers need not wake the thread */
@@ -316,11 +317,10 @@ void audit_thread_stats(struct audit_thread *a, struct audit_stats *ret)
 	ret->unavailable = is_unavailable(a);
 	ret->blocked = ret->unavailable || atomic_load(&a->pressure) != AUDIT_KEEPS_UP;
 	pthread_mutex_unlock(&a->mutex);
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	rt_buf_init(&text, sizeof ret->head - 1);
 	audit_head_print(&head, &text);
 	memcpy(ret->head, text.p, text.len);
-	rt_buf_done(&text);
 	ret->lines = head.seq;
 }
 
@@ -385,14 +385,12 @@ static int open_writer(struct audit_thread *a, struct audit_recovery *ret, struc
 
 static void record_start(struct audit_thread *a, const struct audit_recovery *found)
 {
-	struct rt_buf fields;
-	rt_buf_init(&fields, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf fields = { .max = SIZE_MAX };
 	audit_put_word(&fields, "version", PANDO_VERSION);
 	rt_buf_fmt(&fields, ",\"uid\":%u", (unsigned)geteuid());
 	if (found->torn_bytes > 0)
 		rt_buf_fmt(&fields, ",\"torn_bytes\":%llu", (unsigned long long)found->torn_bytes);
 	audit_queue_server(a->queue, "serverStart", rt_slice_of(fields.p, fields.len), time_now());
-	rt_buf_done(&fields);
 	if (found->other_key)
 		say(RUN_CONF_WARN,
 			"audit log: the lines up to seq %llu were written with another key, which "

@@ -14,6 +14,7 @@
 #include "daemon/audit/audit_format.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
@@ -53,9 +54,8 @@ static int write_checkpoint(struct audit_writer *w, struct rt_err *ret_err)
 	if (w->head.seq == 0)
 		return 0;
 	struct audit_head before = w->head;
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = CHECKPOINT_BYTES };
 	before.seq--;
-	rt_buf_init(&text, CHECKPOINT_BYTES);
 	audit_line_begin(&text, &before, w->progress.position, false);
 	rt_buf_str(&text, ENSEMBLE_START);
 	rt_hex_append(&text, w->progress.ensemble_id, AUDIT_ENSEMBLE_BYTES);
@@ -65,7 +65,6 @@ static int write_checkpoint(struct audit_writer *w, struct rt_err *ret_err)
 		rt_buf_char(&text, ' ');
 	ssize_t count = pwrite(w->checkpoint_fd, text.p, text.len, 0);
 	int error = count < 0 ? errno : (size_t)count < text.len ? ENOSPC : 0;
-	rt_buf_done(&text);
 	return error != 0 ? fail(w, error, "write", AUDIT_CHECKPOINT_NAME, ret_err) : 0;
 }
 
@@ -96,11 +95,10 @@ static void read_rotated_tail(const struct audit_writer *w, struct audit_tail *i
 {
 	uint64_t *numbers = NULL;
 	size_t count = 0;
-	struct rt_buf name;
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	struct audit_tail tail;
 	if (audit_files_list(w->dir_fd, &numbers, &count) != 0 || count == 0)
 		return;
-	rt_buf_init(&name, SIZE_MAX);
 	audit_files_name(numbers[count - 1], &name);
 	int fd = openat(w->dir_fd, rt_buf_text(&name), O_RDONLY | O_CLOEXEC);
 	if (fd >= 0 && audit_files_read_tail(fd, w->options.key, UINT64_MAX, &tail) == 0) {
@@ -109,7 +107,6 @@ static void read_rotated_tail(const struct audit_writer *w, struct audit_tail *i
 	}
 	if (fd >= 0)
 		close(fd);
-	rt_buf_done(&name);
 	rt_free(numbers);
 }
 
@@ -260,12 +257,10 @@ static void seal_next(struct audit_writer *w, struct audit_batch *batch)
 
 static void seal_new_file(struct audit_writer *w, int64_t wall_ms)
 {
-	struct rt_buf fields;
-	rt_buf_init(&fields, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf fields = { .max = SIZE_MAX };
 	audit_put_time(&fields, wall_ms);
 	audit_put_what(&fields, "server", "newFile", "success");
 	seal(w, false, rt_slice_of(fields.p, fields.len), rt_slice_str(""));
-	rt_buf_done(&fields);
 }
 
 /* ---- Files ---- */

@@ -11,6 +11,7 @@
 #include "daemon/os/os_clock.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"
 
 enum { POLL_MS = 100, PIPE_BYTES = 65536, TAIL_BYTES = 200 };
@@ -102,8 +103,7 @@ static int describe(enum outcome outcome, int status, struct rt_slice tail, stru
 		return rt_err_set(ret_err, PANDO_EAGAIN, "it was cancelled");
 	if (status == 0)
 		return 0;
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (outcome == TIMED_OUT)
 		rt_buf_str(&text, "it did not finish within backupIntervalMs");
 	else if (WIFEXITED(status))
@@ -116,9 +116,7 @@ static int describe(enum outcome outcome, int status, struct rt_slice tail, stru
 		rt_buf_str(&text, ", after printing ");
 		rt_buf_quoted(&text, tail);
 	}
-	int rc = rt_err_set(ret_err, PANDO_EIO, "%.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
-	return rc;
+	return rt_err_set(ret_err, PANDO_EIO, "%.*s", (int)text.len, (const char *)text.p);
 }
 
 int backup_command_run(
@@ -134,11 +132,9 @@ int backup_command_run(
 		close(fds[0]);
 		return rt_err_set(ret_err, PANDO_EIO, "cannot run /bin/sh: %s", strerror(error));
 	}
-	struct rt_buf tail;
-	rt_buf_init(&tail, TAIL_BYTES + PIPE_BYTES);
+	AUTO(rt_buf_done) struct rt_buf tail = { .max = TAIL_BYTES + PIPE_BYTES };
 	enum outcome outcome = await_exit(command, pid, fds[0], &tail);
 	int rc = describe(outcome, kill_and_reap(pid), rt_slice_of(tail.p, tail.len), ret_err);
-	rt_buf_done(&tail);
 	close(fds[0]);
 	return rc;
 }

@@ -14,7 +14,9 @@
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_service.h"
 #include "daemon/os/os_thread.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 #define RETRY_MS 60000       /* after a failure, unless the interval is shorter */
 #define SERVING_POLL_MS 1000 /* while a backup is due and this server does not serve */
@@ -106,18 +108,16 @@ static int open_file(struct backup_thread *p, enum occasion occasion,
 	const char *dir = p->server.conf->backup_dir;
 	struct backup_options options = { .compress = true,
 		.key = p->key.p != NULL ? &p->key : NULL };
-	struct rt_buf path;
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	int rc = os_service_check_directory("backupDir", dir, ret_err);
 	if (rc == 0)
 		rc = make_directory(dir, ret_err);
-	rt_buf_init(&path, SIZE_MAX);
 	if (occasion == REQUESTED)
 		rt_buf_fmt(&path, "%s/" REQUESTED_NAME "%c", dir, 0);
 	else
 		append_path(dir, origin, &path);
 	if (rc == 0)
 		rc = backup_writer_open((const char *)path.p, &options, ret, ret_err);
-	rt_buf_done(&path);
 	return rc;
 }
 
@@ -198,10 +198,7 @@ static bool take_and_report(struct backup_thread *p, enum occasion occasion)
 /* Removing the request tells its maker that the backup has ended, whether well or not. */
 static void serve_request(struct backup_thread *p)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
-	rt_buf_fmt(&text, "%s/" REQUEST_NAME "%c", p->server.conf->data_dir, 0);
-	const char *path = (const char *)text.p;
+	AUTO(rt_freep) char *path = rt_format("%s/" REQUEST_NAME "", p->server.conf->data_dir);
 	bool exists = access(path, F_OK) == 0;
 	if (exists && !p->request_is_stuck) {
 		if (atomic_load(p->server.serves) == SRV_ALL)
@@ -216,7 +213,6 @@ static void serve_request(struct backup_thread *p)
 				strerror(errno));
 	}
 	p->request_is_stuck = exists;
-	rt_buf_done(&text);
 }
 
 /* ---- the key ---- */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PREFIX "PANDO_CFG_"
@@ -108,9 +109,8 @@ static char *next_word(const char **list)
 /* Each word is a line of zoo.cfg, and messages count them as lines. They quote none: it may be secret. */
 static void take_entries(const struct reading *r, const char *name, const char *list)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	unsigned number = 1;
-	rt_buf_init(&text, SIZE_MAX);
 	for (char *word; (word = next_word(&list)) != NULL; rt_free(word), number++) {
 		if (word[strcspn(word, "=:")] == '=' && strchr("\"'#!", *word) == NULL)
 			rt_buf_str(&text, word);
@@ -122,7 +122,6 @@ static void take_entries(const struct reading *r, const char *name, const char *
 		rt_buf_char(&text, '\n');
 	}
 	run_conf_take_text(r->conf, name, rt_slice_of(text.p, text.len), r->report);
-	rt_buf_done(&text);
 }
 
 /* Kubernetes describes a service called zoo or zoo-1 in such variables. */
@@ -237,11 +236,9 @@ static void take_own_variable(const struct reading *r, const char *name, const c
 		run_conf_warn(r->report->notices,
 			"%.*s: whoever can inspect the container sees this secret; name a file in %.*s_FILE instead",
 			CUT(name), CUT(name));
-	struct rt_buf key;
-	rt_buf_init(&key, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
 	rt_buf_fmt(&key, "%s%s", row->name, direct != NULL ? "" : "Path");
 	assign(r, name, rt_slice_of(key.p, key.len), value);
-	rt_buf_done(&key);
 }
 
 /* The pando command has variables of its own, so only one that spells a key is taken for a mistake. */

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 
@@ -136,8 +137,7 @@ static void take_option(struct run_conf *conf, const struct java_variable *from,
 
 void run_conf_java_take(struct run_conf *conf, struct run_conf_report *report)
 {
-	struct rt_buf word;
-	rt_buf_init(&word, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf word = { .max = SIZE_MAX };
 	for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
 		const struct java_variable *v = &variables[i];
 		const char *list = v->reader != BY_OTHERS ? getenv(v->name) : NULL;
@@ -148,7 +148,6 @@ void run_conf_java_take(struct run_conf *conf, struct run_conf_report *report)
 				run_conf_fail(report, "%s: a quote is not closed", v->name);
 		}
 	}
-	rt_buf_done(&word);
 }
 
 /* ---- Options that would be overlooked ---- */
@@ -199,12 +198,10 @@ static void check_script(
 	const struct run_conf *conf, const char *name, struct run_conf_report *report)
 {
 	const char *slash = strrchr(conf->file, '/');
-	struct rt_buf path, text;
-	rt_buf_init(&path, SIZE_MAX);
-	rt_buf_init(&text, SIZE_MAX);
-	rt_buf_fmt(&path, "%.*s%s%c", slash != NULL ? (int)(slash + 1 - conf->file) : 0, conf->file,
-		name, '\0');
-	const char *where = (const char *)path.p;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
+	AUTO(rt_freep)
+	char *where = rt_format(
+		"%.*s%s", slash != NULL ? (int)(slash + 1 - conf->file) : 0, conf->file, name);
 	struct rt_err why;
 	int result = run_conf_read_file(where, "file", &text, &why);
 	/* Anything might be called "environment". */
@@ -215,8 +212,6 @@ static void check_script(
 	for (char *rest = rt_buf_text(&text), *line; (line = strsep(&rest, "\r\n")) != NULL;)
 		if (line[strspn(line, BLANKS)] != '#' && strstr(line, "CLIENT_JVMFLAGS=") == NULL)
 			check_text(conf, where, line, report);
-	rt_buf_done(&path);
-	rt_buf_done(&text);
 }
 
 void run_conf_java_check(const struct run_conf *conf, bool env, struct run_conf_report *report)

@@ -2,6 +2,8 @@
  */
 #include "daemon/conf/conf_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 static const char error_tag[] = "error: ", warning_tag[] = "warning: ";
 
 __attribute__((format(printf, 3, 0))) static void append(
@@ -45,15 +47,13 @@ bool run_conf_passed(struct run_conf_report *report, int result)
 
 void run_conf_fail(struct run_conf_report *report, const char *fmt, ...)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, RUN_CONF_LINE_BYTES_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = RUN_CONF_LINE_BYTES_MAX };
 	va_list ap;
 	va_start(ap, fmt);
 	rt_buf_vfmt(&text, fmt, ap);
 	va_end(ap);
 	run_conf_passed(report, rt_err_set(&report->why, PANDO_EINVAL, "%.*s", (int)text.len,
 					(const char *)text.p));
-	rt_buf_done(&text);
 }
 
 static bool take_tag(struct rt_slice *line, const char *tag)

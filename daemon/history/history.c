@@ -1,6 +1,7 @@
 /* The history's life cycle, and the recording of loads. The invariants are in history_int.h. */
 #include "daemon/history/history_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { META_ID = 1, STEPS_ID, SUBTREE_GAPS_ID, PURGED_ID }; /* the rows of the table meta */
@@ -144,8 +145,7 @@ void history_resume(struct history *h)
 
 static void write_lists(struct history *h)
 {
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	for (size_t i = 0; i < h->step_count; i++)
 		RT_APPEND(&body, disk_history_step, &h->steps[i]);
 	file_put(h->file, TABLE_META, STEPS_ID, rt_slice_str(""), rt_buf_view(&body));
@@ -159,7 +159,6 @@ static void write_lists(struct history *h)
 	if (h->purged_zxid != 0)
 		file_put(h->file, TABLE_META, PURGED_ID, rt_slice_of(purged, sizeof purged),
 			rt_slice_str(""));
-	rt_buf_done(&body);
 	h->has_new_lists = false;
 }
 

@@ -9,6 +9,7 @@
  * start or the end of an ACL that keeps somebody out. */
 #include "daemon/history/history_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 
 enum { ACCESS_ID = 8, ACL_GAPS_ID }; /* rows of the table meta */
@@ -42,11 +43,9 @@ void history_access_write(struct history *h)
 	file_put(h->file, TABLE_META, ACCESS_ID, rt_slice_of(head, sizeof head), rt_slice_str(""));
 	if (!h->has_new_lists)
 		return;
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	subtree_gaps_encode(&h->acl_gaps, &body);
 	file_put(h->file, TABLE_META, ACL_GAPS_ID, rt_slice_str(""), rt_buf_view(&body));
-	rt_buf_done(&body);
 }
 
 void history_access_migrate(struct history *h)

@@ -2,6 +2,7 @@
 #include "daemon/history/history_int.h"
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 
 #define PAGE_BYTES ((uint64_t)DISK_HISTORY_PAGE_BYTES)
 /* 128 GiB, for which the bitmap takes 4 MiB. Further blobs go into the database. */
@@ -161,12 +162,10 @@ size_t blobs_put(struct blobs *b, struct history_file *f, int64_t id, struct rt_
 		tail = 0;
 	if (b->file_pages + data.len / PAGE_BYTES >= PAGES_MAX)
 		tail = data.len;
-	struct rt_buf extents;
-	rt_buf_init(&extents, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf extents = { .max = SIZE_MAX };
 	write_pages(b, f, data.p, data.len - tail, &extents);
 	if (extents.len > 0)
 		file_put(f, TABLE_EXTENTS, id, rt_slice_str(""), rt_buf_view(&extents));
-	rt_buf_done(&extents);
 	if (tail > 0)
 		file_put(f, TABLE_TAILS, id, rt_slice_str(""),
 			rt_slice_of(data.p + data.len - tail, tail));
@@ -229,8 +228,7 @@ void blobs_compact(struct blobs *b, struct history_file *f, uint64_t bytes)
 	uint32_t end = bytes < blobs_free_bytes(b)
 			       ? b->file_pages - (uint32_t)(bytes / PAGE_BYTES) - 1
 			       : b->used_pages;
-	struct rt_buf extents;
-	rt_buf_init(&extents, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf extents = { .max = SIZE_MAX };
 	for (struct file_row row = { 0 }; next_row(f, &row);) {
 		size_t freed_count = b->freed_count;
 		rt_buf_clear(&extents);
@@ -239,7 +237,6 @@ void blobs_compact(struct blobs *b, struct history_file *f, uint64_t bytes)
 		if (b->freed_count > freed_count)
 			file_put(f, TABLE_EXTENTS, row.id, rt_slice_str(""), rt_buf_view(&extents));
 	}
-	rt_buf_done(&extents);
 }
 
 void blobs_truncate(struct blobs *b, struct history_file *f)

@@ -2,6 +2,7 @@
  * versions of those that have changed since. */
 #include "daemon/history/history_int.h"
 #include "schema/runtime/rt_acl.h"
+#include "schema/runtime/rt_auto.h"
 
 #define UNKNOWN_MARKS                                                                              \
 	(WIRE_HISTORY_MARK_UNKNOWN | WIRE_HISTORY_MARK_UNKNOWN_CHILDREN |                          \
@@ -237,8 +238,7 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 	}
 	if (err != ZK_OK && err != ZK_LATER)
 		return err;
-	struct rt_buf cursor;
-	rt_buf_init(&cursor, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf cursor = { .max = SIZE_MAX };
 	rt_buf_init(&m.nodes, SIZE_MAX);
 	if (err == ZK_LATER) {
 		history_cursor_encode(&cursor, m.cursor);
@@ -257,7 +257,6 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 		.cursor = rt_buf_view(&cursor) };
 	RT_APPEND(&q->answer, wire_history_nodes_response, &a);
 	rt_buf_done(&m.nodes);
-	rt_buf_done(&cursor);
 	/* Whatever existed below the path had the path above it. */
 	if (err == ZK_OK && m.err == ZK_OK && m.count == 0)
 		return m.overlay.may_lack_top ? ZK_HISTORY_GAP : ZK_NO_NODE;

@@ -1,6 +1,8 @@
 /* PANDO_HISTORY_STATUS: what the history covers, and the zxid of a time. */
 #include "daemon/history/history_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 int32_t answer_status(struct history *h, struct history_query *q, int64_t wall_ms)
 {
 	struct rt_reader r = rt_reader_of(q->request.p, q->request.len);
@@ -26,12 +28,10 @@ int32_t answer_status(struct history *h, struct history_query *q, int64_t wall_m
 	int32_t err = request.time_ms >= 0 ? time_resolve(h, request.time_ms, &a.zxid_at) : ZK_OK;
 	a.zxid_at = a.zxid_at < a.newest_zxid ? a.zxid_at : a.newest_zxid;
 	RT_APPEND(&q->answer, wire_history_status_response, &a);
-	struct rt_buf subtrees;
-	rt_buf_init(&subtrees, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf subtrees = { .max = SIZE_MAX };
 	subtree_gaps_encode(&h->subtree_gaps, &subtrees);
 	struct wire_history_subtree_gaps more = { { subtrees.p, (uint32_t)subtrees.len,
 		(int32_t)h->subtree_gaps.count } };
 	RT_APPEND(&q->answer, wire_history_subtree_gaps, &more);
-	rt_buf_done(&subtrees);
 	return err;
 }

@@ -12,6 +12,7 @@
  * the history's size. */
 #include "daemon/history/history_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 
 #define BUCKET_BITS 24u
@@ -85,15 +86,13 @@ static void add(
 	int64_t id = row_id(segment, added.path_key);
 	struct file_row row;
 	bool exists = file_get(h->file, TABLE_TOMBSTONES, SEEK_EXACT, id, &row);
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	merge(&body, exists ? row.body : rt_slice_str(""), added, is_last);
 	file_put(h->file, TABLE_TOMBSTONES, id, rt_slice_str(""), rt_buf_view(&body));
 	/* A new row may dirty a page of its own. */
 	h->uncommitted_bytes += body.len + (exists ? 0 : PAGE_BYTES);
 	if (segment == h->index.open_block)
 		h->index.open_bytes += exists ? added.entries.len : 2 * body.len;
-	rt_buf_done(&body);
 }
 
 void tombstones_add(struct history *h, int64_t segment, const struct wire_history_change *c)

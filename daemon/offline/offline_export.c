@@ -16,6 +16,7 @@
 #include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/offline/offline_zookeeper.h"
+#include "schema/runtime/rt_auto.h"
 
 #define STAGING_NAME ZK_SUBDIRECTORY ".part"
 
@@ -59,12 +60,9 @@ static int append(void *arg, struct rt_slice bytes)
 
 static int write_epoch(const struct state *s, zk_write_fn *write, void *arg)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_i64(&text, state_zxid(s) >> 32);
-	int rc = write(arg, rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
-	return rc;
+	return write(arg, rt_slice_of(text.p, text.len));
 }
 
 static int write_file(struct export *x, const char *name, const struct state *s,

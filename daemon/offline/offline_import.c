@@ -15,6 +15,7 @@
 #include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_zookeeper.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 
 #define IMPORT_LEVEL 2 /* knows containers, TTLs and quotas */
@@ -172,28 +173,24 @@ static void print_over_limit(const struct zk_census *census)
 		const struct zk_over_limit *over = &census->over_limit[limit];
 		if (over->nodes == 0)
 			continue;
-		struct rt_buf path;
-		rt_buf_init(&path, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 		rt_buf_quoted(&path, rt_slice_str(over->path));
 		printf("note: %s (limit %lld): %llu nodes, such as %.*s; they are kept, but clients "
 		       "cannot create more like them\n",
 			cost_limit_def(limit)->text, (long long)cost_limit_def(limit)->value,
 			(unsigned long long)over->nodes, (int)path.len, (const char *)path.p);
-		rt_buf_done(&path);
 	}
 }
 
 static void print_closed_parents(const struct zk_census *census)
 {
 	for (uint32_t i = 0; i < census->closed_parents; i++) {
-		struct rt_buf path;
-		rt_buf_init(&path, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 		rt_buf_quoted(&path, rt_slice_str(census->closed_paths[i]));
 		printf("note: %.*s is closed to some who may read a child of it; as in ZooKeeper 3.9, their "
 		       "exists on it is refused, which stops Curator; let them read it, or set existsNeedsRead=no%s\n",
 			(int)path.len, (const char *)path.p,
 			i + 1 == ZK_CENSUS_CLOSED ? "; any further ones are not named" : "");
-		rt_buf_done(&path);
 	}
 }
 

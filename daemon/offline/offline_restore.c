@@ -10,6 +10,7 @@
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/os/os_clock.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 /* A clock that is further behind the backup than this is wrong, and would give a zxid floor that is too low. */
@@ -145,8 +146,7 @@ static int check_members(const struct restore *v, const struct data *r, struct r
 		state_find(node_state(r->node), rt_slice_str("/zookeeper/config"));
 	struct rt_slice rest = node != NULL ? state_node_data(node) : (struct rt_slice){ 0 }, line;
 	bool is_shared[RUN_CONF_MEMBERS_MAX] = { false }, has_shared = false;
-	struct rt_buf lines;
-	rt_buf_init(&lines, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf lines = { .max = SIZE_MAX };
 	for (uint32_t id; next_member(&rest, &id, &line);) {
 		size_t i = 0;
 		while (i < r->conf->member_count && !is_member(&r->conf->members[i], id, line))
@@ -164,7 +164,6 @@ static int check_members(const struct restore *v, const struct data *r, struct r
 	bool differs = has_shared && lines.len > 0 && !v->options->new_members;
 	if (differs)
 		(void)fwrite(lines.p, 1, lines.len, stderr);
-	rt_buf_done(&lines);
 	return !differs
 		       ? 0
 		       : rt_err_set(ret_err, PANDO_EINVAL,
@@ -300,8 +299,7 @@ static int restore(struct restore *v, const struct run_conf *conf, struct rt_err
 
 static void report(const struct restore *v, const struct run_conf *conf)
 {
-	struct rt_buf out;
-	rt_buf_init(&out, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf out = { .max = SIZE_MAX };
 	rt_buf_fmt(&out, "restored %llu nodes into %s from ", (unsigned long long)v->nodes,
 		conf->data_dir);
 	backup_origin_print(&v->origin, &out);
@@ -319,7 +317,6 @@ static void report(const struct restore *v, const struct run_conf *conf)
 		rt_buf_str(&out,
 			"start this server first, then the others with empty data directories\n");
 	(void)fwrite(out.p, 1, out.len, stdout);
-	rt_buf_done(&out);
 }
 
 int restore_backup(const struct run_conf *conf)

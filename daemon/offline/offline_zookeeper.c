@@ -6,6 +6,8 @@
 
 #include <stdio.h>
 
+#include "schema/runtime/rt_auto.h"
+
 #define SCHEME_NAME_BYTES 64u
 
 void print_census(const struct zk_census *census)
@@ -21,14 +23,12 @@ void print_schemes(const struct zk_census *census, const char *consequence)
 {
 	for (uint32_t i = 0; i < census->scheme_count; i++) {
 		struct rt_slice name = census->schemes[i].name;
-		struct rt_buf quoted;
-		rt_buf_init(&quoted, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf quoted = { .max = SIZE_MAX };
 		rt_buf_quoted(&quoted,
 			rt_slice_of(name.p,
 				name.len < SCHEME_NAME_BYTES ? name.len : SCHEME_NAME_BYTES));
 		printf("note: the ACLs of %llu nodes name the scheme %.*s; %s\n",
 			(unsigned long long)census->schemes[i].nodes, (int)quoted.len,
 			(const char *)quoted.p, consequence);
-		rt_buf_done(&quoted);
 	}
 }

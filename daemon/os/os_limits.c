@@ -9,6 +9,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"
 
 #define TEXT_BYTES 4096
@@ -18,13 +19,10 @@
 /* Opens dir/name for reading; -1 if it cannot. */
 static int open_in(const char *dir, const char *name)
 {
-	struct rt_buf path;
-	rt_buf_init(&path, PATH_BYTES);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = PATH_BYTES };
 	rt_buf_fmt(&path, "%s/%s", dir, name);
 	rt_buf_char(&path, '\0');
-	int fd = path.overflow ? -1 : open((const char *)path.p, O_RDONLY | O_CLOEXEC);
-	rt_buf_done(&path);
-	return fd;
+	return path.overflow ? -1 : open((const char *)path.p, O_RDONLY | O_CLOEXEC);
 }
 
 /* The start of an open file as a string; empty when it cannot be read. */
@@ -73,8 +71,7 @@ typedef void cgroup_visit_fn(const char *dir, bool v2, void *arg);
 static void visit_path(const char *root, const char *controllers, const char *path,
 	cgroup_visit_fn *visit, void *arg)
 {
-	struct rt_buf dir;
-	rt_buf_init(&dir, PATH_BYTES);
+	AUTO(rt_buf_done) struct rt_buf dir = { .max = PATH_BYTES };
 	rt_buf_fmt(&dir, "%s/sys/fs/cgroup/%s", root, controllers);
 	size_t top = dir.len;
 	rt_buf_str(&dir, path);
@@ -85,7 +82,6 @@ static void visit_path(const char *root, const char *controllers, const char *pa
 		dir.p[end] = '\0';
 		visit((const char *)dir.p, *controllers == '\0', arg);
 	}
-	rt_buf_done(&dir);
 }
 
 /* The lines of /proc/self/cgroup are ID:CONTROLLERS:PATH; see cgroups(7). */

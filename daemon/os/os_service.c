@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"
 
 bool os_is_service(void)
@@ -94,8 +95,7 @@ static char *find_line(const char *path, const char *prefix)
 static char *find_mount(int fd)
 {
 	static const char field[] = "mnt_id:";
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_fmt(&text, "/proc/self/fdinfo/%d%c", fd, '\0');
 	char *id = find_line((const char *)text.p, field), *mount = NULL;
 	if (id != NULL) {
@@ -104,7 +104,6 @@ static char *find_mount(int fd)
 		mount = find_line("/proc/self/mountinfo", (const char *)text.p);
 	}
 	free(id);
-	rt_buf_done(&text);
 	return mount;
 }
 

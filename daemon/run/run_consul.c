@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "common/text/host_port.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 static bool has_leader(void *arg)
@@ -39,14 +40,12 @@ static void each_peer(void *arg, consul_peer_fn *add, void *sink)
 		if (member->observer)
 			continue;
 		const char *host = member->host[0] != '\0' ? member->host : source->host_name;
-		struct rt_buf address;
-		rt_buf_init(&address, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf address = { .max = SIZE_MAX };
 		host_port_put(&address, rt_slice_str(host),
 			member->peer_port != 0 ? member->peer_port : source->port);
 		add(sink, rt_slice_of(address.p, address.len),
 			status.not_serving == NULL &&
 				(status.role == NODE_ALONE || status.leader == member->server_id));
-		rt_buf_done(&address);
 	}
 	rt_free(all);
 }

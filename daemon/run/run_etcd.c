@@ -10,6 +10,7 @@
 #include "daemon/net/auth/auth.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_members.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 /* "No leader" ends a client's watches for good. etcd's members need a timeout to miss their leader;
@@ -80,9 +81,8 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 	char own_name[RUN_HOST_BYTES] = "";
 	(void)gethostname(own_name, sizeof own_name - 1);
 	for (size_t i = 0; i < count; i++) {
-		struct rt_buf peer, client;
-		rt_buf_init(&peer, SIZE_MAX);
-		rt_buf_init(&client, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf peer = { .max = SIZE_MAX };
+		AUTO(rt_buf_done) struct rt_buf client = { .max = SIZE_MAX };
 		if (all[i].host[0] != '\0') {
 			rt_buf_str(&peer, "tcp://");
 			host_port_put(&peer, rt_slice_str(all[i].host), all[i].peer_port);
@@ -101,8 +101,6 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 		add(sink,
 			&(struct etcd_member){ all[i].server_id, all[i].observer,
 				rt_slice_of(peer.p, peer.len), rt_slice_of(client.p, client.len) });
-		rt_buf_done(&peer);
-		rt_buf_done(&client);
 	}
 	rt_free(all);
 }
@@ -203,14 +201,12 @@ static bool is_super_user(void *arg, const char *name, const char *password)
 	if (password == NULL)
 		return auth_names_super_user(&config, rt_slice_str(name));
 	struct auth_identity who = { 0 };
-	struct rt_buf credential;
+	AUTO(rt_buf_done) struct rt_buf credential = { .max = SIZE_MAX };
 	rt_buf_init(&who.id, SIZE_MAX);
-	rt_buf_init(&credential, SIZE_MAX);
 	rt_buf_fmt(&credential, "%s:%s", name, password);
 	(void)auth_check(&config, rt_slice_str("digest"), rt_slice_of(credential.p, credential.len),
 		&who, NULL);
 	explicit_bzero(credential.p, credential.len);
-	rt_buf_done(&credential);
 	rt_buf_done(&who.id);
 	return who.is_super;
 }

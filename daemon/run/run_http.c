@@ -17,6 +17,7 @@
 #include "daemon/run/run_consul.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_secrets.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define HOSTS_BYTES (1u << 20)
@@ -230,7 +231,7 @@ static int open_port(struct run_http *h, const struct conf_http_port *port, stru
 	struct rt_err err;
 	int fd;
 	int rc = tr_bind(host, port->port, (int)h->run->conf->listen_backlog, &fd, &bound, &err);
-	struct rt_buf where;
+	AUTO(rt_buf_done) struct rt_buf where = { 0 };
 	rt_buf_init(&where, 2 * sizeof port->host);
 	host_port_put(&where, rt_slice_str(host != NULL ? host : "*"), bound);
 	rt_buf_char(&where, '\0');
@@ -243,7 +244,6 @@ static int open_port(struct run_http *h, const struct conf_http_port *port, stru
 	else
 		rt_err_set(ret_err, rc, "cannot listen on %s: %s; correct %s", where.p,
 			bind_problem(rc, &err), port->key);
-	rt_buf_done(&where);
 	if (port->service == CONF_SERVICE_ETCD)
 		h->etcd_source.port = bound;
 	if (port->service == CONF_SERVICE_CONSUL)

@@ -13,6 +13,7 @@
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_say.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 #define HISTORY_BYTES (INT64_C(1) << 40) /* so that nothing is pruned */
@@ -58,8 +59,8 @@ static int configure(struct run_conf *conf, const char *scratch, struct rt_err *
 	int rc = start_random(secret, sizeof secret, ret_err);
 	if (rc != 0)
 		return rc;
-	struct rt_buf login, digest;
-	rt_buf_init(&login, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf login = { .max = SIZE_MAX };
+	struct rt_buf digest;
 	rt_buf_fmt(&login, "super:%016llx%016llx", secret[0], secret[1]);
 	rt_buf_init(&digest, SIZE_MAX);
 	conf->auth.digest_enabled = true;
@@ -79,7 +80,6 @@ static int configure(struct run_conf *conf, const char *scratch, struct rt_err *
 				(const char *)login.p) < 0 ||
 			       fflush(stdout) != 0))
 		rc = rt_err_set(ret_err, PANDO_EIO, "standard output: %s", strerror(errno));
-	rt_buf_done(&login);
 	return rc;
 }
 

@@ -3,6 +3,7 @@
 #include "daemon/core/state/keys/keyspace.h"
 #include "daemon/net/auth/auth_digest.h"
 #include "schema/disk_gen.h"
+#include "schema/runtime/rt_auto.h"
 
 #define OWNERS_BYTES 512u
 #define SETTLE_MS 2000 /* members that start together have met by then */
@@ -41,9 +42,8 @@ static bool log_owners(const struct run *r, const char *path)
 	if (root == NULL)
 		return false;
 	struct rt_reader entries = rt_reader_of_vec(state_node_acl(tree, root));
-	struct rt_buf names, quoted;
-	rt_buf_init(&names, OWNERS_BYTES);
-	rt_buf_init(&quoted, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf names = { .max = OWNERS_BYTES };
+	AUTO(rt_buf_done) struct rt_buf quoted = { .max = SIZE_MAX };
 	for (struct wire_acl a; rt_left(&entries) > 0 && wire_acl_decode(&entries, &a) == 0;) {
 		if (rt_slice_is(a.id.scheme, "digest") && digest_is_nameless(a.id.id))
 			a.id.id.len = 0;
@@ -53,8 +53,6 @@ static bool log_owners(const struct run *r, const char *path)
 	rt_buf_quoted(&quoted, rt_slice_of(names.p, names.len));
 	say(RUN_CONF_INFO, "the keyspace %s admits %.*s", path, (int)quoted.len,
 		(const char *)quoted.p);
-	rt_buf_done(&names);
-	rt_buf_done(&quoted);
 	return true;
 }
 

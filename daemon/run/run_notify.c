@@ -4,6 +4,7 @@
 
 #include "daemon/admin/admin_standing.h"
 #include "daemon/os/os_service.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 #define DAY_US "86400000000"
@@ -26,15 +27,13 @@ void notify_ready(void) { (void)os_service_notify("READY=1", true); }
 /* The caller holds the mutex. */
 static void send_line(void)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (line.not_serving != NULL)
 		rt_buf_fmt(&text, "STATUS=not serving: %s", line.not_serving);
 	else
 		rt_buf_fmt(&text, "STATUS=%s", line.mode);
 	rt_buf_str(&text, line.reload);
 	line.sent = os_service_notify(rt_buf_text(&text), false);
-	rt_buf_done(&text);
 }
 
 void notify_status(const struct node_status *status)

@@ -5,6 +5,7 @@
 #include "daemon/front/port/port_conn.h"
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/run/run_int.h"
+#include "schema/runtime/rt_auto.h"
 
 int secrets_open(const struct run_conf *conf, struct run_secrets *ret, struct rt_err *ret_err)
 {
@@ -43,8 +44,7 @@ struct rt_vec run_full_identities(
 	const struct run_conf *conf, struct rt_vec shown, struct rt_slice basic, struct rt_buf *out)
 {
 	struct rt_reader r = rt_reader_of_vec(shown);
-	struct rt_buf digest;
-	rt_buf_init(&digest, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf digest = { .max = SIZE_MAX };
 	if (basic.p != NULL && run_conf_digest_algorithm(conf) != NULL &&
 		digest_identity(run_conf_digest_algorithm(conf), basic, &digest, NULL) != 0)
 		rt_buf_clear(&digest);
@@ -53,21 +53,18 @@ struct rt_vec run_full_identities(
 		RT_PUT(out, disk_identity, one.auth_scheme,
 			rt_slice_is(one.auth_scheme, "digest") ? rt_slice_of(digest.p, digest.len)
 							       : one.user);
-	rt_buf_done(&digest);
 	return (struct rt_vec){ out->p, (uint32_t)out->len, shown.count };
 }
 
 static bool is_granted(void *arg, struct rt_vec shown, struct rt_slice basic, const char *path)
 {
 	struct run *r = ((struct run_secrets *)arg)->run;
-	struct rt_buf encoded;
-	rt_buf_init(&encoded, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf encoded = { .max = SIZE_MAX };
 	struct rt_vec identities = run_full_identities(r->conf, shown, basic, &encoded);
 	os_rwlock_read(&r->tree);
 	bool granted = access_may_decrypt(
 		state_policy(node_state(r->data.node)), identities, rt_slice_str(path));
 	os_rwlock_unlock(&r->tree);
-	rt_buf_done(&encoded);
 	return granted;
 }
 

@@ -12,6 +12,7 @@
 #include "daemon/os/os_json.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_service.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define FIRST_SYSTEMD_STATUS 200 /* systemd's own, for a process that it could not set up */
@@ -71,13 +72,12 @@ static int run_words(const struct rt_buf *words, struct rt_buf *out)
 /* What a command prints, for rt_free; NULL if it fails. */
 static char *output_of(const char *const *command)
 {
-	struct rt_buf words, out;
-	rt_buf_init(&words, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf words = { .max = SIZE_MAX };
+	struct rt_buf out;
 	rt_buf_init(&out, SIZE_MAX);
 	for (; *command != NULL; command++)
 		add_word(&words, *command);
 	int status = run_words(&words, &out);
-	rt_buf_done(&words);
 	if (status == 0)
 		return (char *)out.p;
 	rt_buf_done(&out);
@@ -131,8 +131,7 @@ static int run_in_sandbox(const struct rt_buf *command)
 		(const char *[]){ "systemctl", "show", "-p", wanted, "pandod.service", NULL });
 	if (properties == NULL)
 		return -1;
-	struct rt_buf words;
-	rt_buf_init(&words, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf words = { .max = SIZE_MAX };
 	rt_buf_put(&words, runner, sizeof runner);
 	for (char *rest = properties; rest != NULL;)
 		add_property(&words, strsep(&rest, "\n"));
@@ -143,7 +142,6 @@ static int run_in_sandbox(const struct rt_buf *command)
 	rt_buf_put(&words, command->p, command->len);
 	add_word(&words, "--check");
 	int status = run_words(&words, NULL);
-	rt_buf_done(&words);
 	rt_free(properties);
 	return status;
 }
@@ -169,11 +167,9 @@ bool unit_check(char **argv, int *ret_status)
 	struct run_conf_peek args = run_conf_peek_args(argv);
 	if (!args.only_checks || os_is_service() || access("/run/systemd/system", F_OK) != 0)
 		return false;
-	struct rt_buf command;
-	rt_buf_init(&command, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf command = { .max = SIZE_MAX };
 	bool known = read_command(&command), applies = known && reads_file(&command, args.file);
 	int status = applies && geteuid() == 0 ? run_in_sandbox(&command) : -1;
-	rt_buf_done(&command);
 	if (status < 0 && (applies || !known))
 		say(RUN_CONF_WARN, "checking with this user's permissions; a check with those of "
 				   "the service needs root and D-Bus");

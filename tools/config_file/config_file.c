@@ -7,6 +7,7 @@
 #include "common/text/utf16.h"
 #include "common/text/utf8.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/text.h"
 
@@ -15,15 +16,13 @@
 
 bool config_fail(struct config_reader *r, unsigned line, const char *format, ...)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	va_list args;
-	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_fmt(&text, "%s:%u: ", r->name, line);
 	va_start(args, format);
 	rt_buf_vfmt(&text, format, args);
 	va_end(args);
 	rt_err_set(r->err, PANDO_EINVAL, "%.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
 	return false;
 }
 
@@ -189,8 +188,7 @@ static bool store_for_profiles(
 			"this document names a profile, and so does the layer %s; choose a layer without one",
 			r->layer);
 	size_t stem = strcspn(r->layer, "@");
-	struct rt_buf name;
-	rt_buf_init(&name, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	bool good = true;
 	for (const char *at = selector->value; good && at != NULL;) {
 		struct rt_slice profile;
@@ -201,7 +199,6 @@ static bool store_for_profiles(
 		good = good && ((*inout_copies)++ == 0 || count_document(r)) &&
 		       store_document(r, rt_buf_text(&name));
 	}
-	rt_buf_done(&name);
 	return good;
 }
 
@@ -318,8 +315,7 @@ bool config_file_parse(const char *name, struct rt_slice text, enum config_forma
 	if (text.len > CONFIG_BYTES_MAX)
 		return config_fail(
 			&r, 1, "the file is larger than %d MiB; split it", CONFIG_BYTES_MAX >> 20);
-	struct rt_buf utf8;
-	rt_buf_init(&utf8, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf utf8 = { .max = SIZE_MAX };
 	rt_buf_init(&r.key, SIZE_MAX);
 	r.entries = rt_alloc(CONFIG_KEYS_MAX * sizeof *r.entries);
 	bool good = decode(&r, text, format, &utf8) &&
@@ -327,7 +323,6 @@ bool config_file_parse(const char *name, struct rt_slice text, enum config_forma
 	forget_document(&r);
 	rt_free(r.entries);
 	rt_buf_done(&r.key);
-	rt_buf_done(&utf8);
 	return good;
 }
 

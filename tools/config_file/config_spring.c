@@ -6,6 +6,7 @@
 
 #include "common/settings/spring_root.h"
 #include "common/settings/spring_scalar.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 #define OPTIONAL "optional:"
@@ -49,9 +50,8 @@ static bool note_imports(struct config_reader *r, const struct config_entry *e)
 static void set_prefixed(
 	struct pairs *layer, const char *prefix, const char *key, const char *value)
 {
-	char *name = rt_format("%s%s", prefix, key);
+	AUTO(rt_freep) char *name = rt_format("%s%s", prefix, key);
 	MUST(pairs_set(layer, name, value));
-	rt_free(name);
 }
 
 static bool store_entry(struct config_reader *r, struct pairs *layer, const struct config_entry *e)

@@ -5,6 +5,7 @@
 
 #include "common/settings/spring_scalar.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 
 /* Nodes are counted each time an alias leads to them. Anchors are searched linearly. */
 enum { NODES_MAX = 5 * CONFIG_KEYS_MAX, ANCHORS_MAX = 1000 };
@@ -116,12 +117,9 @@ static bool enter_key(struct config_reader *r, const yaml_node_t *key)
 			   rt_slice_is(text, "false");
 	if (r->as_spring ? !is_typed(key, typed) : !is_plain(key) || !looks_typed)
 		return config_enter(r, line_of(key), text);
-	struct rt_buf name;
-	rt_buf_init(&name, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	rt_buf_fmt(&name, "[%s]", r->as_spring ? typed : (const char *)text.p + (text.p[0] == '+'));
-	bool good = config_enter(r, line_of(key), rt_slice_of(name.p, name.len));
-	rt_buf_done(&name);
-	return good;
+	return config_enter(r, line_of(key), rt_slice_of(name.p, name.len));
 }
 
 static bool is_merge(const yaml_node_t *key)

@@ -5,6 +5,7 @@
  * E2  a call that found the key there may be the holder's, so it leaves only once it has seen a contender ahead */
 #include "daemon/core/etcd/etcd_contender.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/wire_gen.h"
 
 #define SESSION_TTL_MS 60000 /* of the lease for a contender that brings none */
@@ -103,8 +104,7 @@ static void put_enqueue(const struct contender *c, struct rt_buf *out)
 static void put_look(const struct contender *c, struct rt_buf *out)
 {
 	struct draft d;
-	struct rt_buf end;
-	rt_buf_init(&end, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf end = { .max = SIZE_MAX };
 	rt_buf_put(&end, c->key.p, c->name_len);
 	rt_buf_char(&end, '/' + 1);
 	draft_begin(&d, contender_key(c), KEYS_TARGET_CREATE_REVISION, c->created);
@@ -114,7 +114,6 @@ static void put_look(const struct contender *c, struct rt_buf *out)
 		.max_create_revision = c->created - 1);
 	draft_add(&d, KEYS_OP_KIND_RANGE);
 	draft_end(&d, c->space, out);
-	rt_buf_done(&end);
 }
 
 static void put_leave(

@@ -16,6 +16,8 @@
  * too old to know it, the session timeout applies. */
 #include "daemon/core/node/node_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 /* The leader waits this fraction longer, in case its clock is the faster one. */
 #define DRIFT_SHARE 16
 #define REPORTS_PER_GRACE 4
@@ -68,8 +70,8 @@ static void expire_due(struct node *n)
 static void report_due(struct node *n)
 {
 	ASSERT(!n->leads && n->now.has_leader);
-	struct rt_buf sessions;
-	rt_buf_init(&sessions, (size_t)REPORT_SESSIONS_MAX * PEER_CLOSED_SESSION_BYTES);
+	AUTO(rt_buf_done)
+	struct rt_buf sessions = { .max = (size_t)REPORT_SESSIONS_MAX * PEER_CLOSED_SESSION_BYTES };
 	int32_t count = 0;
 	for (struct clock_session *s;
 		count < REPORT_SESSIONS_MAX && (s = clock_pop_grace(&n->clock, n->now_ms)) != NULL;
@@ -90,7 +92,6 @@ static void report_due(struct node *n)
 			letter_begin(n, n->now.leader, PEER_MESSAGE_CLOSED, peer_closed_size(&m));
 		peer_closed_encode(&w, &m);
 	}
-	rt_buf_done(&sessions);
 }
 
 int64_t grace_wake_at_ms(const struct node *n)

@@ -1,6 +1,8 @@
 /* The leader proposes the end of containers that are empty, and of nodes whose time to live is over. */
 #include "daemon/core/node/node_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 #define MINUTE_MS 60000
 #define EXPIRE_BACKLOG 1024 /* so many new candidates start a search early */
 #define EXPIRE_PENDING_MAX 8192
@@ -50,8 +52,7 @@ static void expire_nodes(struct node *n)
 		n->expire_minute_ms = now_ms;
 		n->expire_count = 0;
 	}
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	uint32_t left = LIMIT_EXPIRE_STEP;
 	struct disk_entry_node_expire e = { .never_used_ms = n->config.never_used_ms };
 	while (left > 0 && n->expire_count < per_minute &&
@@ -68,7 +69,6 @@ static void expire_nodes(struct node *n)
 		n->expire_index = raft_last_index(n->raft);
 		left--;
 	}
-	rt_buf_done(&path);
 	n->expire_low = state_due_count(n->state);
 	n->expire_low -= n->expire_pending < n->expire_low ? n->expire_pending : n->expire_low;
 	n->expire_at_ms = left == 0                       ? now_ms + 1

@@ -6,6 +6,7 @@
 #include "daemon/core/state/keys/keyspace.h"
 #include "schema/archive_gen.h"
 #include "schema/disk_gen.h"
+#include "schema/runtime/rt_auto.h"
 
 #define LIST_BYTES (64u << 10)
 #define MERGED_MAX 32u
@@ -61,7 +62,7 @@ static void merge_older_half(struct rt_buf *list)
 	struct key_restriction merged[MERGED_MAX], restriction;
 	struct key_restriction others = { .kind = RESTRICTION_OVERFLOW, .path = rt_slice_str("/") };
 	size_t count = 0, bytes = 0;
-	struct rt_buf old = *list;
+	AUTO(rt_buf_done) struct rt_buf old = *list;
 	struct rt_reader rest = rt_reader_of(old.p, old.len);
 	while (rt_left(&rest) > LIST_BYTES / 2 && key_restriction_next(&rest, &restriction)) {
 		restriction = generalise(restriction);
@@ -80,7 +81,6 @@ static void merge_older_half(struct rt_buf *list)
 	for (size_t i = 0; i < count; i++)
 		append(list, merged[i]);
 	rt_buf_put(list, rest.p, rt_left(&rest));
-	rt_buf_done(&old);
 }
 
 static void add(struct key_restrictions *restrictions, struct key_restriction restriction)

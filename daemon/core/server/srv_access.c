@@ -5,6 +5,7 @@
 #include "daemon/core/server/srv_int.h"
 
 #include "common/policy/policy_warn.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 /* A client that retries must neither flood the log nor crowd out a dry run's lines about other clients. */
@@ -77,10 +78,10 @@ static void put_clipped(struct rt_buf *out, struct rt_slice text)
 /* Begins a log line with the client's address and identities. */
 static struct rt_buf *begin_line(struct srv *s, const char *peer, struct rt_vec identities)
 {
-	struct rt_buf names, *line = &message_add(s, SRV_ACCESS)->buf;
+	AUTO(rt_buf_done) struct rt_buf names = { .max = SIZE_MAX };
+	struct rt_buf *line = &message_add(s, SRV_ACCESS)->buf;
 	struct rt_reader r = rt_reader_of_vec(identities);
 	struct disk_identity who;
-	rt_buf_init(&names, SIZE_MAX);
 	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
 		if (rt_slice_is(who.scheme, "ip") || who.id.len == 0)
 			continue; /* the peer's name has the address; markers have no id */
@@ -94,7 +95,6 @@ static struct rt_buf *begin_line(struct srv *s, const char *peer, struct rt_vec 
 		put_clipped(line, rt_slice_of(names.p, names.len));
 	else
 		rt_buf_str(line, "anonymous");
-	rt_buf_done(&names);
 	return line;
 }
 
@@ -248,8 +248,7 @@ int32_t access_put_limits(struct srv *s, struct srv_conn *c, struct rt_buf *out)
 	const struct access_caller *who = conn_caller(s, c);
 	uint32_t role_count;
 	const struct policy_limits *all = policy_limits(s->policy, &role_count);
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	int32_t count = 0;
 	for (const struct policy_limits *l = all; !who->is_super && role_count-- > 0; l++) {
 		for (unsigned what = 0; what < POLICY_LIMITS && policy_limits_apply(l, &who->roles);
@@ -264,7 +263,6 @@ int32_t access_put_limits(struct srv *s, struct srv_conn *c, struct rt_buf *out)
 			count++;
 		}
 	}
-	rt_buf_done(&text);
 	return count;
 }
 

@@ -8,6 +8,7 @@
  *     goes on believing that it is connected. The session is terminated instead, which every client understands */
 #include "daemon/core/server/srv_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 enum login_kind {
@@ -79,13 +80,11 @@ static void add_own_digest(const struct srv *s, struct srv_conn *c, struct rt_sl
 {
 	if (c->for_caller || accounts_find(s->accounts, ACCOUNT_MAP, digest_id) != NULL)
 		return;
-	struct rt_buf marker;
-	rt_buf_init(&marker, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf marker = { .max = SIZE_MAX };
 	rt_buf_str(&marker, CALLER_OWN_DIGEST);
 	rt_buf_slice(&marker, digest_id);
 	if (conn_add_identity(c, rt_slice_of(marker.p, marker.len), rt_slice_str("")))
 		remember(c, LOGIN_OWN_DIGEST, digest_id, 0);
-	rt_buf_done(&marker);
 }
 
 enum srv_login srv_auth_add_account(
@@ -196,9 +195,8 @@ static bool can_propose_logins(const struct srv *s, const struct srv_conn *c)
 /* Nobody waits for the entry. It takes a write's number, so no later write is applied without it. */
 static void propose_logins(struct srv *s, struct srv_conn *c, struct disk_entry_logins logins)
 {
-	struct rt_buf hashes, identities;
-	rt_buf_init(&hashes, SIZE_MAX);
-	rt_buf_init(&identities, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf hashes = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf identities = { .max = SIZE_MAX };
 	accounts_put_logins(c, &hashes);
 	logins.hashes = rt_slice_of(hashes.p, hashes.len);
 	struct disk_entry_request e = { .session_id = c->session_id,
@@ -212,16 +210,12 @@ static void propose_logins(struct srv *s, struct srv_conn *c, struct disk_entry_
 	disk_entry_logins_encode(&w, &logins);
 	c->auth.has_new_login = false;
 	c->auth.entries++;
-	rt_buf_done(&hashes);
-	rt_buf_done(&identities);
 }
 
 void accounts_record_logins(struct srv *s, struct srv_conn *c)
 {
-	struct rt_buf room;
-	rt_buf_init(&room, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf room = { .max = SIZE_MAX };
 	int32_t count = accounts_owner_identities(c, &room).count;
-	rt_buf_done(&room);
 	/* A password that is no account's takes a session from its owner; see add_owner in state_logins.c. */
 	count += count > 0 && conn_has_scheme_among(c, "digest") &&
 		 !conn_has_scheme_among(c, ACCOUNT_SCHEME) &&

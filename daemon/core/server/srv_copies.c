@@ -1,6 +1,7 @@
 #include "daemon/core/server/srv_copies.h"
 
 #include "common/secrets/cipher_text.h"
+#include "schema/runtime/rt_auto.h"
 
 /* A reply has about 1 MB of records, whose layers are about as large as their copies. */
 #define WORK_BYTES_MAX (16u << 20)
@@ -73,9 +74,8 @@ static bool reveals_secret(struct copies *k, struct rt_slice past, struct rt_sli
 	k->work_bytes += present.len;
 	if (!contains(present, CIPHER_PREFIX))
 		return false;
-	struct rt_buf secrets;
+	AUTO(rt_buf_done) struct rt_buf secrets = { .max = SIZE_MAX };
 	struct rt_slice line, key, value;
-	rt_buf_init(&secrets, SIZE_MAX);
 	while (take_line(&present, &line))
 		if (split_pair(line, &key, &value) && is_secret(value))
 			rt_buf_put(&secrets, &key, sizeof key);
@@ -90,7 +90,6 @@ static bool reveals_secret(struct copies *k, struct rt_slice past, struct rt_sli
 		for (size_t i = 0; !reveals && i < count; i++)
 			reveals = rt_slice_eq(keys[i], key);
 	}
-	rt_buf_done(&secrets);
 	return reveals;
 }
 
@@ -120,10 +119,9 @@ static bool take_section(
 
 static bool hides_record(struct copies *k, struct rt_slice root, struct rt_slice data, bool is_past)
 {
-	struct rt_buf path;
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	struct rt_slice name, text;
 	bool hides = false;
-	rt_buf_init(&path, SIZE_MAX);
 	k->work_bytes += data.len;
 	while (!hides && k->work_bytes <= WORK_BYTES_MAX && take_section(&data, &name, &text)) {
 		rt_buf_clear(&path);
@@ -139,7 +137,6 @@ static bool hides_record(struct copies *k, struct rt_slice root, struct rt_slice
 		hides = !conn_may(k->s, k->c, WIRE_PERM_READ, rt_buf_view(&path), acl) ||
 			(is_past && reveals_secret(k, text, state_node_data(layer)));
 	}
-	rt_buf_done(&path);
 	return hides || k->work_bytes > WORK_BYTES_MAX;
 }
 

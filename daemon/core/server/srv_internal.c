@@ -10,6 +10,7 @@
 
 #include "common/policy/accounts.h"
 #include "daemon/base/contact.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -217,8 +218,7 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 	c->writes.number = ++carrier->writes.number;
 	struct rt_vec own = conn_identities(c);
 	uint8_t storage[256];
-	struct rt_buf identities;
-	rt_buf_init(&identities, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf identities = { .max = SIZE_MAX };
 	rt_buf_borrow(&identities, storage, sizeof storage);
 	RT_PUT(&identities, disk_identity, rt_slice_str(CALLER_HTTP), rt_slice_str(""));
 	rt_buf_put(&identities, own.p, own.bytes);
@@ -235,7 +235,6 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 	rt_put_bytes(&w, delegation.p, delegation.len);
 	rt_put_bytes(&w, body.p, body.len);
 	ASSERT(!w.full);
-	rt_buf_done(&identities);
 }
 
 void internal_allow_handshake(

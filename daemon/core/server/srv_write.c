@@ -2,6 +2,7 @@
 #include "daemon/core/server/srv_int.h"
 
 #include "daemon/core/state/keys/keyspace.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 struct write_request write_request_of(const struct srv *s, const struct srv_conn *c,
@@ -145,11 +146,9 @@ static void propose_on_terms(struct srv *s, struct srv_conn *c, const struct wri
 /* False if that has closed the connection. */
 static bool add_marker(struct srv *s, struct srv_conn *c, const char *kind, const char *value)
 {
-	struct rt_buf marker;
-	rt_buf_init(&marker, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf marker = { .max = SIZE_MAX };
 	rt_buf_fmt(&marker, "%s%s", kind, value);
 	bool fits = conn_add_identity(c, rt_slice_of(marker.p, marker.len), rt_slice_str(""));
-	rt_buf_done(&marker);
 	if (!fits) {
 		conn_notice(s, c,
 			"connection closed: its identities and its login or keyspace exceed "
@@ -163,13 +162,10 @@ static bool add_marker(struct srv *s, struct srv_conn *c, const char *kind, cons
 /* A caller may write in a session that was opened with another login, or with none. */
 static bool add_logins_marker(struct srv *s, struct srv_conn *c)
 {
-	struct rt_buf hashes;
-	rt_buf_init(&hashes, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf hashes = { .max = SIZE_MAX };
 	accounts_put_logins(c, &hashes);
 	rt_buf_char(&hashes, 0);
-	bool fits = hashes.len == 1 || add_marker(s, c, CALLER_LOGINS, (const char *)hashes.p);
-	rt_buf_done(&hashes);
-	return fits;
+	return hashes.len == 1 || add_marker(s, c, CALLER_LOGINS, (const char *)hashes.p);
 }
 
 /* Apply may not look at the configuration, so an entry that concerns a closed root names it among its identities. */

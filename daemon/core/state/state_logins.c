@@ -8,6 +8,7 @@
 #include "daemon/core/state/state_int.h"
 
 #include "daemon/base/session_logins.h"
+#include "schema/runtime/rt_auto.h"
 
 /* Enough for any identity that a role can be bound to, and an account. */
 #define OWNER_BYTES_MAX 1280u
@@ -82,9 +83,8 @@ bool logins_are_owned_by(
 	const struct state *s, const struct session *x, const struct access_caller *who)
 {
 	struct session_logins logins = logins_of(x);
-	struct rt_buf owner, id;
-	rt_buf_init(&owner, SIZE_MAX);
-	rt_buf_init(&id, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf owner = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf id = { .max = SIZE_MAX };
 	rt_buf_slice(&owner, logins.owner);
 	bool is_known = true;
 	for (uint32_t at = 0; at < logins.hashes.len; at += ACCOUNT_HASH_CHARS) {
@@ -96,10 +96,7 @@ bool logins_are_owned_by(
 		account_put_id(&id, account);
 		RT_PUT(&owner, wire_acl, 0, { rt_slice_str(ACCOUNT_SCHEME), rt_buf_view(&id) });
 	}
-	bool owns = is_known && access_owns(who, rt_buf_view(&owner));
-	rt_buf_done(&owner);
-	rt_buf_done(&id);
-	return owns;
+	return is_known && access_owns(who, rt_buf_view(&owner));
 }
 
 /* The entry remains that of whoever sent it, since it may end many sessions. */
@@ -115,8 +112,7 @@ static void revoke_session(const struct op_context *c, struct session *x)
 
 static void set_logins(struct state *s, struct session *x, struct session_logins logins)
 {
-	struct rt_buf all;
-	rt_buf_init(&all, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf all = { .max = SIZE_MAX };
 	rt_buf_slice(&all, logins.hashes);
 	if (logins.owner.len > 0)
 		rt_buf_char(&all, SESSION_OWNER_MARK);
@@ -126,7 +122,6 @@ static void set_logins(struct state *s, struct session *x, struct session_logins
 	x->logins = rt_blob_new(rt_buf_view(&all));
 	s->digest += digest_of_session(x);
 	touch_session(s, x);
-	rt_buf_done(&all);
 }
 
 static bool owner_has(struct rt_slice owner, const struct wire_id *id)
@@ -146,8 +141,7 @@ static void add_owner(const struct op_context *c, struct session *x, struct rt_v
 	struct session_logins logins = logins_of(x);
 	if (c->level < DISK_SESSION_OWNER_LEVEL || owner_has(logins.owner, &super.id))
 		return;
-	struct rt_buf owner;
-	rt_buf_init(&owner, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf owner = { .max = SIZE_MAX };
 	rt_buf_slice(&owner, logins.owner);
 	bool is_super = false, has_digest = false, has_account = false;
 	struct rt_reader r = rt_reader_of_vec(identities);
@@ -167,7 +161,6 @@ static void add_owner(const struct op_context *c, struct session *x, struct rt_v
 	}
 	if (!rt_slice_eq(rt_buf_view(&owner), logins.owner) && owner.len > 0)
 		set_logins(c->s, x, (struct session_logins){ logins.hashes, rt_buf_view(&owner) });
-	rt_buf_done(&owner);
 }
 
 /* New logins replace the earlier ones of the same accounts, so that a session outlasts a rotation. False if one has

@@ -5,6 +5,8 @@
  * from one that somebody created under the same name (state_access.c). */
 #include "daemon/core/state/state_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 static const struct znode *purges_node(const struct state *s)
 {
 	const struct znode *n = state_find(s, rt_slice_str(PURGES_PATH));
@@ -72,11 +74,8 @@ int op_purge_history(const struct op_context *c, struct write *w)
 	if (path.len == 0 || path.len > DISK_PURGE_PATH_BYTES || !state_path_valid(path))
 		return ZK_BAD_ARGUMENTS;
 	struct rt_slice old = state_purges(c->s);
-	struct rt_buf list;
-	rt_buf_init(&list, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf list = { .max = SIZE_MAX };
 	encode_list(&list, (struct disk_history_purge){ c->zxid, c->time_ms, path },
 		old.p != NULL ? old : rt_slice_str(""));
-	int err = store_list(c, rt_slice_of(list.p, list.len), &w->stat);
-	rt_buf_done(&list);
-	return err;
+	return store_list(c, rt_slice_of(list.p, list.len), &w->stat);
 }

@@ -1,6 +1,8 @@
 /* What a member keeps of its state while it loads a snapshot. */
 #include "daemon/core/state/state_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 /* Loads a copy of that node, if it exists, with an ACL number of its own. Returns its id. */
 static int64_t copy_node(
 	struct state *stub, const struct state *from, const char *path, int64_t parent_id)
@@ -10,8 +12,7 @@ static int64_t copy_node(
 		return 0;
 	int64_t id = (int64_t)stub->counts.nodes + 1;
 	struct rt_vec acl = state_node_acl(from, n);
-	struct rt_buf entries;
-	rt_buf_init(&entries, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf entries = { .max = SIZE_MAX };
 	rt_store32(rt_buf_grow(&entries, sizeof acl.count), (uint32_t)acl.count);
 	rt_buf_put(&entries, acl.p, acl.bytes);
 	struct written written = znode_written(n);
@@ -25,7 +26,6 @@ static int64_t copy_node(
 	bool is_loaded = acl_load(stub, (uint32_t)id, rt_slice_of(entries.p, entries.len)) &&
 			 state_load_node(stub, &row);
 	ASSERT(is_loaded);
-	rt_buf_done(&entries);
 	return id;
 }
 

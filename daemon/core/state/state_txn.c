@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 bool txn_charge(const struct op_context *c, uint64_t nodes, uint64_t bytes)
@@ -108,11 +109,9 @@ int txn_remove_recursive(const struct op_context *c, struct write *w)
 		return ZK_NOT_EMPTY;
 
 	struct subtree_node *all = subtree_list(c->s, root, count);
-	struct rt_buf scratch;
-	rt_buf_init(&scratch, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf scratch = { .max = SIZE_MAX };
 	for (uint32_t i = 0; i < count && err == ZK_OK; i++)
 		err = delete_listed(c, &all[i], &scratch);
-	rt_buf_done(&scratch);
 	rt_free(all);
 	ASSERT(err != ZK_OK || state_find(c->s, q->path) == NULL);
 	/* Whichever limit it was, the remedy is to delete node by node. */

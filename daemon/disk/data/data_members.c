@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "daemon/core/node/members/node_lines.h"
+#include "schema/runtime/rt_auto.h"
 
 static struct rt_writer grow(struct rt_buf *b, size_t bytes)
 {
@@ -14,9 +15,8 @@ static struct rt_writer grow(struct rt_buf *b, size_t bytes)
 void data_first_members(const struct run_conf *conf, bool was_standalone, struct rt_buf *out)
 {
 	struct raft_member members[NODE_MEMBERS_MAX];
-	struct rt_buf extras;
+	AUTO(rt_buf_done) struct rt_buf extras = { .max = 1u << 20 };
 	size_t at[NODE_MEMBERS_MAX + 1] = { 0 };
-	rt_buf_init(&extras, 1u << 20);
 	for (size_t i = 0; i < conf->member_count; i++) {
 		const struct run_conf_member *m = &conf->members[i];
 		struct disk_member_extra x = { .address = rt_slice_str(m->text) };
@@ -29,7 +29,6 @@ void data_first_members(const struct run_conf *conf, bool was_standalone, struct
 	for (size_t i = 0; i < conf->member_count; i++)
 		members[i].extra = rt_slice_of(extras.p + at[i], at[i + 1] - at[i]);
 	raft_members_encode(out, members, (uint32_t)conf->member_count, false);
-	rt_buf_done(&extras);
 }
 
 void data_server_lines(const struct run_conf *conf, struct rt_buf *out)

@@ -1,11 +1,12 @@
 /* Carries the node's verdict on memory (node/node_budget.h) to the shards, and logs when it changes. */
 #include "daemon/disk/data/data_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 static void log_change(
 	const struct data *r, const struct memory_status *now, const struct budget_verdict *before)
 {
-	struct rt_buf whose;
-	rt_buf_init(&whose, 64);
+	AUTO(rt_buf_done) struct rt_buf whose = { .max = 64 };
 	if (now->limit_server == (uint32_t)r->conf->server_id)
 		rt_buf_str(&whose, "this server");
 	else
@@ -26,7 +27,6 @@ static void log_change(
 			"the memory budget is nearly used up: the tree takes %llu bytes and %.*s can hold %llu; "
 			"delete nodes (see `pando du`), or give that server more memory (memoryBudgetBytes)",
 			tree, (int)whose.len, (const char *)whose.p, limit);
-	rt_buf_done(&whose);
 }
 
 void memory_publish(struct data *r, const struct memory_status *now, struct budget_verdict *inout)

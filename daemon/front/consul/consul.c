@@ -2,6 +2,7 @@
 #include "daemon/front/consul/consul_int.h"
 
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define VERSION "1.7.3" /* of the Consul whose answers these are compared with */
@@ -75,8 +76,7 @@ static void serve_self(struct http_request *req, void *arg)
 		consul_reply_text(req, 500, CONSUL_NO_LEADER);
 		return;
 	}
-	struct rt_buf host;
-	rt_buf_init(&host, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf host = { .max = SIZE_MAX };
 	options->own_host(options->arg, &host);
 	json_t *config = json_object(), *member = json_object(), *self = json_object();
 	os_json_set(config, "Datacenter", os_json_text(rt_slice_str(options->datacenter)));
@@ -88,7 +88,6 @@ static void serve_self(struct http_request *req, void *arg)
 	os_json_set(member, "Name", os_json_text(rt_slice_str(options->node_name)));
 	os_json_set(member, "Addr", os_json_text(rt_buf_view(&host)));
 	add_gossip_fields(member);
-	rt_buf_done(&host);
 	os_json_set(self, "Config", config);
 	os_json_set(self, "Member", member);
 	http_reply_json(req, 200, self);

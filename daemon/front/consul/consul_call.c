@@ -8,6 +8,7 @@
 
 #include "daemon/front/port/port_log.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define DEFAULT_WAIT_MS 300000
@@ -332,8 +333,7 @@ static void log_in(struct consul_call *call)
 {
 	const struct http_caller *caller = http_caller(call->req);
 	const char *token = token_of(call->req);
-	struct rt_buf credential;
-	rt_buf_init(&credential, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf credential = { .max = SIZE_MAX };
 	if (token != NULL)
 		rt_buf_fmt(
 			&credential, "%s%s", strchr(token, ':') == NULL ? TOKEN_USER : "", token);
@@ -343,7 +343,6 @@ static void log_in(struct consul_call *call)
 	ASSERT(call->login != NULL);
 	if (token != NULL)
 		explicit_bzero(credential.p, credential.len);
-	rt_buf_done(&credential);
 }
 
 static bool take_blocking(struct consul_call *call, struct consul_error *ret_error)

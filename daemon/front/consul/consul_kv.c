@@ -1,6 +1,7 @@
 /* /v1/kv: reads, listings and single writes. */
 #include "daemon/front/consul/consul_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 #define PLAIN_IN_URL "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~/"
@@ -157,8 +158,7 @@ static void send_write(struct consul_call *call)
 static void redirect(struct http_request *req, struct rt_slice path)
 {
 	ASSERT(path.p != NULL);
-	struct rt_buf location;
-	rt_buf_init(&location, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf location = { .max = SIZE_MAX };
 	for (size_t i = 0; i < path.len; i++)
 		rt_buf_fmt(&location, strchr(PLAIN_IN_URL, path.p[i]) != NULL ? "%c" : "%%%02x",
 			path.p[i]);
@@ -167,7 +167,6 @@ static void redirect(struct http_request *req, struct rt_slice path)
 		http_reply(req, 301, NULL, rt_slice_str(""));
 	else
 		consul_reply_text(req, 400, "The URL contains a control character");
-	rt_buf_done(&location);
 }
 
 /* Redirects to the cleaned path as Consul does, so that a template with a doubled slash reads the key that it has
@@ -182,15 +181,13 @@ static bool check_path(struct http_request *req)
 			return false;
 		}
 	}
-	struct rt_buf clean;
-	rt_buf_init(&clean, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf clean = { .max = SIZE_MAX };
 	consul_clean_path(path, &clean);
 	if (*http_subpath(req) == '\0')
 		rt_buf_char(&clean, '/');
 	bool is_clean = rt_slice_is(rt_buf_view(&clean), path);
 	if (!is_clean)
 		redirect(req, rt_buf_view(&clean));
-	rt_buf_done(&clean);
 	return is_clean;
 }
 

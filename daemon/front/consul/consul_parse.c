@@ -7,6 +7,7 @@
 #include "common/text/base64.h"
 #include "common/text/duration.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define DIGITS "0123456789"
@@ -22,13 +23,11 @@
 void consul_error_format(
 	struct consul_error *ret, int status, const char *format, va_list arguments)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_vfmt(&text, format, arguments);
 	ASSERT(text.len > 0);
 	*ret = (struct consul_error){ .status = status };
 	memcpy(ret->text, text.p, text.len < sizeof ret->text ? text.len : sizeof ret->text - 1);
-	rt_buf_done(&text);
 }
 
 bool consul_fail(struct consul_error *ret_error, int status, const char *format, ...)
@@ -143,13 +142,11 @@ static json_t *load(struct rt_slice body, const char *prefix, struct consul_erro
 			CONSUL_JSON_VALUES_MAX);
 		return NULL;
 	}
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	json_error_t error;
-	rt_buf_init(&text, SIZE_MAX);
 	quote_long_numbers(body, &text);
 	json_t *json = json_loadb(text.len > 0 ? (const char *)text.p : "", text.len,
 		JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DISABLE_EOF_CHECK, &error);
-	rt_buf_done(&text);
 	if (json != NULL)
 		return json;
 	/* The rest of jansson's message quotes the input, which must stay out of the log. */

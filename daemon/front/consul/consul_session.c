@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 
 /* Leases cannot be watched, so a blocking query about them is answered after this delay. */
 #define POLL_MS 1000
@@ -17,11 +18,9 @@ static void copy_text(json_t *to, const json_t *note, const char *name)
 
 static json_t *id_json(int64_t lease)
 {
-	struct rt_buf id;
-	rt_buf_init(&id, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf id = { .max = SIZE_MAX };
 	consul_format_session_id(lease, &id);
 	json_t *text = os_json_text(rt_buf_view(&id));
-	rt_buf_done(&id);
 	return text;
 }
 
@@ -73,8 +72,7 @@ static void select_by_node(struct rt_reader states, const char *node, struct rt_
 static void reply_sessions(struct consul_call *call, struct rt_reader states)
 {
 	struct rt_slice records = rt_slice_of(states.p, rt_left(&states));
-	struct rt_buf selected;
-	rt_buf_init(&selected, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf selected = { .max = SIZE_MAX };
 	if (call->node != NULL) {
 		select_by_node(states, call->node, &selected);
 		records = rt_buf_view(&selected);
@@ -82,7 +80,6 @@ static void reply_sessions(struct consul_call *call, struct rt_reader states)
 	rt_buf_char(&call->out.text, '[');
 	port_body_add_records(&call->out, records, format_session, ",");
 	rt_buf_char(&call->out.text, ']');
-	rt_buf_done(&selected);
 	consul_reply_body(call, 200, CONSUL_JSON);
 }
 
@@ -106,10 +103,10 @@ void consul_create_session(struct http_request *req, void *arg)
 	struct consul_call *call = consul_call_begin(consul, req);
 	if (call == NULL || !consul_admit_json(call))
 		return;
-	struct rt_buf note, body;
+	AUTO(rt_buf_done) struct rt_buf note = { .max = SIZE_MAX };
+	struct rt_buf body;
 	struct keys_lease lease;
 	struct consul_error error;
-	rt_buf_init(&note, SIZE_MAX);
 	rt_buf_init(&body, SIZE_MAX);
 	if (consul_session_parse(
 		    http_body(req), consul->options.node_name, &note, &lease, &error)) {
@@ -118,7 +115,6 @@ void consul_create_session(struct http_request *req, void *arg)
 	} else {
 		consul_reply_error(call, &error);
 	}
-	rt_buf_done(&note);
 }
 
 /* ---- One session ---- */

@@ -1,6 +1,8 @@
 /* Blocking queries. One for a prefix waits for a signal, and reads again. One for a key is answered from its event. */
 #include "daemon/front/consul/consul_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 static void resume(void *arg)
 {
 	struct consul_call *call = arg;
@@ -71,16 +73,13 @@ void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *rea
 	ASSERT(!call->query.is_over && call->watcher != NULL);
 	if (!call->wait.is_blocking)
 		port_wait_block(&call->wait, call->wait_ms);
-	struct rt_buf end, body;
-	rt_buf_init(&end, SIZE_MAX);
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf end = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	RT_PUT(&body, keys_watch_request, .space = consul_space(call),
 		.span = consul_span(call->op.key, is_prefix, &end), .start_revision = revision + 1,
 		.flags = is_prefix ? KEYS_WATCH_FLAG_SIGNAL : KEYS_WATCH_FLAG_LEND);
 	call->read_again = read_again;
 	port_watcher_send(call->watcher, WIRE_OP_PANDO_KEYS_WATCH, rt_buf_view(&body),
 		&call->request, on_watching);
-	rt_buf_done(&end);
-	rt_buf_done(&body);
 	port_wait_sleep(&call->wait, resume);
 }

@@ -2,6 +2,8 @@
  * changed with the caller's own login, starting over if somebody else wrote first. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 #define REQUEST_BYTES_MAX 4096u
 #define WRITES_MAX 100u
 #define POLL_MS 10
@@ -96,8 +98,7 @@ static void write_change(struct rpc *call, struct auth_edit *e, const struct etc
 {
 	struct auth_call *state = call->state;
 	struct policy_error error = { 0 };
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	state->writes++;
 	state->is_last_write = !e->changes_roles || !e->changes_users;
 	if (e->changes_roles) {
@@ -119,7 +120,6 @@ static void write_change(struct rpc *call, struct auth_edit *e, const struct etc
 		port_send_frame(
 			call->login, WIRE_OP_PANDO_DELEGATED, frame, &call->request, on_written);
 	}
-	rt_buf_done(&text);
 }
 
 static struct rt_slice text_of(const struct etcd_super_node *node, const char *empty)

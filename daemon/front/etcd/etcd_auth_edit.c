@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "daemon/front/etcd/etcd_permission.h"
+#include "schema/runtime/rt_auto.h"
 
 #define ROOT_USER "root"
 #define ROOT_ROLE "root" /* has all keys, and can be granted without having been added */
@@ -107,13 +108,11 @@ static const struct account_entry *find_user(const struct auth_edit *e, const ch
 
 static struct rt_slice identity_of(const struct auth_edit *e, const struct account_entry *user)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_str(&text, ACCOUNT_SCHEME ":");
 	account_put_id(&text, user);
 	struct rt_slice identity =
 		rt_slice_str(arena_text(e->arena, rt_slice_of(text.p, text.len)));
-	rt_buf_done(&text);
 	return identity;
 }
 

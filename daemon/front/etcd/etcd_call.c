@@ -3,6 +3,8 @@
 
 #include <stdatomic.h>
 
+#include "schema/runtime/rt_auto.h"
+
 #define TIMEOUT_MAX_MS (INT64_C(365) * 24 * 3600 * 1000) /* a longer one stands for none */
 #define TXN_BYTES 256u /* at first; a longer record is moved before its value is in it */
 
@@ -56,7 +58,7 @@ static struct rt_slice token_of(
 static struct etcd_status log_in(
 	struct rpc *call, struct rt_slice token, struct rt_slice credential)
 {
-	struct rt_buf decoded;
+	AUTO(rt_buf_done) struct rt_buf decoded = { 0 };
 	rt_buf_init(&decoded, token.len);
 	bool valid = token.len == 0 || read_token(&call->etcd->options, token, &decoded);
 	if (decoded.len > 0)
@@ -67,7 +69,6 @@ static struct etcd_status log_in(
 		call->login = port_login_get(call->client, credential);
 	if (decoded.len > 0)
 		explicit_bzero(decoded.p, decoded.len);
-	rt_buf_done(&decoded);
 	return !valid ? ETCD_INVALID_TOKEN : call->login == NULL ? ETCD_TOO_MANY_REQUESTS : ETCD_OK;
 }
 

@@ -2,6 +2,7 @@
 #include "daemon/front/etcd/etcd_int.h"
 
 #include "common/policy/accounts.h"
+#include "schema/runtime/rt_auto.h"
 
 #define MEMBERS_MAX 256u /* as many as there are server ids */
 #define ALARM_KINDS 2u
@@ -34,8 +35,7 @@ static void add_member(void *sink, const struct etcd_member *member)
 {
 	struct member_list *list = sink;
 	Etcdserverpb__Member *out = ARENA_NEW(list->arena, etcdserverpb__member);
-	struct rt_buf name;
-	rt_buf_init(&name, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	rt_buf_fmt(&name, "server.%u", member->server_id);
 	out->id = etcd_member_id(member->server_id);
 	out->name = arena_text(list->arena, rt_slice_of(name.p, name.len));
@@ -43,7 +43,6 @@ static void add_member(void *sink, const struct etcd_member *member)
 	out->clienturls = url_list(list->arena, member->client_url, &out->n_clienturls);
 	if (list->shows_peers)
 		out->peerurls = url_list(list->arena, member->peer_url, &out->n_peerurls);
-	rt_buf_done(&name);
 	if (list->out->n_members < MEMBERS_MAX)
 		list->out->members[list->out->n_members++] = out;
 }

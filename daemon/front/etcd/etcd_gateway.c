@@ -3,6 +3,7 @@
 #include "daemon/front/etcd/etcd_int.h"
 
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 
 #define JSON_TYPE "application/json"
 #define JSON_CONTAINERS_MAX (ETCD_FIELDS_MAX / 4)
@@ -83,13 +84,11 @@ static void write_stream_error(struct gateway_call *g, struct etcd_status status
 	os_json_set(error, "message", os_json_text(rt_slice_str(status.text)));
 	os_json_set(error, "http_status", json_string(grpc_code_http_phrase(status.code)));
 	os_json_set(line, "error", error);
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	os_json_write(line, OS_JSON_UTF8, &text);
 	begin_line(g, text.len);
 	rt_buf_slice(&g->call.out.text, rt_buf_view(&text));
 	end_line(g);
-	rt_buf_done(&text);
 }
 
 static void reply_error(struct http_request *req, struct etcd_status status)

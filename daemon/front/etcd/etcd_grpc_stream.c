@@ -1,6 +1,7 @@
 /* A stream of HTTP/2 as a call of gRPC: headers, messages with a prefix, and a status in trailers. */
 #include "daemon/front/etcd/etcd_grpc_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_err.h"
 
 #define PREFIX_BYTES 5u         /* whether a message is compressed, and its length */
@@ -367,8 +368,7 @@ static void take_message(struct stream *stream, uint8_t compressed, struct rt_sl
 {
 	struct rpc *call = &stream->call;
 	struct etcd_status status = ETCD_OK;
-	struct rt_buf inflated;
-	rt_buf_init(&inflated, ETCD_MESSAGE_BYTES);
+	AUTO(rt_buf_done) struct rt_buf inflated = { .max = ETCD_MESSAGE_BYTES };
 	if (compressed > 1 || (compressed && !stream->gzip)) {
 		status = ETCD_STATUS(INTERNAL, "grpc: compressed flag set without a grpc-encoding");
 	} else if (compressed) {
@@ -387,7 +387,6 @@ static void take_message(struct stream *stream, uint8_t compressed, struct rt_sl
 	else
 		rpc_finish(call, status);
 	arena_done(&arena);
-	rt_buf_done(&inflated);
 }
 
 static void refuse_length(struct stream *stream, uint32_t len)

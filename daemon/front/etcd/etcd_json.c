@@ -7,6 +7,7 @@
 
 #include "common/text/base64.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_err.h"
 
 #define EXACT_MAX 0x1p53 /* from here on, a number with a point may have been rounded */
@@ -239,11 +240,9 @@ static uint64_t put_loan(struct key_loan *loan, struct port_body *out)
 
 static uint64_t put_string(const char *value, struct port_body *out)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	os_json_write(os_json_text(rt_slice_str(value)), OS_JSON_UTF8, &text);
 	uint64_t bytes = put_slice(rt_buf_view(&text), out);
-	rt_buf_done(&text);
 	return bytes;
 }
 

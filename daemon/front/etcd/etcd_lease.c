@@ -1,6 +1,8 @@
 /* The Lease service. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 #define TTL_MIN_S 2        /* etcd's, with its default timing */
 #define RENEWALS_MAX 1024u /* of one stream, on their way at a time */
 #define MS_PER_S 1000
@@ -190,8 +192,7 @@ static void on_leases(struct rpc *call, struct arena *arena, struct port_reply *
 	Etcdserverpb__LeaseLeasesResponse *out =
 		ARENA_NEW(arena, etcdserverpb__lease_leases_response);
 	out->header = rpc_header(call, arena, reply->header.revision);
-	struct rt_buf ids;
-	rt_buf_init(&ids, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf ids = { .max = SIZE_MAX };
 	for (struct rt_reader leases = rt_reader_of_vec(list.leases); rt_left(&leases) > 0;) {
 		struct keys_lease_state state;
 		PORT_DECODE(&leases, keys_lease_state, &state);
@@ -199,7 +200,6 @@ static void on_leases(struct rpc *call, struct arena *arena, struct port_reply *
 	}
 	out->leases = list_of_records(arena, rt_buf_view(&ids), &out->n_leases);
 	rpc_answer(call, &out->base);
-	rt_buf_done(&ids);
 }
 
 void handle_lease_leases(struct rpc *call, struct arena *arena, const void *request)

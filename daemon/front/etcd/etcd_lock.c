@@ -1,6 +1,7 @@
 /* Lock and Campaign, which drive a contender. */
 #include "daemon/core/etcd/etcd_contender.h"
 #include "daemon/front/etcd/etcd_int.h"
+#include "schema/runtime/rt_auto.h"
 
 #define RETRY_MS 250 /* a waiter keeps its place while the leader is lost */
 
@@ -26,24 +27,20 @@ bool contender_expect_ok(struct rpc *call, const struct port_reply *reply)
 static void undo_enqueue(
 	struct port_login *login, struct keys_space space, struct port_reply *reply)
 {
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	if (contender_undo(space, &reply->body, &body))
 		port_send_cleanup(login, WIRE_OP_PANDO_KEYS_WRITE, rt_slice_of(body.p, body.len));
-	rt_buf_done(&body);
 }
 
 static void clean_lock(struct rpc *call)
 {
 	struct lock_call *lock = lock_of(call);
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	if (contender_leave(&lock->contender, &body))
 		port_send_cleanup(
 			call->login, WIRE_OP_PANDO_KEYS_WRITE, rt_slice_of(body.p, body.len));
 	else if (lock->contender.phase == CONTENDER_QUEUEING && call->request.pending != NULL)
 		port_abandon(call->login, &call->request, undo_enqueue);
-	rt_buf_done(&body);
 	evtimer_del(&lock->retry);
 	contender_done(&lock->contender);
 	rt_free(lock);
@@ -105,15 +102,13 @@ static rpc_reply_fn on_reply;
 static void ask(struct rpc *call)
 {
 	static const struct port_watcher_hooks hooks = { on_notice, on_lost };
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	int32_t op = contender_request(&lock_of(call)->contender, &body);
 	if (op == WIRE_OP_PANDO_KEYS_WATCH && call->watcher == NULL) {
 		call->watcher = port_watcher_new(call->login, &hooks, call);
 		call->on_stop = rpc_send_away;
 	}
 	rpc_ask(call, op, rt_slice_of(body.p, body.len), on_reply);
-	rt_buf_done(&body);
 }
 
 static void on_retry(evutil_socket_t fd, short what, void *call) { ask(call); }

@@ -2,6 +2,7 @@
 
 #include "common/text/key_path.h"
 #include "daemon/front/etcd/etcd_int.h"
+#include "schema/runtime/rt_auto.h"
 
 /* A single NUL means the first possible key, or as the end of a range, no upper bound. */
 static const struct rt_slice zero = { (const uint8_t *)"", 1 };
@@ -26,14 +27,12 @@ static struct rt_slice subtree_of(
 		return root;
 	if (key.len == 0 || key.len > POLICY_TARGET_MAX || (end.len > 0 && !is_directory(key, end)))
 		return (struct rt_slice){ 0 };
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (end.len == 0)
 		key_path((struct key_root){ root, true }, key, &text);
 	else
 		key_directory_path((struct key_root){ root, true }, key, &text);
 	struct rt_slice path = copy_of(arena, &text);
-	rt_buf_done(&text);
 	ASSERT(path.len > root.len && policy_covers(root, path));
 	return policy_check_prefix(path) == NULL ? path : (struct rt_slice){ 0 };
 }
@@ -81,8 +80,7 @@ Etcdserverpb__Permission *permission_of_grant(
 		out->key = out->range_end = bytes_of_slice(zero);
 		return out;
 	}
-	struct rt_buf key;
-	rt_buf_init(&key, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
 	enum key_path_kind kind = key_of_path((struct key_root){ root, true }, grant->target, &key);
 	bool is_range = kind != KEY_PATH_INVALID && key.len > 0;
 	if (is_range)
@@ -91,6 +89,5 @@ Etcdserverpb__Permission *permission_of_grant(
 		key.p[key.len - 1]++;
 		out->range_end = bytes_of_slice(copy_of(arena, &key));
 	}
-	rt_buf_done(&key);
 	return is_range ? out : NULL;
 }

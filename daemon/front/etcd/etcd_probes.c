@@ -3,6 +3,7 @@
 #include "daemon/front/etcd/etcd_int.h"
 
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
 #define HEALTH_POLL_MS 500
@@ -49,8 +50,7 @@ static void serve_checks(struct http_request *req, const struct check *checks, s
 {
 	const char *only = http_subpath(req);
 	bool found = false, failed = false;
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	for (const struct check *check = checks; check < checks + count; check++) {
 		if (*only != '\0' && strcmp(only + 1, check->name) != 0)
 			continue;
@@ -68,7 +68,6 @@ static void serve_checks(struct http_request *req, const struct check *checks, s
 	if (!failed)
 		rt_buf_str(&body, found ? "ok\n" : "no such check; ?verbose lists them\n");
 	http_reply(req, failed ? 503 : found ? 200 : 404, TEXT_TYPE, rt_slice_of(body.p, body.len));
-	rt_buf_done(&body);
 }
 
 static struct check liveness(const struct etcd_node *node)

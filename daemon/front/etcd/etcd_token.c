@@ -12,6 +12,7 @@
 #include "common/accounts/credentials.h"
 #include "common/secrets/cipher.h"
 #include "common/text/base64.h"
+#include "schema/runtime/rt_auto.h"
 
 #define PLAIN_PREFIX "pando."
 #define SEALED_PREFIX "pando_sealed."
@@ -55,8 +56,7 @@ static bool unseal(struct rt_slice body, const struct accounts_key *key, struct 
 	struct keyring_key named;
 	struct cipher_error error;
 	struct clear_text clear;
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_str(&text, CIPHER_HEADER);
 	rt_buf_slice(&text, body);
 	name_key(key, &named);
@@ -66,7 +66,6 @@ static bool unseal(struct rt_slice body, const struct accounts_key *key, struct 
 	if (good)
 		rt_buf_put(out, clear.p, clear.len);
 	clear_text_done(&clear);
-	rt_buf_done(&text);
 	return good;
 }
 

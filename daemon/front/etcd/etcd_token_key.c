@@ -5,6 +5,8 @@
  * makes these requests in its own name. Nothing in them comes from the caller. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 struct token_key_wait {
 	struct port_login *login; /* the server's */
 	bool creates, has_written;
@@ -42,8 +44,7 @@ static void go_on(struct rpc *call)
 static bool write_key(struct rpc *call, const struct etcd_super_node *old)
 {
 	struct accounts_draft draft = { 0 };
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	struct rt_slice old_text = old->exists ? rt_slice_of(old->text.p, old->text.len)
 					       : rt_slice_str(ACCOUNTS_EMPTY_TEXT);
 	bool good = accounts_draft_init(&draft, old_text, NULL) &&
@@ -54,7 +55,6 @@ static bool write_key(struct rpc *call, const struct etcd_super_node *old)
 			auth_write_frame(ACCOUNTS_PATH, old, rt_slice_of(text.p, text.len)),
 			&call->request, on_reply);
 	accounts_draft_done(&draft);
-	rt_buf_done(&text);
 	return good;
 }
 

@@ -6,6 +6,7 @@
  * etcd would serve, a stream from Python ends with the error. Other clients keep the stream's other watches. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 
 #define NO_WATCH (-1) /* the id in replies that are about no single watch */
@@ -120,13 +121,10 @@ static Etcdserverpb__WatchResponse *response_new(
 /* Formats a status as Go prints it, since that is what clients compare a cancel_reason with. */
 static char *reason_of(struct arena *arena, struct etcd_status status)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_fmt(
 		&text, "rpc error: code = %s desc = %s", grpc_code_name(status.code), status.text);
-	char *reason = arena_text(arena, rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
-	return reason;
+	return arena_text(arena, rt_slice_of(text.p, text.len));
 }
 
 static void refuse(struct rpc *call, struct arena *arena, int64_t revision, const char *reason)

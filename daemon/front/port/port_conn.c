@@ -5,6 +5,7 @@
 
 #include "common/text/ip.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
@@ -184,14 +185,12 @@ void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct p
 	submit_soon(hub);
 	if (credential.p == NULL)
 		return;
-	struct rt_buf login;
-	rt_buf_init(&login, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf login = { .max = SIZE_MAX };
 	RT_PUT(&login, wire_auth_packet, 0, rt_slice_str("digest"), credential);
 	port_conn_request(conn, WIRE_XID_AUTH, WIRE_OP_AUTH, rt_slice_of(login.p, login.len));
 	conn->unanswered = 0; /* nobody waits for that reply */
 	rt_list_remove(&conn->waiting);
 	explicit_bzero(login.p, login.len);
-	rt_buf_done(&login);
 }
 
 void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame)

@@ -4,6 +4,7 @@
 #include "common/history/past.h"
 #include "common/lock_guard/node_use.h"
 #include "common/text/base64.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 static const struct {
@@ -110,9 +111,8 @@ void call_fail(struct call *call, struct http_error error)
 
 bool call_refuse(struct call *call, const char *format, ...)
 {
-	struct rt_buf message;
+	AUTO(rt_buf_done) struct rt_buf message = { .max = SIZE_MAX };
 	va_list args;
-	rt_buf_init(&message, SIZE_MAX);
 	va_start(args, format);
 	rt_buf_vfmt(&message, format, args);
 	va_end(args);
@@ -120,7 +120,6 @@ bool call_refuse(struct call *call, const char *format, ...)
 				.code = "bad_request",
 				.message = rt_buf_text(&message),
 				.remedy = "correct the request; /v1/openapi.yaml describes it" });
-	rt_buf_done(&message);
 	return false;
 }
 
@@ -147,12 +146,10 @@ void call_answer(struct call *call, int status, json_t *value)
 
 static void set_number(struct call *call, const char *header, const char *quote, int64_t number)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, 64);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = 64 };
 	rt_buf_fmt(&text, "%s%lld%s", quote, (long long)number, quote);
 	rt_buf_char(&text, '\0');
 	http_set_header(call->req, header, (const char *)text.p);
-	rt_buf_done(&text);
 }
 
 void call_set_index(struct call *call, int64_t index)
@@ -164,12 +161,10 @@ void call_set_etag(struct call *call, int64_t tag) { set_number(call, "ETag", "\
 
 void call_set_acl_etag(struct call *call, const struct wire_stat *stat)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, 64);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = 64 };
 	rt_buf_fmt(&text, "\"%lld-%u\"", (long long)stat->czxid, (unsigned)stat->aversion);
 	rt_buf_char(&text, '\0');
 	http_set_header(call->req, "ETag", (const char *)text.p);
-	rt_buf_done(&text);
 }
 
 json_t *api_json_at(struct rt_slice path)
@@ -181,11 +176,9 @@ json_t *api_json_at(struct rt_slice path)
 
 json_t *api_json_session(int64_t id)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, 64);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = 64 };
 	rt_buf_fmt(&text, "0x%llx", (unsigned long long)id);
 	json_t *value = json_stringn_nocheck((const char *)text.p, text.len);
-	rt_buf_done(&text);
 	return value;
 }
 
@@ -247,9 +240,7 @@ void api_json_set_data(json_t *object, struct rt_slice data)
 		os_json_set(object, "data", text);
 		return;
 	}
-	struct rt_buf coded;
-	rt_buf_init(&coded, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf coded = { .max = SIZE_MAX };
 	base64_encode(&coded, data);
 	os_json_set(object, "data64", json_stringn_nocheck((const char *)coded.p, coded.len));
-	rt_buf_done(&coded);
 }

@@ -9,6 +9,7 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_acl.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define TTL_MAX_MS ((INT64_C(1) << 40) - 1)
@@ -519,9 +520,8 @@ static bool take_conditions(const json_t *object, struct api_txn *txn, struct rt
 	if (json_array_size(list) == 0 || json_array_size(list) > API_TXN_OPS)
 		return REFUSE(
 			ret_err, "\"if\" must be an array of 1 to %d conditions", API_TXN_OPS);
-	struct rt_buf compares;
+	AUTO(rt_buf_done) struct rt_buf compares = { .max = SIZE_MAX };
 	struct rt_err err;
-	rt_buf_init(&compares, SIZE_MAX);
 	bool good = true;
 	while (good && txn->conditions < json_array_size(list))
 		good = take_condition(json_array_get(list, txn->conditions), txn, &compares, &err);
@@ -530,7 +530,6 @@ static bool take_conditions(const json_t *object, struct api_txn *txn, struct rt
 	API_PUT(&txn->body, if_request,
 		{ compares.p, (uint32_t)compares.len, (int32_t)txn->conditions },
 		(uint32_t)txn->then_count);
-	rt_buf_done(&compares);
 	return good || REFUSE(ret_err, "if[%zu]: %s", txn->conditions, err.text);
 }
 

@@ -4,6 +4,7 @@
 #include "common/text/command_record.h"
 #include "daemon/front/v1/api_use.h"
 #include "schema/keys_gen.h"
+#include "schema/runtime/rt_auto.h"
 
 #define SLOW_MS 1000
 #define WRITE_ATTEMPTS 3
@@ -155,11 +156,9 @@ static void send_sync(struct call *call)
 {
 	if (!call->sync && !call->tries_sync && call->api->caught_up)
 		return;
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	API_PUT(&body, sync_request, rt_slice_str(call->path != NULL ? call->path : "/"));
 	send_frame(call, call->sync ? XID_SYNC : XID_CATCH_UP, WIRE_OP_SYNC, &body);
-	rt_buf_done(&body);
 	call->sync = call->tries_sync = false;
 }
 
@@ -294,14 +293,13 @@ static void take_watch_reply(struct call *call, struct reply *reply)
 
 void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next)
 {
-	struct rt_buf path, *body = call_body(call);
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
+	struct rt_buf *body = call_body(call);
 	api_put_slice(&path, rt_slice_str(call->path));
 	struct rt_vec one = { path.p, (uint32_t)path.len, 1 }, none = { 0 };
 	API_PUT(body, set_watches2, .relative_zxid = since,
 		.persistent_watches = recursive ? none : one,
 		.persistent_recursive_watches = recursive ? one : none);
-	rt_buf_done(&path);
 	send_read(call, WIRE_OP_SET_WATCHES2, 0, take_watch_reply, next);
 }
 
@@ -311,12 +309,10 @@ static void send_command(struct call *call)
 	uint32_t nonce;
 	if (call->verb == NULL || RAND_bytes((uint8_t *)&nonce, sizeof nonce) != 1)
 		return;
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf body = { .max = SIZE_MAX };
 	API_PUT(&body, command, .after_zxid = -1, .nonce = nonce & COMMAND_NONCE_MASK,
 		.verb = rt_slice_str(call->verb));
 	send_frame(call, XID_COMMAND, WIRE_OP_PANDO_COMMAND, &body);
-	rt_buf_done(&body);
 	call->verb = NULL;
 }
 
@@ -336,13 +332,11 @@ static void take_handshake_permit(struct call *call, struct reply *reply)
 {
 	if (!call_expect_ok(call, reply))
 		return;
-	struct rt_buf frame;
-	rt_buf_init(&frame, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf frame = { .max = SIZE_MAX };
 	API_PUT(&frame, connect_request, .timeout_ms = call->token.ttl_ms,
 		.session_id = call->token.session_id,
 		.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd));
 	port_conn_handshake(&call->conn, rt_slice_of(frame.p, frame.len));
-	rt_buf_done(&frame);
 	call->take = hand_over;
 }
 

@@ -11,6 +11,7 @@
 #include "common/settings/spring_keys.h"
 #include "daemon/front/v1/api_config_json.h"
 #include "daemon/front/v1/api_decrypt.h"
+#include "schema/runtime/rt_auto.h"
 
 /* These bound the time for which one request can hold its thread. */
 enum { LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
@@ -355,15 +356,13 @@ static void on_own_subtrees(struct call *call, struct reply *reply)
 	struct rt_slice home = own_subtree_chosen(&own);
 	struct http_error error = call_error_of(call, ZK_NO_AUTH);
 	error.path = (const char *)layer_path(config, config->denied).p;
-	struct rt_buf remedy;
-	rt_buf_init(&remedy, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf remedy = { .max = SIZE_MAX };
 	if (home.len > 0) {
 		rt_buf_fmt(&remedy, "your roles cover %.*s; add ?root=%.*s/config%c", (int)home.len,
 			(const char *)home.p, (int)home.len, (const char *)home.p, 0);
 		error.remedy = (const char *)remedy.p;
 	}
 	call_fail(call, error);
-	rt_buf_done(&remedy);
 }
 
 /* The default root lies outside of a team's subtree. */

@@ -6,6 +6,7 @@
 #include "common/settings/spring_root.h"
 #include "common/settings/spring_scalar.h"
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 /* A literal is sent as a number or a boolean, if it is one in JSON too. */
@@ -56,10 +57,8 @@ static enum spring_type type_of(const struct pairs *layer, const struct pair *pa
 {
 	if (pairs_get(layer, SPRING_TYPED) == NULL)
 		return SPRING_STRING;
-	char *note = rt_format(SPRING_TEXT "%s", pair->key);
-	bool is_text = pairs_get(layer, note) != NULL;
-	rt_free(note);
-	return is_text ? SPRING_STRING : spring_scalar_type(pair->value);
+	AUTO(rt_freep) char *note = rt_format(SPRING_TEXT "%s", pair->key);
+	return pairs_get(layer, note) != NULL ? SPRING_STRING : spring_scalar_type(pair->value);
 }
 
 /* Types matter: Spring binds the number 1000.0 to an int, but not that text. A number that would lose digits

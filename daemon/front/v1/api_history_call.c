@@ -3,6 +3,7 @@
 
 #include "common/history/past_decode.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 
 /* A page can be empty, so the number of nodes alone does not bound a call's work. */
 #define STATE_PAGES_MAX 1000
@@ -54,8 +55,7 @@ bool history_take_choice(struct call *call, const char *name, const char *const 
 	const char *value = http_query(call->req, name);
 	if (value == NULL)
 		return true;
-	struct rt_buf choices;
-	rt_buf_init(&choices, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf choices = { .max = SIZE_MAX };
 	int at = 0;
 	for (; names[at] != NULL && strcmp(names[at], value) != 0; at++)
 		rt_buf_fmt(&choices, "%s%s",
@@ -69,7 +69,6 @@ bool history_take_choice(struct call *call, const char *name, const char *const 
 	else
 		call_refuse(
 			call, "?%s must be %.*s", name, (int)choices.len, (const char *)choices.p);
-	rt_buf_done(&choices);
 	return found;
 }
 

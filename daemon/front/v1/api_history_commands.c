@@ -1,6 +1,7 @@
 /* GET /v1/history/commands: the recent commands and other changesets in a subtree, with the ids that an undo takes. */
 #include "common/history/past_listing.h"
 #include "daemon/front/v1/api_history_extent.h"
+#include "schema/runtime/rt_auto.h"
 
 enum { LIMIT_DEFAULT = 20, LIMIT_MAX = 100 };
 
@@ -17,8 +18,7 @@ static json_t *changeset_json(struct call *call, size_t index)
 {
 	const struct past_changeset *changeset = &commands_of(call)->listing.lines[index];
 	json_t *object = api_json_at(rt_slice_str(changeset->top));
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	past_changeset_describe(&text, changeset);
 	if (changeset->repeat_count > 0)
 		rt_buf_fmt(&text, "; %zu more like it", changeset->repeat_count);
@@ -29,7 +29,6 @@ static json_t *changeset_json(struct call *call, size_t index)
 	os_json_set(object, "time", json_integer(changeset->last_ms));
 	os_json_set(object, "author", os_json_text(rt_slice_str(changeset->author)));
 	os_json_set(object, "text", os_json_text(rt_slice_of(text.p, text.len)));
-	rt_buf_done(&text);
 	return object;
 }
 

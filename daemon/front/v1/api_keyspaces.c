@@ -2,6 +2,7 @@
 
 #include "common/text/path.h"
 #include "daemon/front/v1/api_history_int.h"
+#include "schema/runtime/rt_auto.h"
 
 /* ---- The list ---- */
 
@@ -10,11 +11,9 @@ static call_reply_fn on_listed;
 /* Reads the next keyspace in the list. Their ids count from 0, without gaps. */
 static void read_listed(struct call *call)
 {
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	rt_buf_fmt(&path, KEYSPACES_PATH "/%zu", call->keyspaces->count);
 	call_read_node(call, WIRE_OP_GET_DATA, rt_slice_of(path.p, path.len), false, on_listed);
-	rt_buf_done(&path);
 }
 
 /* False if the data do not describe a keyspace. A tree from ZooKeeper may have anything at that path. */

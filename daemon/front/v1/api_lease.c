@@ -1,6 +1,7 @@
 /* GET /v1/nodes?lease. A key's owner has only the zxid of its lease's grant, so the lease's node is searched for. */
 #include "common/history/past.h"
 #include "daemon/front/v1/api_keyspaces.h"
+#include "schema/runtime/rt_auto.h"
 
 static void fail_without_lease(struct call *call)
 {
@@ -54,13 +55,11 @@ static void search(struct call *call)
 		fail_without_lease(call);
 		return;
 	}
-	struct rt_buf directory;
-	rt_buf_init(&directory, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf directory = { .max = SIZE_MAX };
 	rt_buf_slice(&directory, root.path);
 	rt_buf_str(&directory, "/" KEY_LEASES_NAME);
 	rt_free(call->path);
 	call->path = api_text_of(rt_buf_view(&directory));
-	rt_buf_done(&directory);
 	call->lease.is_session = !root.is_slashed;
 	call_on_close(call, call_abort);
 	call_walk(call, &(struct walk_options){ .depth = 1,

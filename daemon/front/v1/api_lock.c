@@ -13,6 +13,8 @@
  *     that the request was lost, and would never release what it then acquired */
 #include "daemon/front/v1/api_line.h"
 
+#include "schema/runtime/rt_auto.h"
+
 #define ID_MAX_BYTES 1024
 
 #define SHORT_QUEUE 8
@@ -82,9 +84,8 @@ static bool take_page(
 static void take_own_names(struct lock_call *lock, struct rt_vec all, size_t skipped)
 {
 	struct rt_reader reader = rt_reader_of_vec(all);
-	struct rt_buf names;
+	AUTO(rt_buf_done) struct rt_buf names = { .max = SIZE_MAX };
 	int32_t count = 0;
-	rt_buf_init(&names, SIZE_MAX);
 	for (int32_t i = 0; i < all.count; i++) {
 		struct rt_slice path = rt_get_slice(&reader);
 		ASSERT(path.p != NULL);
@@ -96,7 +97,6 @@ static void take_own_names(struct lock_call *lock, struct rt_vec all, size_t ski
 		count++;
 	}
 	line_take_names(&lock->line, (struct rt_vec){ names.p, (uint32_t)names.len, count });
-	rt_buf_done(&names);
 	lock->after_listing(&lock->call);
 }
 
@@ -119,10 +119,9 @@ static void on_front_listed(struct call *call, struct reply *reply)
 		take_own_names(lock_of(call), page.children, 0);
 		return;
 	}
-	struct rt_buf prefix, *body = call_body(call);
-	rt_buf_init(&prefix, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf prefix = { .max = SIZE_MAX };
+	struct rt_buf *body = call_body(call);
 	API_PUT(body, get_ephemerals_request, line_path(call, "", &prefix));
-	rt_buf_done(&prefix);
 	call_read(call, WIRE_OP_GET_EPHEMERALS, CALL_SESSION, on_ephemerals);
 }
 
@@ -592,8 +591,7 @@ static void on_successor(struct call *call, struct reply *reply)
 		raise_version(lock);
 		return;
 	}
-	struct rt_buf unchanged;
-	rt_buf_init(&unchanged, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf unchanged = { .max = SIZE_MAX };
 	API_PUT(&unchanged, compare, .path = rt_slice_str(call->path),
 		.target = WIRE_COMPARE_TARGET_PZXID, .relation = WIRE_COMPARE_RELATION_EQUAL,
 		.number = page.stat.pzxid);
@@ -601,7 +599,6 @@ static void on_successor(struct call *call, struct reply *reply)
 	api_put_multi_op(body, WIRE_OP_PANDO_IF);
 	API_PUT(body, if_request, .compares = { unchanged.p, (uint32_t)unchanged.len, 1 },
 		.then_count = 1);
-	rt_buf_done(&unchanged);
 	api_put_multi_op(body, WIRE_OP_SET_DATA);
 	put_rewrite(lock, body);
 	api_put_multi_end(body);

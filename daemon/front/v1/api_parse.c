@@ -4,6 +4,7 @@
 #include <openssl/crypto.h>
 
 #include "daemon/core/state/view.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 
 #define TOKEN_BYTES (8 + 4 + API_PASSWD_BYTES)
@@ -102,22 +103,16 @@ bool api_path_is_valid(struct rt_slice path, bool sequential)
 {
 	if (!sequential)
 		return state_path_valid(path);
-	struct rt_buf numbered;
-	rt_buf_init(&numbered, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf numbered = { .max = SIZE_MAX };
 	rt_buf_slice(&numbered, path);
 	rt_buf_char(&numbered, '0');
-	bool valid = state_path_valid(rt_slice_of(numbered.p, numbered.len));
-	rt_buf_done(&numbered);
-	return valid;
+	return state_path_valid(rt_slice_of(numbered.p, numbered.len));
 }
 
 bool api_short_path_is_valid(struct rt_slice path, bool sequential)
 {
-	struct rt_buf outline;
-	rt_buf_init(&outline, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf outline = { .max = SIZE_MAX };
 	for (size_t i = 0; i < path.len; i++)
 		rt_buf_char(&outline, path.p[i] == '/' ? '/' : path.p[i] == '.' ? '.' : 'x');
-	bool valid = path.len > 0 && api_path_is_valid(rt_buf_view(&outline), sequential);
-	rt_buf_done(&outline);
-	return valid;
+	return path.len > 0 && api_path_is_valid(rt_buf_view(&outline), sequential);
 }

@@ -1,6 +1,8 @@
 /* GET /v1/nodes: a node's data, Stat, ACL, children or subtree. */
 #include "daemon/front/v1/api_use.h"
 
+#include "schema/runtime/rt_auto.h"
+
 enum view {
 	VIEW_JSON,
 	VIEW_RAW,
@@ -78,14 +80,12 @@ static void on_acl(struct call *call, struct reply *reply)
 	json_t *object = node_json(call, &node.stat), *list = json_array();
 	struct rt_reader entries = rt_reader_of_vec(node.acl);
 	struct wire_acl entry;
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	while (rt_left(&entries) > 0 && wire_acl_decode(&entries, &entry) == 0) {
 		rt_buf_clear(&text);
 		api_format_acl(&text, &entry);
 		os_json_append(list, os_json_text(rt_slice_of(text.p, text.len)));
 	}
-	rt_buf_done(&text);
 	os_json_set(object, "acl", list);
 	call_set_acl_etag(call, &node.stat);
 	call_answer(call, 200, object);

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_names.h"
 
 #define TTL_DEFAULT_MS 10000
@@ -31,11 +32,9 @@ static void on_handshake(struct call *call, struct reply *reply)
 	memcpy(token.passwd, granted.passwd.p, sizeof token.passwd);
 	json_t *object = session_json(&token);
 	if (opened) {
-		struct rt_buf text;
-		rt_buf_init(&text, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 		api_format_token(&text, &token);
 		os_json_set(object, "token", os_json_text(rt_slice_of(text.p, text.len)));
-		rt_buf_done(&text);
 	}
 	call_answer(call, opened ? 201 : 200, object);
 }
@@ -67,8 +66,7 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 		sorted[i] = rt_name_key_of(rt_get_slice(&listing), false);
 	qsort(sorted, count, sizeof *sorted, compare_paths);
 
-	struct rt_buf paths;
-	rt_buf_init(&paths, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf paths = { .max = SIZE_MAX };
 	for (size_t i = 0, bytes = 0; i < count && i < API_PAGE_MAX && bytes < API_PAGE_BYTES;
 		i++) {
 		struct rt_writer w = rt_buf_writer(&paths, sizeof(int32_t) + sorted[i].name.len);
@@ -81,7 +79,6 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 	os_json_set(head, "numEphemerals", json_integer(own.ephemerals.count));
 	call_list_begin(call, head, "ephemerals");
 	call_list_add_names(call, rt_buf_view(&paths));
-	rt_buf_done(&paths);
 	call_list_answer(call, json_object());
 }
 

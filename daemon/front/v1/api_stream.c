@@ -3,6 +3,7 @@
 #include "daemon/front/v1/api_int.h"
 
 #include "common/text/utf8.h"
+#include "schema/runtime/rt_auto.h"
 
 #define JSON_TYPE "application/json"
 #define RAW_TYPE "application/octet-stream"
@@ -193,8 +194,7 @@ void call_list_add_items(struct call *call, size_t first, size_t end, call_item_
 	ASSERT(call->out.item == NULL || call->out.item == item);
 	if (first == end)
 		return;
-	struct rt_buf indexes;
-	rt_buf_init(&indexes, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf indexes = { .max = SIZE_MAX };
 	for (size_t i = first; i < end; i++)
 		rt_store32(rt_buf_grow(&indexes, sizeof(uint32_t)), (uint32_t)i);
 
@@ -202,7 +202,6 @@ void call_list_add_items(struct call *call, size_t first, size_t end, call_item_
 	call->out.body.owner_bytes = call->collected + call->held;
 	put_comma(call);
 	port_body_add_records(&call->out.body, rt_buf_view(&indexes), format_item, ",");
-	rt_buf_done(&indexes);
 }
 
 static void format_name(void *call, struct rt_reader *names, struct port_body *out)

@@ -3,6 +3,7 @@
 #include "daemon/core/state/view.h"
 #include "daemon/front/v1/api_guard.h"
 #include "daemon/front/v1/api_use.h"
+#include "schema/runtime/rt_auto.h"
 
 /* What the guards make of one operation. */
 struct verdict {
@@ -96,8 +97,7 @@ static void fail_at(
 	struct call *call, int32_t err, const struct branch *b, size_t at, bool is_amend)
 {
 	const struct verdict *v = &txn_call_of(call)->verdicts[at];
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	struct http_error error = operation_error(call, err, at, is_amend);
 	if (v->refusal == BREAKS_LOCK) {
 		error = api_lock_error(v->culprit);
@@ -110,7 +110,6 @@ static void fail_at(
 	if (b->name != NULL)
 		os_json_set(error.extra, "branch", json_string(b->name));
 	call_fail(call, error);
-	rt_buf_done(&text);
 }
 
 static call_step_fn run_txn;

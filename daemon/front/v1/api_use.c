@@ -2,6 +2,7 @@
 
 #include "common/history/past_undo.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 
 enum { OWNER_UNREADABLE = -1 };
 
@@ -50,8 +51,7 @@ static call_reply_fn on_lease;
 static void classify(struct call *call)
 {
 	struct api_use *use = call->use;
-	struct rt_buf lease;
-	rt_buf_init(&lease, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf lease = { .max = SIZE_MAX };
 	while (use->classified < use->count && lease.len == 0) {
 		const struct owned_node *node = &use->nodes[use->classified];
 		struct live_node live = live_node_of(call, node->path, node->owner);
@@ -65,7 +65,6 @@ static void classify(struct call *call)
 		call_refuse_unless_applied(call, refuse_doubtful);
 	else
 		use->then(call);
-	rt_buf_done(&lease);
 }
 
 static void on_lease(struct call *call, struct reply *reply)

@@ -3,6 +3,7 @@
 #include "daemon/core/state/view.h"
 #include "daemon/front/v1/api_guard.h"
 #include "daemon/front/v1/api_use.h"
+#include "schema/runtime/rt_auto.h"
 
 struct write_call {
 	struct call call;
@@ -325,11 +326,9 @@ static void on_set(struct call *call, struct reply *reply)
 
 static void refuse_exposure(struct call *call)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	call_fail(call,
 		api_exposure_error(write_of(call)->set.verdict.property, "?plaintext", &text));
-	rt_buf_done(&text);
 }
 
 static void send_set(struct call *call)

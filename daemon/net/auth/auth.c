@@ -4,17 +4,16 @@
 
 #include "daemon/net/auth/auth_digest.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 
 void auth_explain(struct rt_err *ret_why, const char *what, struct rt_slice untrusted)
 {
 	enum { SHOWN_BYTES = 200 };
-	struct rt_buf quoted;
-	rt_buf_init(&quoted, 4 * SHOWN_BYTES + 16);
+	AUTO(rt_buf_done) struct rt_buf quoted = { .max = 4 * SHOWN_BYTES + 16 };
 	if (untrusted.len > SHOWN_BYTES)
 		untrusted.len = SHOWN_BYTES;
 	rt_buf_quoted(&quoted, untrusted);
 	rt_err_set(ret_why, PANDO_EACCES, "%s %.*s", what, (int)quoted.len, (const char *)quoted.p);
-	rt_buf_done(&quoted);
 }
 
 /* Compares in constant time, so that the time of a reply does not help to guess the hash. */

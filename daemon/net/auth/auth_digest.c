@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 
 /* ZooKeeper's digest scheme: user:base64(hash("user:password")). A wrong password is just another identity. */
 int digest_identity(const char *algorithm, struct rt_slice credential, struct rt_buf *out,
@@ -45,8 +46,7 @@ bool digest_is_nameless(struct rt_slice id)
 	if (colon == NULL)
 		return true;
 	struct rt_slice name = rt_slice_of(id.p, (size_t)(colon - id.p));
-	struct rt_buf bare;
-	rt_buf_init(&bare, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf bare = { .max = SIZE_MAX };
 	bool matches = false;
 	for (size_t i = 0; !matches && i < sizeof algorithms / sizeof *algorithms; i++) {
 		rt_buf_clear(&bare);
@@ -54,6 +54,5 @@ bool digest_is_nameless(struct rt_slice id)
 			  digest_identity(algorithms[i].name, name, &bare, NULL) == 0 &&
 			  rt_slice_eq(rt_slice_of(bare.p, bare.len), id);
 	}
-	rt_buf_done(&bare);
 	return matches;
 }

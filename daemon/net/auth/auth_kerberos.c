@@ -6,7 +6,9 @@
 #include <stdio.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 
 /* One call of kerberos_acquire. */
 struct acquisition {
@@ -70,10 +72,7 @@ static krb5_error_code copy_keys(
 static int acquire_one(struct acquisition *a)
 {
 	static unsigned long long serial;
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
-	rt_buf_fmt(&text, "MEMORY:pandod-%llu%c", serial++, '\0');
-	const char *name = (const char *)text.p;
+	AUTO(rt_freep) char *name = rt_format("MEMORY:pandod-%llu", serial++);
 	krb5_context context = NULL;
 	krb5_principal principal = NULL;
 	krb5_keytab all = NULL, own = NULL;
@@ -86,7 +85,6 @@ static int acquire_one(struct acquisition *a)
 	code = code ?: copy_keys(context, principal, all, own);
 	const char *cause = krb5_get_error_message(context, code);
 	int result = code == 0 ? acquire_all(a, name) : explain(a, rt_slice_str(cause));
-	rt_buf_done(&text);
 	krb5_free_error_message(context, cause);
 	if (own != NULL)
 		krb5_kt_close(context, own);

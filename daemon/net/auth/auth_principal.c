@@ -3,6 +3,7 @@
 #include <regex.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { GROUPS = 10 }; /* $0 to $9 */
@@ -202,8 +203,7 @@ static bool apply(const struct rule *rule, const struct rt_slice parts[PARTS],
 	}
 	if (rule->components != (parts[HOST].p != NULL ? 2 : 1))
 		return false;
-	struct rt_buf formatted;
-	rt_buf_init(&formatted, PRINCIPAL_BYTES_MAX + 1);
+	AUTO(rt_buf_done) struct rt_buf formatted = { .max = PRINCIPAL_BYTES_MAX + 1 };
 	expand(rule->format, parts, &formatted);
 	rt_buf_char(&formatted, '\0');
 	const char *text = (const char *)formatted.p;
@@ -213,7 +213,6 @@ static bool apply(const struct rule *rule, const struct rt_slice parts[PARTS],
 		substitute(rule, text, out);
 	else if (applies)
 		rt_buf_str(out, text);
-	rt_buf_done(&formatted);
 	return applies;
 }
 
@@ -238,8 +237,7 @@ void principal_to_id(
 	const struct principal_mapping *mapping, const char *principal, struct rt_buf *out)
 {
 	struct rt_slice parts[PARTS];
-	struct rt_buf name;
-	rt_buf_init(&name, PRINCIPAL_BYTES_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = PRINCIPAL_BYTES_MAX };
 	if (split(principal, parts))
 		for (size_t i = 0; i < mapping->rules->count; i++)
 			if (apply(&mapping->rules->rules[i], parts, mapping->default_realm, &name))
@@ -258,5 +256,4 @@ void principal_to_id(
 			rt_buf_slice(out, parts[REALM]);
 		}
 	}
-	rt_buf_done(&name);
 }

@@ -10,6 +10,7 @@
 #include "daemon/net/auth/auth_kerberos.h"
 #include "daemon/net/auth/auth_principal.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 /* ZooKeeper's clients have these two built in; DIGEST-MD5 hashes them with the password. */
@@ -321,8 +322,7 @@ static enum auth_outcome identify(const struct auth_sasl *sasl,
 		rt_err_set(ret_why, PANDO_EACCES, "the exchange ended without a user");
 		return AUTH_REFUSED;
 	}
-	struct rt_buf principal;
-	rt_buf_init(&principal, TOKEN_BYTES_MAX);
+	AUTO(rt_buf_done) struct rt_buf principal = { .max = TOKEN_BYTES_MAX };
 	rt_buf_str(&principal, user);
 	if (kerberos && strchr(user, '@') == NULL) /* Cyrus SASL strips the default realm */
 		rt_buf_fmt(&principal, "@%s", realm);
@@ -333,7 +333,6 @@ static enum auth_outcome identify(const struct auth_sasl *sasl,
 		.remove_host = sasl->config.remove_host,
 		.remove_realm = sasl->config.remove_realm };
 	principal_to_id(&mapping, (const char *)principal.p, &ret->id);
-	rt_buf_done(&principal);
 	ret->scheme = "sasl";
 	return AUTH_ACCEPTED;
 }

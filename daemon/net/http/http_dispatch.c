@@ -6,28 +6,25 @@
 
 #include "daemon/base/minmax.h"
 #include "daemon/os/os_clock.h"
+#include "schema/runtime/rt_auto.h"
 
 #define QUOTED_BYTES 200u /* of a client's text in the log */
 
 static void log_refusal(
 	const struct http_request *req, const struct http_error *error, struct rt_slice value)
 {
-	struct rt_buf quoted;
-	rt_buf_init(&quoted, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf quoted = { .max = SIZE_MAX };
 	rt_buf_quoted(&quoted, rt_slice_of(value.p, min_u64(value.len, QUOTED_BYTES)));
 	say_limited(&req->server->refused, run_now_ms(), RUN_CONF_WARN,
 		"%s: HTTP request refused: %s (%.*s); %s", req->caller.name, error->message,
 		(int)quoted.len, (const char *)quoted.p, error->remedy);
-	rt_buf_done(&quoted);
 }
 
 static void reply_as_text(struct http_request *req, const struct http_error *error)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_fmt(&text, "%s; %s", error->message, error->remedy);
 	http_reply(req, error->status, "text/plain; charset=utf-8", rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
 	json_decref(error->extra);
 }
 
@@ -220,14 +217,12 @@ static bool check_origin(struct http_request *req)
 static void list_methods(struct http_request *req, const char *header, unsigned methods)
 {
 	static const char *const names[] = { "GET, HEAD", "POST", "PUT", "DELETE" };
-	struct rt_buf list;
-	rt_buf_init(&list, 64);
+	AUTO(rt_buf_done) struct rt_buf list = { .max = 64 };
 	for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++)
 		if (methods & 1u << i)
 			rt_buf_fmt(&list, "%s%s", list.len > 0 ? ", " : "", names[i]);
 	rt_buf_char(&list, '\0');
 	http_set_header(req, header, (const char *)list.p);
-	rt_buf_done(&list);
 }
 
 /* Only a listed origin gets this far with a preflight, and only it gets Access-Control-Allow-Origin. */

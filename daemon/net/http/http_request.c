@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "daemon/os/os_json.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 void http_request_begin(struct http_conn *conn)
@@ -265,7 +266,7 @@ void http_reply_json(struct http_request *req, int status, json_t *value)
 		http_abort(req);
 		return;
 	}
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	rt_buf_init(&text, req->server->options.max_buffer_bytes);
 	os_json_write(value, OS_JSON_UTF8, &text);
 	rt_buf_char(&text, '\n');
@@ -279,7 +280,6 @@ void http_reply_json(struct http_request *req, int status, json_t *value)
 					"ask for less, or raise httpMaxBufferBytes or memoryBudgetBytes" });
 	else
 		http_reply(req, status, "application/json", rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
 }
 
 json_t *http_error_json(const struct http_request *req, const struct http_error *error)
@@ -308,13 +308,11 @@ static bool is_event_source(const struct http_request *req)
  * empty line, which would be an event and could reset the client's last id. */
 static void ask_to_reconnect(struct http_request *req, const struct http_error *error)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_str(&text, ": ");
 	os_json_write(http_error_json(req, error), OS_JSON_UTF8, &text);
 	rt_buf_str(&text, "\nretry: 1000\n");
 	http_reply(req, 200, "text/event-stream", rt_slice_of(text.p, text.len));
-	rt_buf_done(&text);
 }
 
 void http_reply_error(struct http_request *req, const struct http_error *error)

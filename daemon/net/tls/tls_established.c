@@ -7,6 +7,7 @@
 
 #include "daemon/net/tls/tls_int.h"
 #include "daemon/os/os_say.h"
+#include "schema/runtime/rt_auto.h"
 
 #define SUBJECT_BYTES 512
 
@@ -47,13 +48,11 @@ static void end_if_revoked(const struct tls_connection *connection, SSL_CTX *ctx
 	if (!tls_chain_is_revoked(SSL_CTX_get_cert_store(ctx), connection->chain) ||
 		shutdown(connection->fd, SHUT_RDWR) != 0)
 		return;
-	struct rt_buf subject;
-	rt_buf_init(&subject, SUBJECT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf subject = { .max = SUBJECT_BYTES };
 	tls_quote_subject(sk_X509_value(connection->chain, 0), &subject);
 	say(RUN_CONF_WARN,
 		"TLS: closed a connection whose certificate is now revoked; subject %.*s",
 		(int)subject.len, (const char *)subject.p);
-	rt_buf_done(&subject);
 }
 
 void tls_established_end_revoked(

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define USUAL_HANDSHAKE_BYTES (32u << 10) /* from the client */
@@ -163,12 +164,11 @@ enum tls_step tls_handshake_step(struct tls_stream *stream, struct tls_refusal *
 		return step;
 	int error = tls_stream_status(stream)->error;
 	*ret_refusal = (struct tls_refusal){ .error = error != EPROTO ? error : 0 };
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	rt_buf_init(&text, sizeof ret_refusal->text - 1);
 	ret_refusal->failure = describe_failure(stream, &text);
 	if (text.len > 0)
 		memcpy(ret_refusal->text, text.p, text.len);
-	rt_buf_done(&text);
 	return TLS_STEP_FAILED;
 }
 

@@ -2,6 +2,7 @@
 
 #include "daemon/base/limits.h"
 #include "daemon/net/tls/tls_int.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 
 #define QUOTED_SUBJECT_BYTES 150
@@ -98,11 +99,9 @@ bool tls_format_name(const X509_NAME *name, struct rt_buf *out)
 
 void tls_quote_subject(const X509 *certificate, struct rt_buf *out)
 {
-	struct rt_buf subject;
-	rt_buf_init(&subject, QUOTED_SUBJECT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf subject = { .max = QUOTED_SUBJECT_BYTES };
 	(void)tls_format_name(X509_get_subject_name(certificate), &subject);
 	rt_buf_quoted(out, rt_buf_view(&subject));
-	rt_buf_done(&subject);
 }
 
 static X509 *verified_certificate(const SSL *ssl)
@@ -122,8 +121,7 @@ bool tls_peer_identities(const SSL *ssl, const char *super_user, tls_identity_fn
 {
 	if (verified_certificate(ssl) == NULL)
 		return true;
-	struct rt_buf subject;
-	rt_buf_init(&subject, LIMIT_IDENTITY_BYTES);
+	AUTO(rt_buf_done) struct rt_buf subject = { .max = LIMIT_IDENTITY_BYTES };
 	bool good = tls_peer_subject(ssl, &subject);
 	if (good) {
 		struct rt_slice id = subject.len > 0 ? rt_slice_of(subject.p, subject.len)
@@ -132,7 +130,6 @@ bool tls_peer_identities(const SSL *ssl, const char *super_user, tls_identity_fn
 			good = add(arg, rt_slice_str("super"), id);
 		good = good && add(arg, rt_slice_str("x509"), id);
 	}
-	rt_buf_done(&subject);
 	return good;
 }
 

@@ -7,6 +7,7 @@
 #include "common/pki/tls_files.h"
 #include "common/pki/tls_revoked_key.h"
 #include "daemon/os/os_say.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"
 
 #define CIPHERS_1_2 "ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -85,12 +86,11 @@ static void note_expiry(struct tls_expiry *expiry, X509 *certificate)
 	if (until_s == 0 || (expiry->at_s != 0 && expiry->at_s <= until_s))
 		return;
 	expiry->at_s = until_s;
-	struct rt_buf subject;
+	AUTO(rt_buf_done) struct rt_buf subject = { 0 };
 	rt_buf_init(&subject, sizeof expiry->subject - 1);
 	tls_quote_subject(certificate, &subject);
 	memcpy(expiry->subject, subject.p, subject.len);
 	expiry->subject[subject.len] = '\0';
-	rt_buf_done(&subject);
 }
 
 /* Takes the CAs above the server's certificate from the trust store, all the way up to a root. */
@@ -284,9 +284,8 @@ static int choose_protocols(struct loader *l)
 {
 	const struct tls_settings *settings = l->settings;
 	SSL_CTX *ctx = l->made.ctx;
-	struct rt_buf for_1_2, for_1_3;
-	rt_buf_init(&for_1_2, 1 << 20);
-	rt_buf_init(&for_1_3, 1 << 20);
+	AUTO(rt_buf_done) struct rt_buf for_1_2 = { .max = 1 << 20 };
+	AUTO(rt_buf_done) struct rt_buf for_1_3 = { .max = 1 << 20 };
 	rt_err_set(&l->what, 0, "%sciphersuites", tls_key_prefix(l->port));
 	if (settings->cipher_suites != NULL) {
 		translate_suites(l, &for_1_2, &for_1_3);
@@ -310,8 +309,6 @@ static int choose_protocols(struct loader *l)
 		 (use_1_2 && SSL_CTX_set_cipher_list(ctx, (const char *)for_1_2.p) != 1) ||
 		 (use_1_3 && SSL_CTX_set_ciphersuites(ctx, (const char *)for_1_3.p) != 1))
 		result = openssl_failed(l);
-	rt_buf_done(&for_1_2);
-	rt_buf_done(&for_1_3);
 	return result;
 }
 

@@ -8,6 +8,7 @@
 
 #include "daemon/net/tls/tls_identity.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SUBJECT_BYTES 100 /* a longer one is left out of messages */
@@ -58,8 +59,8 @@ static bool names_one_of(const struct conn *c, const char *addresses)
 static void refuse_name(
 	const struct conn *c, uint32_t id, const char *address, struct rt_err *ret_err)
 {
-	struct rt_buf subject, text;
-	rt_buf_init(&subject, SUBJECT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf subject = { .max = SUBJECT_BYTES };
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	rt_buf_init(&text, sizeof ret_err->text);
 	rt_buf_str(&text, "the certificate ");
 	if (tls_peer_subject(tls_stream_ssl(c->tls), &subject) && subject.len > 0) {
@@ -78,8 +79,6 @@ static void refuse_name(
 			(unsigned)id, (unsigned)c->pr->config.server_id, (unsigned)id);
 	}
 	rt_err_set(ret_err, PANDO_EACCES, "%.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&subject);
-	rt_buf_done(&text);
 	tls_context_count_failure(c->pr->config.tls.context, TLS_FAIL_NAME);
 }
 

@@ -5,6 +5,7 @@
 #include <zlib.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/zookeeper_gen.h"
 
@@ -246,15 +247,12 @@ void zk_stream_place(const struct zk_stream *z, struct rt_buf *out)
 
 int zk_stream_corrupt(const struct zk_stream *z, const char *fmt, ...)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	va_list ap;
-	rt_buf_init(&text, SIZE_MAX);
 	zk_stream_place(z, &text);
 	rt_buf_str(&text, ": ");
 	va_start(ap, fmt);
 	rt_buf_vfmt(&text, fmt, ap);
 	va_end(ap);
-	int rc = rt_err_set(z->err, PANDO_ECORRUPT, "%.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
-	return rc;
+	return rt_err_set(z->err, PANDO_ECORRUPT, "%.*s", (int)text.len, (const char *)text.p);
 }

@@ -5,6 +5,7 @@
 #include "daemon/core/state/keys/keyspace.h"
 #include "daemon/offline/zookeeper/zk_int.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
@@ -18,8 +19,7 @@ int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
 		state_accounts(s).p != NULL ? state_find(s, rt_slice_str(ACCOUNTS_PATH)) : NULL;
 	const struct znode **parents = NULL; /* of n, below the root */
 	size_t depth = 0;
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	int rc = visit(arg, rt_slice_str("/"), root);
 	for (const struct znode *n = state_first_child(s, root);
 		rc == 0 && (n != NULL || depth > 0);) {
@@ -41,7 +41,6 @@ int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
 		}
 	}
 	rt_free(parents);
-	rt_buf_done(&path);
 	return rc;
 }
 

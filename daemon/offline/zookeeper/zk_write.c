@@ -2,6 +2,7 @@
 #include <zlib.h>
 
 #include "daemon/offline/zookeeper/zk_int.h"
+#include "schema/runtime/rt_auto.h"
 
 #define FLUSH_BYTES (256u << 10)
 
@@ -71,12 +72,10 @@ static int collect_acl(void *arg, struct rt_slice path, const struct znode *n)
 	if (zk_map_get(&w->acls, node.acl, &unused))
 		return 0;
 	zk_map_put(&w->acls, node.acl, 0);
-	struct rt_buf room;
-	rt_buf_init(&room, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf room = { .max = SIZE_MAX };
 	struct zookeeper_cached_acl acl = { node.acl,
 		accounts_effective_acl(w->accounts, state_node_acl(w->state, n), &room) };
 	RT_APPEND(&w->acl_table, zookeeper_cached_acl, &acl);
-	rt_buf_done(&room);
 	w->acl_count++;
 	return 0;
 }

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "common/policy/policy_warn.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
@@ -22,11 +23,10 @@ static void warn_of_line(void *arg, const struct policy_warning *w)
 	const struct warning_sink *to = arg;
 	const struct policy_rule *rule = w->rule;
 	struct rt_slice scheme, id;
-	struct rt_buf shown;
+	AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
 	if (to->only != NULL && (w->unfinished || !rt_slice_eq(rule->role, to->only->role) ||
 					!rt_slice_eq(rule->target, to->only->target)))
 		return;
-	rt_buf_init(&shown, SIZE_MAX);
 	if (to->file != NULL) {
 		rt_buf_fmt(&shown, "%s, line %u", to->file, w->line);
 	} else if (rule->rights == 0 && policy_split_identity(rule->target, &scheme, &id)) {
@@ -36,7 +36,6 @@ static void warn_of_line(void *arg, const struct policy_warning *w)
 		rt_buf_slice(&shown, rule->line);
 	}
 	app_warn(to->app, "%.*s: %s", (int)shown.len, (const char *)shown.p, w->what);
-	rt_buf_done(&shown);
 }
 
 /* roles_change, and then the warnings about the result; with `only`, just those about that rule. */
@@ -446,11 +445,10 @@ static bool has_no_break_space(struct rt_slice text, unsigned line_number)
 static int read_policy(struct app *a, const char *name, struct policy **ret)
 {
 	struct lines lines;
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	struct policy_error error;
 	char *line;
 	size_t len;
-	rt_buf_init(&text, SIZE_MAX);
 	int r = lines_open(a, &lines, name);
 	while (r == OK && text.len <= POLICY_BYTES_MAX &&
 		(r = lines_next(a, &lines, &line, &len)) == OK && line != NULL)
@@ -466,7 +464,6 @@ static int read_policy(struct app *a, const char *name, struct policy **ret)
 		policy_each_warning(
 			*ret, warn_of_line, &(struct warning_sink){ a, lines.name, NULL });
 	lines_close(&lines);
-	rt_buf_done(&text);
 	return r;
 }
 

@@ -1,5 +1,7 @@
 /* access close: enforces roles and requires accounts, after checking which clients that would shut out. */
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/access/team.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/confirm.h"
 #include "tools/pando/lib/access/roles.h"
 #include "tools/pando/lib/access/users.h"
@@ -38,24 +40,22 @@ static size_t list_clients(struct app *a, const struct four *server)
 		if (!is_own && !line.is_admitted && strcmp(line.client, "internal") != 0)
 			path_set_add(&others, line.client);
 	}
-	struct path_list clients = path_set_take(&others);
+	AUTO(path_list_done) struct path_list clients = path_set_take(&others);
 	size_t count = clients.count;
 	for (size_t i = 0; i < count; i++)
 		show_client(&a->out, clients.paths[i], server->server);
-	path_list_done(&clients);
 	return count;
 }
 
 static int count_members(struct app *a, int *ret)
 {
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	int r = ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k), NULL);
 	*ret = 0;
 	for (const char *at = r == OK ? k->reply->data : NULL; at != NULL; at = strchr(at, '\n')) {
 		at += *at == '\n';
 		*ret += strncmp(at, "server.", strlen("server.")) == 0;
 	}
-	ask_free(k);
 	return r;
 }
 
@@ -86,7 +86,7 @@ static int survey_clients(struct app *a, struct survey *ret)
 static int check_roles(struct app *a, bool *ret_closed)
 {
 	struct policy_draft roles;
-	struct accounts_draft users = { 0 };
+	AUTO(accounts_draft_done) struct accounts_draft users = { 0 };
 	int r = roles_read(a, &roles) ?: users_read(a, &users);
 	*ret_closed = roles.mode == POLICY_ENFORCE && users.required;
 	uint32_t granted = POLICY_NO_ROLE; /* the last role with a right on nodes */
@@ -106,7 +106,6 @@ static int check_roles(struct app *a, bool *ret_closed)
 			app_warn(a, "%.*s: clients at that address need no account",
 				(int)rule->line.len, (const char *)rule->line.p);
 	}
-	accounts_draft_done(&users);
 	policy_draft_done(&roles);
 	return r;
 }

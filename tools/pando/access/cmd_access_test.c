@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "common/text/key_path.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/access/cross_check.h"
 #include "tools/pando/lib/keyspace/spelling.h"
@@ -98,15 +99,13 @@ static void try_as_own_digest(
 {
 	if (is_allowed(f) || !cross_may_be_own_digest(t->users.accounts, t->account, scheme, id))
 		return;
-	struct rt_buf identities;
-	rt_buf_init(&identities, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf identities = { .max = SIZE_MAX };
 	rt_buf_put(&identities, t->identities.p, t->identities.len);
 	cross_put_identity(&identities, scheme, id);
 	struct access_caller who = cross_caller(&identities, t->roles->policy);
 	struct finding with = judge(t, &who, f->right);
 	if (is_allowed(&with))
 		f->digest_id = id;
-	rt_buf_done(&identities);
 }
 
 static struct finding find(const struct trial *t, uint32_t right)

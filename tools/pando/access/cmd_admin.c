@@ -1,6 +1,7 @@
 /* admin: the administrators, who are the holders of any role with the right s. */
 #include "tools/pando/access/cmd_admin.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/access/administrators.h"
 #include "tools/pando/lib/access/cross_check.h"
 #include "tools/pando/lib/access/users.h"
@@ -52,7 +53,7 @@ static int add_administrator(struct app *a, struct policy_draft *roles, const vo
 
 int admin_add(struct app *a, const struct call *c)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	int r = read_identity(a, c->args[0], true, &text);
 	const char *identity = (const char *)text.p;
 	const char *wrong = policy_check_identity(rt_slice_str(identity));
@@ -61,7 +62,6 @@ int admin_add(struct app *a, const struct call *c)
 	if (r == OK && wrong != NULL)
 		r = app_fail(a, USAGE, "%s", wrong);
 	r = r ?: roles_change(a, add_administrator, identity, NULL);
-	rt_buf_done(&text);
 	return r;
 }
 
@@ -82,8 +82,7 @@ static bool is_binding_of(
 static int remove_administrator(struct app *a, struct policy_draft *roles, const void *arg)
 {
 	struct accounts_draft users;
-	struct rt_buf own;
-	rt_buf_init(&own, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
 	int r = users_read(a, &users);
 	cross_put_identities(users.accounts, rt_slice_str(arg), &own);
 	const struct access_caller who = cross_caller(&own, NULL);
@@ -96,18 +95,16 @@ static int remove_administrator(struct app *a, struct policy_draft *roles, const
 		r = app_fail(a, NO_NODE,
 			"that is no administrator; see pando admin list. The super user is set in the "
 			"servers' configuration");
-	rt_buf_done(&own);
 	accounts_draft_done(&users);
 	return r;
 }
 
 int admin_remove(struct app *a, const struct call *c)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	int r = read_identity(a, c->args[0], false, &text);
 	r = r ?: roles_check_pattern(a, (const char *)text.p);
 	r = r ?: roles_change(a, remove_administrator, text.p, NULL);
-	rt_buf_done(&text);
 	return r;
 }
 
@@ -115,7 +112,7 @@ int admin_list(struct app *a, const struct call *c)
 {
 	struct policy_draft roles;
 	int r = roles_read(a, &roles);
-	struct path_list all = administrators_of(&roles);
+	AUTO(path_list_done) struct path_list all = administrators_of(&roles);
 	for (size_t i = 0; i < all.count; i++) {
 		const struct policy_rule binding = { .target = rt_slice_str(all.paths[i]) };
 		if (a->out.json) {
@@ -127,7 +124,6 @@ int admin_list(struct app *a, const struct call *c)
 			js_close(&a->out, '}');
 		js_end(&a->out);
 	}
-	path_list_done(&all);
 	policy_draft_done(&roles);
 	return r;
 }

@@ -8,6 +8,7 @@
 #include "common/audit/audit_verify.h"
 #include "common/backup/backup.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/app.h"
@@ -179,8 +180,7 @@ static int read_argument(struct job *job, const char *path)
 static int print_verdict(struct job *job, const struct audit_verdict *verdict, bool has_head)
 {
 	struct out *o = &job->app->out;
-	struct rt_buf last;
-	rt_buf_init(&last, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf last = { .max = SIZE_MAX };
 	audit_head_print(&verdict->last, &last);
 	if (o->json) {
 		js_open(o, '{');
@@ -198,7 +198,6 @@ static int print_verdict(struct job *job, const struct audit_verdict *verdict, b
 			(unsigned long long)verdict->last.seq, (unsigned long long)verdict->gaps,
 			rt_buf_text(&last));
 	}
-	rt_buf_done(&last);
 	(void)out_flush(o);
 	if (verdict->faults > 0)
 		return app_fail(job->app, FAILED, "verification failed; faults: %llu%s",

@@ -3,6 +3,7 @@
 
 #include "common/accounts/credentials.h"
 #include "common/pki/secret_line.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/access/cmd_admin.h"
 #include "tools/pando/access/old_password.h"
 #include "tools/pando/access/own_digests.h"
@@ -278,8 +279,7 @@ static int remove_maps(struct app *a, struct accounts_draft *u, void *arg)
 	const struct edit *edit = arg;
 	const struct account_entry *account = named(u, edit);
 	bool found = false;
-	struct rt_buf identity;
-	rt_buf_init(&identity, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf identity = { .max = SIZE_MAX };
 	for (const struct account_entry *e = account; e != NULL && e < account->end; e++) {
 		rt_buf_clear(&identity);
 		rt_buf_str(&identity, DIGEST);
@@ -290,7 +290,6 @@ static int remove_maps(struct app *a, struct accounts_draft *u, void *arg)
 			found = true;
 		}
 	}
-	rt_buf_done(&identity);
 	return found ? OK
 		     : app_fail(a, NO_NODE, "%s does not have that identity; see pando user list",
 			       edit->call->args[0]);
@@ -358,8 +357,7 @@ static void print_added(struct app *a, struct edit *edit, const char *identity)
 static void list_entries(
 	struct out *o, const struct account_entry *account, enum account_kind kind, const char *key)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (o->json) {
 		js_key(o, key);
 		js_open(o, '[');
@@ -381,12 +379,11 @@ static void list_entries(
 	}
 	if (o->json)
 		js_close(o, ']');
-	rt_buf_done(&text);
 }
 
 static void list_account(struct out *o, const struct account_entry *account)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	const char *identity = users_identity(account, &text);
 	bool deleted = account->kind == ACCOUNT_DELETED;
 	bool by_certificate = false;
@@ -419,7 +416,6 @@ static void list_account(struct out *o, const struct account_entry *account)
 	} else {
 		out_char(o, '\n');
 	}
-	rt_buf_done(&text);
 }
 
 /* --- commands */
@@ -456,10 +452,9 @@ static int user_add(struct app *a, const struct call *c)
 	r = edit_finish(a, &edit, r, add_account);
 	if (r != OK)
 		return r;
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	struct account_entry added = { .key = rt_slice_str(c->args[0]), .number = edit.generation };
 	print_added(a, &edit, users_identity(&added, &text));
-	rt_buf_done(&text);
 	return OK;
 }
 
@@ -477,13 +472,12 @@ static int team_add(struct app *a, const struct call *c)
 		r = edit_finish(a, &edit, r, add_account);
 	}
 	if (r == OK) {
-		struct rt_buf text;
+		AUTO(rt_buf_done) struct rt_buf text = { 0 };
 		struct account_entry added = { .key = rt_slice_str(c->args[0]),
 			.number = edit.generation };
 		r = team_establish(a, &team, users_identity(&added, &text));
 		if (r == OK)
 			print_added(a, &edit, team.identity);
-		rt_buf_done(&text);
 	}
 	team_done(&team);
 	return r;
@@ -504,14 +498,13 @@ static int user_passwd(struct app *a, const struct call *c)
 		return app_fail(a, FAILED, SUPER_PASSWORD_STAYS, c->args[0]);
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
-	struct path_list ended = { 0 };
+	AUTO(path_list_done) struct path_list ended = { 0 };
 	if (r == OK)
 		r = drops ? old_password_await(a, c->args[0], wait_ms, &ended)
 			  : take_password(a, &edit);
 	r = edit_finish(a, &edit, r, change_passwords);
 	if (r == OK)
 		old_password_show_ended(a, &ended);
-	path_list_done(&ended);
 	if (r == OK && call_has(c, 'g'))
 		print_result(&a->out, "password", edit.generated.text);
 	explicit_bzero(&edit.generated, sizeof edit.generated);

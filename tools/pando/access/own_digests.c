@@ -1,8 +1,9 @@
 #include "tools/pando/access/own_digests.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/tree/path_set.h"
-#include "tools/pando/lib/tree/walk.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 enum { NODES_MAX = 100000 };
 
@@ -36,6 +37,7 @@ static int search_acls(struct search *s, struct rt_slice top)
 {
 	char path[POLICY_TARGET_MAX + 1];
 	(void)snprintf(path, sizeof path, "%.*s", (int)top.len, (const char *)top.p);
+	AUTO(walk_freep)
 	struct walk *w = walk_new(s->app, &s->app->main, path, WALK_ACL, WALK_ALL_DEPTHS);
 	walk_may_miss(w);
 	const struct walk_node *n;
@@ -43,7 +45,6 @@ static int search_acls(struct search *s, struct rt_slice top)
 	while ((r = walk_next(w, &n)) == OK && n != NULL && s->nodes++ < NODES_MAX)
 		for (const struct pando_acl *e = n->acl; e != NULL && e->scheme != NULL; e++)
 			see(s, rt_slice_str(e->scheme), rt_slice_str(e->id), n->path);
-	walk_free(w);
 	return r;
 }
 
@@ -57,8 +58,8 @@ static int search_all(
 			see(s, scheme, id, POLICY_PATH);
 	if (roles->mode != POLICY_ENFORCE)
 		return search_acls(s, rt_slice_str("/"));
-	struct rt_buf text, identities;
-	rt_buf_init(&identities, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
+	AUTO(rt_buf_done) struct rt_buf identities = { .max = SIZE_MAX };
 	cross_put_identities(
 		s->accounts, rt_slice_str(users_identity(account, &text)), &identities);
 	struct access_caller who = cross_caller(&identities, roles->policy);
@@ -67,8 +68,6 @@ static int search_all(
 		if ((roles->rules[i].rights & POLICY_NODE_RIGHTS) != 0 &&
 			policy_has_role(&who.roles, &roles->rules[i]))
 			r = search_acls(s, roles->rules[i].target);
-	rt_buf_done(&identities);
-	rt_buf_done(&text);
 	return r;
 }
 

@@ -2,6 +2,8 @@
 
 #include "common/policy/acl_list.h"
 #include "common/text/path.h"
+#include "schema/runtime/rt_auto.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/access/cross_check.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/keyspace/ports.h"
@@ -96,11 +98,9 @@ static void warn_of_sharing(struct app *a, const struct team *team, const struct
 
 static bool has_open_acl(struct app *a, const char *path)
 {
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	int r = ask_acl(a, k, &a->main, path);
-	bool is_open = r == OK && acl_equal(k->reply->acl, OPEN_TO_ALL, ACL_EXACT);
-	ask_free(k);
-	return is_open;
+	return r == OK && acl_equal(k->reply->acl, OPEN_TO_ALL, ACL_EXACT);
 }
 
 /* Giving an application its own data is the usual way to close an ensemble, so this is no error. */
@@ -130,15 +130,13 @@ static int rehearse(struct app *a, const struct team *team)
 {
 	struct policy_draft roles;
 	struct policy_error error = { 0 };
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	int r = roles_read(a, &roles) ?: add_role(a, &roles, team);
 	if (r == OK) {
 		warn_of_sharing(a, team, roles.policy);
 		policy_draft_print(&roles, &text);
 		policy_free(policy_parse(rt_slice_of(text.p, text.len), &error));
 	}
-	rt_buf_done(&text);
 	policy_draft_done(&roles);
 	return error.what != NULL ? app_fail(a, REFUSED, "%s", error.what) : r;
 }
@@ -164,7 +162,7 @@ static int create_znode(struct app *a, const char *prefix)
 			continue;
 		char path[POLICY_TARGET_MAX + 1];
 		(void)snprintf(path, sizeof path, "%.*s", (int)len, prefix);
-		struct ask *k = ask_new_quiet();
+		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k,
 			pando_create_async(a->main.client, path,
 				&(struct pando_node){ .data = "", .acl = OPEN_TO_ALL }, 0, ask_done,
@@ -172,7 +170,6 @@ static int create_znode(struct app *a, const char *prefix)
 			path);
 		if (k->result != PANDO_OK)
 			r = k->result == PANDO_NODE_EXISTS ? OK : app_refused(a, k->result, path);
-		ask_free(k);
 	}
 	return r;
 }
@@ -230,13 +227,12 @@ void team_done(struct team *team) { rt_buf_done(&team->paths); }
 
 static bool is_team(const struct policy_draft *roles, const struct account_entry *account)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	const char *identity = users_identity(account, &text);
 	bool is_bound = false;
 	for (uint32_t i = 0; !is_bound && i < roles->count; i++)
 		is_bound = rt_slice_eq(roles->rules[i].role, account->key) &&
 			   roles_binding_is(&roles->rules[i], identity);
-	rt_buf_done(&text);
 	return is_bound;
 }
 
@@ -272,12 +268,11 @@ static void show_team(struct out *o, const struct policy_draft *roles, struct rt
 int team_list(struct app *a, const struct call *c)
 {
 	struct policy_draft roles;
-	struct accounts_draft users = { 0 };
+	AUTO(accounts_draft_done) struct accounts_draft users = { 0 };
 	int r = roles_read(a, &roles) ?: users_read(a, &users);
 	for (uint32_t i = 0; r == OK && i < users.count; i++)
 		if (users.entries[i].kind == ACCOUNT_USER && is_team(&roles, &users.entries[i]))
 			show_team(&a->out, &roles, users.entries[i].key);
-	accounts_draft_done(&users);
 	policy_draft_done(&roles);
 	return r;
 }

@@ -4,8 +4,10 @@
 #include <unistd.h>
 
 #include "common/backup/backup.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 #include "tools/pando/cli/app.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/tree/transfer.h"
@@ -56,8 +58,7 @@ static void report(const struct job *j, struct out *o, const char *verdict,
 		return;
 	}
 	char size[32];
-	struct rt_buf origin;
-	rt_buf_init(&origin, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf origin = { .max = SIZE_MAX };
 	backup_origin_print(&h->origin, &origin);
 	text_bytes(size, bytes);
 	out_name(o, path);
@@ -65,7 +66,6 @@ static void report(const struct job *j, struct out *o, const char *verdict,
 		h->flags & BACKUP_FLAG_ZSTD ? ", compressed" : "",
 		h->flags & BACKUP_FLAG_AES_GCM ? ", encrypted" : "");
 	layout_wrap(o, 2);
-	rt_buf_done(&origin);
 }
 
 static void show_progress(
@@ -144,7 +144,7 @@ static int copy_part(struct job *j, struct backup_writer *w, int64_t part, bool 
 {
 	struct app *a = j->app;
 	struct rt_err err;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_backup_part_async(a->main.client, part, 0, ask_done, k), NULL);
 	if (r == OK) {
 		if (backup_writer_add(w, rt_slice_of(k->reply->data, k->reply->data_len), &err) !=
@@ -154,19 +154,17 @@ static int copy_part(struct job *j, struct backup_writer *w, int64_t part, bool 
 		r = k->result == PANDO_BAD_ARGUMENTS && may_start_over ? START_OVER
 								       : refused(a, k->result);
 	}
-	ask_free(k);
 	return r;
 }
 
 /* Tells the server, for its metrics, that the file is safe. The backup is good even if this request fails. */
 static void confirm(struct app *a, int64_t part)
 {
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	if (pando_backup_part_async(a->main.client, part, 0, ask_done, k) != PANDO_OK)
 		k->answered = true;
 	while (!k->answered && a->main.up && app_turn(a, -1, -1) == OK)
 		continue;
-	ask_free(k);
 }
 
 static int attempt(struct job *j, bool may_start_over)

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/admin/mismatch.h"
 
 enum { VALUE_BYTES = 256, LIST_BYTES = 4096 };
@@ -97,9 +98,8 @@ static void check_zookeeper_version(struct doctor *d, int server)
 void check_versions(struct doctor *d)
 {
 	struct value first = { 0 };
-	struct rt_buf list;
+	AUTO(rt_buf_done) struct rt_buf list = { .max = LIST_BYTES };
 	bool differ = false;
-	rt_buf_init(&list, LIST_BYTES);
 	for (int i = 0; i < d->health.n; i++) {
 		struct value version = build_of(d, i);
 		if (!version.set)
@@ -119,7 +119,6 @@ void check_versions(struct doctor *d)
 	else
 		doctor_note(d, VERDICT_UNKNOWN, -1, "follow the remedy for the members first",
 			"no server reports its version");
-	rt_buf_done(&list);
 	check_feature_version(d);
 }
 
@@ -142,9 +141,8 @@ static bool may_differ(const char *key)
 static void compare_key(struct doctor *d, int holder, const char *key)
 {
 	struct value own = value_of(d, holder, key), build = build_of(d, holder);
-	struct rt_buf list;
+	AUTO(rt_buf_done) struct rt_buf list = { .max = LIST_BYTES };
 	bool differ = false;
-	rt_buf_init(&list, LIST_BYTES);
 	for (int i = 0; i < d->health.n; i++) {
 		struct value other = has_conf(d, i) ? value_of(d, i, key) : (struct value){ 0 };
 		if (!has_conf(d, i) || (!other.set && strcmp(build_of(d, i).text, build.text) != 0))
@@ -156,7 +154,6 @@ static void compare_key(struct doctor *d, int holder, const char *key)
 		doctor_note(d, VERDICT_WARNING, -1,
 			"use one value everywhere, or behaviour depends on the member that a client reaches",
 			"%s is %.*s", key, (int)list.len, (const char *)list.p);
-	rt_buf_done(&list);
 }
 
 static void compare_keys(struct doctor *d, int server)
@@ -188,13 +185,11 @@ void check_configuration(struct doctor *d)
 			doctor_note(d, VERDICT_FAILED, i, "remove unsafeNoFsync",
 				"the log is not synced, so a power failure loses acknowledged writes");
 	}
-	struct rt_buf text;
-	rt_buf_init(&text, LIST_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = LIST_BYTES };
 	if (mismatch_describe(&d->health, &text))
 		doctor_note(d, VERDICT_WARNING, -1,
 			"restart those members with the lines from `pando members`; see docs/operate/membership.md",
 			"%.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
 	if (d->count == before && compared > (shows_all ? 0 : 1))
 		doctor_note(d, VERDICT_OK, -1, NULL, "%s",
 			compared > 1 ? "the servers agree" : "nothing unsafe is set");
@@ -280,8 +275,7 @@ static void check_passwords(struct doctor *d, int i)
 		is(d, i, "sessionRequireClientSASLAuth", "yes") ||
 		is(d, i, "DigestAuthenticationProvider.enabled", "no"))
 		return;
-	struct rt_buf list;
-	rt_buf_init(&list, LIST_BYTES);
+	AUTO(rt_buf_done) struct rt_buf list = { .max = LIST_BYTES };
 	for (size_t k = 0; k < sizeof ports / sizeof ports[0]; k++)
 		if (value_of(d, i, ports[k]).set && !is(d, i, ports[k], "0"))
 			rt_buf_fmt(&list, "%s%s", list.len > 0 ? ", " : "", ports[k]);
@@ -289,7 +283,6 @@ static void check_passwords(struct doctor *d, int i)
 		doctor_note(d, VERDICT_WARNING, i,
 			"add accounts, then run `pando user mode required`",
 			"any password is accepted on %.*s", (int)list.len, (const char *)list.p);
-	rt_buf_done(&list);
 }
 
 static void check_access(struct doctor *d, int i)

@@ -11,6 +11,7 @@
 #include "common/files/revisions.h"
 #include "common/pki/tls_files.h"
 #include "common/text/properties.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_certs.h"
 #include "tools/pando/lib/setup/setup_record.h"
@@ -83,7 +84,7 @@ static void compare_conf(
 	struct doctor *d, int server, const struct setup_dir *dir, const struct setup_host *host)
 {
 	struct setup_path path = setup_path_of(dir, host, "pando.conf");
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct tls_error error;
 	if (!tls_file_read(path.text, path.text, &file, &error))
 		doctor_note(d, VERDICT_WARNING, -1, INSTALL, "%s", error.text);
@@ -93,7 +94,6 @@ static void compare_conf(
 			"ensemble.conf has changed since pando setup last ran");
 	else
 		compare_settings(d, server, rt_slice_of(file.bytes, file.len));
-	tls_file_done(&file);
 }
 
 static void compare_backup_key(struct doctor *d, int server, const struct setup_dir *dir)
@@ -160,7 +160,7 @@ static void compare_revocations(struct doctor *d, int server, const struct setup
 static bool lacks_crl(struct doctor *d, int server, const char *path)
 {
 	static const char *const keys[] = { "ssl.crlFile", "ssl.quorum.crlFile" };
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct tls_error error;
 	bool lacks = false, readable = tls_file_read(path, path, &file, &error);
 	for (size_t i = 0; readable && i < sizeof keys / sizeof keys[0]; i++) {
@@ -169,7 +169,6 @@ static bool lacks_crl(struct doctor *d, int server, const char *path)
 		four_field(&d->conf[server], keys[i], running, sizeof running);
 		lacks |= *running != 0 && *wanted == 0;
 	}
-	tls_file_done(&file);
 	return lacks;
 }
 

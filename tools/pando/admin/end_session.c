@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "tools/pando/cli/ask_auto.h"
+
 static int explain(struct app *a, int result, const char *session)
 {
 	switch (result) {
@@ -58,13 +60,12 @@ int end_session(struct app *a, const char *text, bool now)
 	int r = app_open(a, &a->main, a->servers);
 	if (r != OK)
 		return r;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	r = ask_wait(
 		a, k, pando_terminate_session_async(a->main.client, id, now, 0, ask_done, k), NULL);
 	if (r == OK)
 		show(a, session, now, k->reply->number);
 	else if (k->answered && k->result != PANDO_OK)
 		r = explain(a, k->result, session);
-	ask_free(k);
 	return r;
 }

@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "common/text/host_port.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/admin/links.h"
+#include "tools/pando/cli/ask_auto.h"
 
 enum { VOTERS_BYTES = 512 };
 
@@ -58,18 +60,16 @@ static void correct_line(struct app *a, const char *voters, const char *line, st
 void voters_correct_roles(struct app *a, struct rt_slice members, struct rt_buf *out)
 {
 	char voters[VOTERS_BYTES];
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (members.len == 0)
 		return;
 	ask_voters(a, voters);
-	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_slice(&text, members);
 	for (char *rest = rt_buf_text(&text); rest != NULL;) {
 		correct_line(a, voters, strsep(&rest, "\n"), out);
 		if (rest != NULL)
 			rt_buf_char(out, '\n');
 	}
-	rt_buf_done(&text);
 }
 
 /* ---- Examining all of them ---- */
@@ -129,13 +129,12 @@ static int read_members(struct app *a, struct rt_buf *ret)
 	int r = app_open(a, &a->main, a->servers);
 	if (r != OK)
 		return r;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	r = ask_wait(a, k, pando_config_async(a->main.client, NULL, 0, ask_done, k), NULL);
 	if (r == OK) {
 		rt_buf_fmt(ret, "\n%s", (const char *)k->reply->data);
 		rt_buf_text(ret);
 	}
-	ask_free(k);
 	return r;
 }
 
@@ -149,8 +148,7 @@ int voters_ask_all(struct app *a, struct health *ret)
 	if (!has_unseen)
 		return r;
 	struct four *conf = NULL;
-	struct rt_buf all;
-	rt_buf_init(&all, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf all = { .max = SIZE_MAX };
 	r = four_ask(a, "conf", ret->srvr, &conf, &count);
 	if (r == OK && conf->not_allowed && read_members(a, &conf->answer) == INTERRUPTED)
 		r = INTERRUPTED;
@@ -165,7 +163,6 @@ int voters_ask_all(struct app *a, struct health *ret)
 		r = links_ask_settled(a, ret);
 		a->servers = given;
 	}
-	rt_buf_done(&all);
 	return r;
 }
 

@@ -4,6 +4,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
+#include "tools/pando/cli/ask_auto.h"
 
 void cwd_set(struct app *a, const char *path)
 {
@@ -36,10 +37,9 @@ char *cwd_resolve(const char *cwd, const char *path)
 int cwd_change(struct app *a, const struct call *c)
 {
 	const char *path = call_arg(c, 0, "/");
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	int r = ask_wait(
 		a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
-	ask_free(k);
 	if (r == OK)
 		cwd_set(a, path);
 	return r;

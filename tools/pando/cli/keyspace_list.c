@@ -1,6 +1,8 @@
 #include "tools/pando/cli/keyspace_list.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 
 /* ---- The list ---- */
 
@@ -38,12 +40,11 @@ int keyspaces_load(struct app *a, struct link *l)
 	for (unsigned id = 0; id < KEYS_SPACES && r == OK && result == PANDO_OK; id++) {
 		char path[sizeof KEYSPACES_PATH + 12];
 		(void)snprintf(path, sizeof path, KEYSPACES_PATH "/%u", id);
-		struct ask *k = ask_new_quiet();
+		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k, pando_get_async(l->client, path, NULL, 0, ask_done, k), NULL);
 		result = k->result;
 		if (r == OK)
 			add_listed(list, k->reply);
-		ask_free(k);
 	}
 	list->result = result;
 	list->is_denied = result == PANDO_NO_AUTH;
@@ -89,14 +90,12 @@ static const char *fault_of_name(const struct keyspace *ks, const char *path)
 {
 	if (strstr(path + strlen(ks->root), "=/") != NULL)
 		return "a key has no children; leave the = out of the parent's name";
-	struct rt_buf key;
-	rt_buf_init(&key, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
 	bool is_valid = key_of_path(keyspace_key_root(ks), rt_slice_str(path), &key) !=
 			KEY_PATH_INVALID;
 	size_t slashes = 0, len = key.len;
 	for (size_t i = 0; i < len; i++)
 		slashes += key.p[i] == '/';
-	rt_buf_done(&key);
 	if (!is_valid)
 		return "no key has such a path; write a % as %25, and see KEYSPACES in pando-extensions(7)";
 	return len > KEYS_KEY_BYTES || slashes > KEYS_KEY_DEPTH

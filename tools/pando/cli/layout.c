@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { COLUMNS_MAX = 16, GAP = 2 };
@@ -19,13 +20,12 @@ static size_t control_len(const char *text)
 
 static size_t width_of(const char *text, size_t len)
 {
-	char *visible = rt_calloc(1, len + 1), *end = visible;
+	AUTO(rt_freep) char *visible = rt_calloc(1, len + 1);
+	char *end = visible;
 	for (const char *at = text; at < text + len; at += control_len(at) ?: 1)
 		if (control_len(at) == 0 && *at != '\t' && *at != '\r')
 			*end++ = *at;
-	size_t width = out_width(visible);
-	rt_free(visible);
-	return width;
+	return out_width(visible);
 }
 
 static void put(struct out *o, const char *text, size_t len)
@@ -54,7 +54,7 @@ void layout_wrap(struct out *o, size_t indent)
 	o->buf.p[--o->buf.len] = 0;
 	while (o->buf.len > 0 && o->buf.p[o->buf.len - 1] != '\n')
 		o->buf.len--;
-	char *line = rt_strdup((const char *)o->buf.p + o->buf.len);
+	AUTO(rt_freep) char *line = rt_strdup((const char *)o->buf.p + o->buf.len);
 	o->checked = o->buf.len;
 
 	size_t column = 0;
@@ -73,7 +73,6 @@ void layout_wrap(struct out *o, size_t indent)
 		at = word + len;
 	}
 	out_char(o, '\n');
-	rt_free(line);
 }
 
 /* ---- Tables ---- */

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
@@ -24,7 +25,8 @@ static bool is_secret(const char *line)
 {
 	static const char *const marks[] = { "addauth", "aclid", "--auth", "pando_auth", "digest",
 		"--encr" };
-	char *bare = rt_alloc(strlen(line) + 1), *to = bare;
+	AUTO(rt_freep) char *bare = rt_alloc(strlen(line) + 1);
+	char *to = bare;
 	for (; *line != 0; line++) {
 		if (strchr(" \t'\"\\", *line) == NULL)
 			*to++ = (char)tolower((unsigned char)*line);
@@ -39,7 +41,6 @@ static bool is_secret(const char *line)
 	}
 	for (const char *at = bare; (at = strstr(at, "auth:")) != NULL; at++)
 		secret = secret || at[5] != ':'; /* auth::PERMS names nobody */
-	rt_free(bare);
 	return secret;
 }
 

@@ -3,10 +3,13 @@
 #include <stdlib.h>
 
 #include "common/settings/settings_record.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 struct property {
 	const char *layer, *key;
@@ -27,13 +30,12 @@ static int encrypt_once(const struct rewrite *w, struct property *p, char *value
 		return OK;
 	char *path = layer_path(w->root, p->layer), *text = NULL;
 	MUST(path != NULL);
-	char *full = full_path(link_chroot(&w->app->main), path);
+	AUTO(rt_freep) char *full = full_path(link_chroot(&w->app->main), path);
 	struct cipher_error error;
 	bool good = cipher_encrypt(w->ring->encrypting, (struct cipher_place){ full, p->key },
 		&(struct clear_text){ value, strlen(value) }, &text, &error);
 	MUST(!good || pairs_set(&p->texts, value, text));
 	free(text);
-	rt_free(full);
 	free(path);
 	return good ? OK : app_fail(w->app, FAILED, "%s", error.text);
 }
@@ -65,14 +67,13 @@ static int write_record(struct app *a, const struct walk_node *n, struct layer *
 	size_t len;
 	char *text = record_write(layers, who, why, &len);
 	MUST(text != NULL);
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_set_async(
 			a->main.client, n->path, text, len, n->stat->version, 0, ask_done, k),
 		n->path);
 	if (k->result != PANDO_OK)
 		r = k->result == PANDO_NO_NODE ? OK : app_refused(a, k->result, n->path);
-	ask_free(k);
 	free(text);
 	free(why);
 	free(who);
@@ -82,8 +83,8 @@ static int write_record(struct app *a, const struct walk_node *n, struct layer *
 static int rewrite_records(const struct rewrite *w)
 {
 	struct app *a = w->app;
-	char *path = full_path(w->root, "/history");
-	struct walk *walk = walk_new(a, &a->main, path, WALK_DATA, 1);
+	AUTO(rt_freep) char *path = full_path(w->root, "/history");
+	AUTO(walk_freep) struct walk *walk = walk_new(a, &a->main, path, WALK_DATA, 1);
 	const struct walk_node *n;
 	int r = OK;
 	while (r == OK && (r = walk_next(walk, &n)) == OK && n != NULL) {
@@ -95,8 +96,6 @@ static int rewrite_records(const struct rewrite *w)
 			r = write_record(a, n, layers);
 		layers_free(layers);
 	}
-	walk_free(walk);
-	rt_free(path);
 	return r;
 }
 

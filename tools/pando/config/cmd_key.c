@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
@@ -192,7 +193,7 @@ static int run_job(struct app *a, const struct call *c, const char *from)
 	if (r == OK && from == NULL && ring.encrypting != &ring.keys[ring.count - 1])
 		app_warn(a, "the ring's newest key, %s, does not encrypt yet; see `pando key use`",
 			ring.keys[ring.count - 1].name);
-	char *top = NULL;
+	AUTO(rt_freep) char *top = NULL;
 	r = r ?: app_open(a, &a->main, a->servers) ?: spelling_find(a, &a->main, c->args[0], CMD_SUBTREE, &top);
 	job.top = top;
 	r = r ?: reencrypt(a, &job);
@@ -211,7 +212,6 @@ static int run_job(struct app *a, const struct call *c, const char *from)
 	else if (r == OK && job.failed > 0)
 		r = app_fail(
 			a, FAILED, "%zu of the secrets could not be encrypted again", job.failed);
-	rt_free(top);
 	ring_close(a, &ring);
 	return r;
 }

@@ -2,6 +2,7 @@
 
 #include <strings.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/tree/node.h"
@@ -41,7 +42,7 @@ static bool layer_of_file(const char *base, struct rt_buf *ret)
 int config_import_parse(struct app *a, const char *path, enum config_format format,
 	const char *layer, struct config_file *ret)
 {
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { 0 };
 	struct rt_err err;
 	int r = read_file(a, path, &text);
 	if (r == OK &&
@@ -52,7 +53,6 @@ int config_import_parse(struct app *a, const char *path, enum config_format form
 	const char *warnings = (const char *)ret->warnings.p;
 	for (size_t at = 0; r == OK && at < ret->warnings.len; at += strlen(warnings + at) + 1)
 		app_warn(a, "%s", warnings + at);
-	rt_buf_done(&text);
 	return r;
 }
 
@@ -73,8 +73,7 @@ int config_import_read(struct app *a, const char *path, const char *format, cons
 		return app_fail(a, USAGE,
 			"%s: the name does not tell the format; add -f env, json, properties or yaml",
 			path);
-	struct rt_buf name;
-	rt_buf_init(&name, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
 	int r = OK;
 	if (layer != NULL)
 		rt_buf_str(&name, layer);
@@ -92,7 +91,6 @@ int config_import_read(struct app *a, const char *path, const char *format, cons
 			"%s: an application's own layers override this file, unlike in Spring's Config Server; "
 			"`config import --spring DIR` imports a repository with Spring's rules",
 			path);
-	rt_buf_done(&name);
 	return r;
 }
 
@@ -100,12 +98,11 @@ int config_read_layer(const struct app *a, struct pando *client, const char *roo
 	struct pairs *ret)
 {
 	struct pando_reply *reply = NULL;
-	char *path = rt_format("%s/layers/%s", root, name);
+	AUTO(rt_freep) char *path = rt_format("%s/layers/%s", root, name);
 	int rc = pando_get(client, path, NULL, (int)a->timeout_ms, &reply);
 	if (rc == PANDO_OK && reply->data != NULL)
 		MUST(pairs_read(ret, reply->data, reply->data_len));
 	pando_reply_free(reply);
-	rt_free(path);
 	return rc == PANDO_NO_NODE ? PANDO_OK : rc;
 }
 
@@ -122,29 +119,26 @@ static void plan_layer(struct config_import *import, size_t i, bool replace)
 {
 	const struct config_layer *layer = &import->file.layers[i];
 	const struct pairs *stored = &import->stored[i];
-	struct pairs lists = { 0 };
+	AUTO(pairs_done) struct pairs lists = { 0 };
 	import->edits = rt_realloc(import->edits,
 		(import->edit_count + layer->values.count + stored->count) * sizeof *import->edits);
 	for (size_t k = 0; k < layer->values.count; k++) {
 		const struct pair *p = &layer->values.v[k];
-		char *list = list_of(p->key);
+		AUTO(rt_freep) char *list = list_of(p->key);
 		MUST(pairs_set(&lists, list, ""));
-		rt_free(list);
 		import->edits[import->edit_count++] =
 			(struct pando_settings_edit){ layer->name, p->key, p->value };
 	}
 	for (size_t k = 0; k < stored->count; k++) {
 		const char *key = stored->v[k].key;
-		char *list = list_of(key);
+		AUTO(rt_freep) char *list = list_of(key);
 		if (pairs_get(&layer->values, key) == NULL &&
 			(replace || pairs_get(&lists, list) != NULL)) {
 			import->edits[import->edit_count++] =
 				(struct pando_settings_edit){ layer->name, key, NULL };
 			import->removed[i]++;
 		}
-		rt_free(list);
 	}
-	pairs_done(&lists);
 }
 
 int config_import_plan(const struct app *a, struct pando *client, const char *root, bool replace,

@@ -1,9 +1,11 @@
 #include "tools/pando/config/key_usage.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 static struct key_count *count_of(struct key_usage *usage, const char *name)
 {
@@ -42,7 +44,7 @@ static void count_record(struct key_usage *usage, const char *text, const char *
 static void count_node(struct key_usage *usage, const char *path, const char *data, size_t len)
 {
 	size_t root_len;
-	struct pairs values = { 0 };
+	AUTO(pairs_done) struct pairs values = { 0 };
 	if (cipher_is_secret(data, len))
 		count_secret(usage, data, len);
 	else if (cipher_path_is_record(path, strlen(path), &root_len))
@@ -51,12 +53,11 @@ static void count_node(struct key_usage *usage, const char *path, const char *da
 		MUST(pairs_read(&values, data, len));
 	for (size_t i = 0; i < values.count; i++)
 		count_secret(usage, values.v[i].value, strlen(values.v[i].value));
-	pairs_done(&values);
 }
 
 static int count_subtree(struct app *a, const char *top, struct key_usage *usage)
 {
-	struct walk *w = walk_new(a, &a->main, top, WALK_DATA, WALK_ALL_DEPTHS);
+	AUTO(walk_freep) struct walk *w = walk_new(a, &a->main, top, WALK_DATA, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r;
 	walk_may_miss(w);
@@ -65,11 +66,9 @@ static int count_subtree(struct app *a, const char *top, struct key_usage *usage
 			usage->is_incomplete = true;
 		if (n->data == NULL)
 			continue;
-		char *path = full_path(link_chroot(&a->main), n->path);
+		AUTO(rt_freep) char *path = full_path(link_chroot(&a->main), n->path);
 		count_node(usage, path, n->data, n->data_len);
-		rt_free(path);
 	}
-	walk_free(w);
 	return r;
 }
 
@@ -77,9 +76,8 @@ static int count_subtree(struct app *a, const char *top, struct key_usage *usage
 static int count_history_beside(struct app *a, const char *top, struct key_usage *usage)
 {
 	const char *chroot = link_chroot(&a->main);
-	struct rt_buf path;
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	size_t root_len;
-	rt_buf_init(&path, SIZE_MAX);
 	rt_buf_fmt(&path, "%s%s", chroot, strcmp(top, "/") == 0 ? "" : top);
 	bool is_beside = cipher_path_is_layer((const char *)path.p, path.len, &root_len);
 	rt_buf_str(&path, "/x");
@@ -92,7 +90,6 @@ static int count_history_beside(struct app *a, const char *top, struct key_usage
 		rt_buf_fmt(&path, "/history%c", 0);
 		r = count_subtree(a, (const char *)path.p + strlen(chroot), usage);
 	}
-	rt_buf_done(&path);
 	return r;
 }
 

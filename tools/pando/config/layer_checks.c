@@ -5,6 +5,7 @@
 
 #include "common/settings/settings_record.h"
 #include "common/settings/settings_view.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"
 
@@ -64,7 +65,7 @@ size_t layer_count_missing(struct app *a, struct pando *client, const char *root
 {
 	char *path = layer_path(root, edits->layer);
 	struct pando_reply *reply = NULL;
-	struct pairs pairs = { 0 };
+	AUTO(pairs_done) struct pairs pairs = { 0 };
 	MUST(path != NULL);
 	int rc = pando_get(client, path, NULL, (int)a->timeout_ms, &reply);
 	MUST(rc != PANDO_OK || pairs_read(&pairs, reply->data, reply->data_len));
@@ -72,7 +73,6 @@ size_t layer_count_missing(struct app *a, struct pando *client, const char *root
 	for (size_t i = 0; (rc == PANDO_OK || rc == PANDO_NO_NODE) && i < count; i++)
 		if (pairs_get(&pairs, edits[i].key) == NULL && missing++ == 0)
 			*ret_key = edits[i].key;
-	pairs_done(&pairs);
 	pando_reply_free(reply);
 	free(path);
 	return missing;

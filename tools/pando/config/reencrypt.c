@@ -4,13 +4,16 @@
 
 #include <pando/settings.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/config_author.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 enum { ATTEMPTS = 100 }; /* at a node whose secrets others keep changing */
 
@@ -52,10 +55,9 @@ static void plan_value(const struct reencryption *job, struct plan *p, const cha
 	struct cipher_error as_former;
 	/* The original node may be gone, so try each spelling of its path until one decrypts the value. */
 	for (size_t i = 0; !good && i < p->from->count; i++) {
-		char *former = former_path(job, p->from->path[i], p->path);
+		AUTO(rt_freep) char *former = former_path(job, p->from->path[i], p->path);
 		good = cipher_decrypt(job->ring, (struct cipher_place){ former, place.property },
 			text, len, &clear, &as_former);
-		rt_free(former);
 	}
 	char *fresh = NULL;
 	if (good && !stays)
@@ -138,7 +140,7 @@ static int write_plan(struct app *a, const struct reencryption *job, const struc
 	*ret_result = PANDO_UNIMPLEMENTED;
 	for (int compares = !p->is_layer && link_has_transactions(&a->main);
 		r == OK && compares >= 0 && *ret_result == PANDO_UNIMPLEMENTED; compares--) {
-		struct ask *k = ask_new_quiet();
+		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k,
 			p->is_layer ? send_layer(a, job, p, k) : send_node(a, p, node, compares, k),
 			p->path);
@@ -146,7 +148,6 @@ static int write_plan(struct app *a, const struct reencryption *job, const struc
 		*ret_result = compares && k->result == PANDO_OK && k->reply->number != 0
 				      ? PANDO_BAD_VERSION
 				      : k->result;
-		ask_free(k);
 	}
 	return r;
 }
@@ -238,9 +239,10 @@ int reencrypt(struct app *a, struct reencryption *job)
 		r = keyspaces_load(a, &a->main);
 	if (r != OK)
 		return r;
-	struct spellings from = { .count = 0 };
+	AUTO(spellings_done) struct spellings from = { .count = 0 };
 	if (job->from != NULL)
 		from = spellings_of(&a->main, job->from);
+	AUTO(walk_freep)
 	struct walk *w = walk_new(a, &a->main, job->top, WALK_DATA, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	a->hint = "every secret is intact; run it again to finish";
@@ -255,7 +257,5 @@ int reencrypt(struct app *a, struct reencryption *job)
 		}
 	}
 	a->hint = NULL;
-	walk_free(w);
-	spellings_done(&from);
 	return r;
 }

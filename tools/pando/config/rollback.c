@@ -1,6 +1,8 @@
 #include "tools/pando/config/rollback.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/config/config_import.h"
 
 /* In a Spring root, nothing says where an application's name ends in its file's, so each file counts as one. */
@@ -37,17 +39,14 @@ int rollback_choose(const char *const *layers, bool *chosen, size_t count, void 
 int rollback_fail_several(struct app *a, const struct rollback *r)
 {
 	enum { NAMED_MAX = 10 };
-	struct rt_buf names;
-	rt_buf_init(&names, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf names = { .max = SIZE_MAX };
 	for (size_t i = 0; i < r->count && i < NAMED_MAX; i++)
 		rt_buf_fmt(&names, "%s%s", i > 0 ? "; " : "", r->layers[i]);
-	rt_buf_fmt(&names, "%s%c", r->count > NAMED_MAX ? "; ..." : "", '\0');
-	int status = app_fail(a, USAGE,
+	rt_buf_str(&names, r->count > NAMED_MAX ? "; ..." : "");
+	return app_fail(a, USAGE,
 		"that would roll back the layers of several applications (%s), so nothing was changed; "
 		"see `config diff`, and %sconfirm with --all",
-		(const char *)names.p, r->is_spring ? "" : "name one with -a, or ");
-	rt_buf_done(&names);
-	return status;
+		rt_buf_text(&names), r->is_spring ? "" : "name one with -a, or ");
 }
 
 void rollback_print(struct app *a, const struct rollback *r, int64_t number)

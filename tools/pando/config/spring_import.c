@@ -4,6 +4,7 @@
 
 #include "common/settings/spring_root.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/config_import.h"
@@ -27,11 +28,9 @@ struct plan {
 
 bool is_spring_root(const struct app *a, struct pando *client, const char *root)
 {
-	struct pairs shared = { 0 };
-	bool is_marked = config_read_layer(a, client, root, LAYER_SHARED, &shared) == PANDO_OK &&
-			 spring_is_marked(&shared);
-	pairs_done(&shared);
-	return is_marked;
+	AUTO(pairs_done) struct pairs shared = { 0 };
+	return config_read_layer(a, client, root, LAYER_SHARED, &shared) == PANDO_OK &&
+	       spring_is_marked(&shared);
 }
 
 /* ---- What is there ---- */
@@ -66,13 +65,12 @@ static int read_layer(struct plan *p, const char *name, bool is_marked)
 static int read_stored(struct plan *p, bool is_marked)
 {
 	struct pando_reply *reply = NULL;
-	char *path = rt_format("%s/layers", p->import->root);
+	AUTO(rt_freep) char *path = rt_format("%s/layers", p->import->root);
 	int rc = pando_children(p->import->client, path, NULL, (int)p->app->timeout_ms, &reply);
 	int status = rc == PANDO_OK || rc == PANDO_NO_NODE ? OK : app_refused(p->app, rc, path);
 	for (size_t i = 0; rc == PANDO_OK && status == OK && i < reply->names_count; i++)
 		status = read_layer(p, reply->names[i], is_marked);
 	pando_reply_free(reply);
-	rt_free(path);
 	return status;
 }
 
@@ -123,7 +121,7 @@ static int check_checkout(
 static void warn_of_other_readers(struct plan *p, const char *checkout, const char *last)
 {
 	const char *label = p->import->label, *branch = label ?: checkout ?: last;
-	struct pairs notes = { 0 };
+	AUTO(pairs_done) struct pairs notes = { 0 };
 	if (branch == NULL)
 		return;
 	bool is_main = strcmp(branch, SPRING_DEFAULT_BRANCH) == 0,
@@ -135,7 +133,6 @@ static void warn_of_other_readers(struct plan *p, const char *checkout, const ch
 	else if (!is_main && (label != NULL ? is_last : read_notes(p, branch, &notes)))
 		app_warn(p->app, "%s has a second copy of the branch %s; import it %s --label too",
 			p->import->root, branch, label != NULL ? "without" : "with");
-	pairs_done(&notes);
 }
 
 /* Without its search paths, a service would get only the shared files. A root imported without them needs none. */
@@ -157,7 +154,7 @@ static int check_search_paths(const struct plan *p, const struct spring_reposito
 
 static int check_import(struct plan *p, const struct spring_repository *repository, bool is_marked)
 {
-	struct pairs served = { 0 };
+	AUTO(pairs_done) struct pairs served = { 0 };
 	bool falls_back = !read_notes(p, NULL, &served) &&
 			  read_notes(p, SPRING_FALLBACK_BRANCH, &served);
 	const struct pairs *own = notes_of(&p->stored, p->import->label);
@@ -174,7 +171,6 @@ static int check_import(struct plan *p, const struct spring_repository *reposito
 				    is_marked);
 	if (status == OK)
 		warn_of_other_readers(p, repository->checkout, last);
-	pairs_done(&served);
 	return status;
 }
 

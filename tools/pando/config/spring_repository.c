@@ -9,6 +9,7 @@
 #include "common/settings/spring_search.h"
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/config/config_import.h"
 #include "tools/pando/config/git_branch.h"
@@ -82,16 +83,15 @@ void spring_repository_done(struct spring_repository *repository)
 void spring_note_directory(struct pairs *notes, const char *key, const char *folder)
 {
 	const char *list = pairs_get(notes, key) ?: "", *at = list;
-	char *item = rt_format("%.*s,", (int)strcspn(folder, ","), folder);
+	AUTO(rt_freep) char *item = rt_format("%.*s,", (int)strcspn(folder, ","), folder);
 	size_t len = strlen(item);
 	while (strchr(at, ',') != NULL && strncmp(at, item, len) < 0)
 		at = strchr(at, ',') + 1;
 	if (strncmp(at, item, len) != 0) {
+		AUTO(rt_freep)
 		char *longer = rt_format("%.*s%s%s", (int)(at - list), list, item, at);
 		MUST(pairs_set(notes, key, longer));
-		rt_free(longer);
 	}
-	rt_free(item);
 }
 
 /* ---- Files ---- */
@@ -164,6 +164,7 @@ static int read_config_file(
 	struct reading *r, const struct folder *in, const char *path, const char *name)
 {
 	size_t kind = kind_of(name);
+	AUTO(rt_freep)
 	char *key = rt_format(SPRING_DIRECTORIES "%.*s",
 		(int)(strlen(name) - strlen(kinds[kind].extension)), name);
 	const char *stem = key + strlen(SPRING_DIRECTORIES);
@@ -179,7 +180,6 @@ static int read_config_file(
 		r->out->unserved_file = r->out->unserved_file ?: rt_strdup(path);
 		r->depth = 0; /* one is enough */
 	}
-	rt_free(key);
 	return status;
 }
 
@@ -255,9 +255,8 @@ static int read_directory(struct reading *r, const struct folder *folder, const 
 			"%s: %s; --spring takes the readable directory of a repository", path,
 			strerror(errno));
 	for (int i = 0; i < count; i++) {
-		char *below = rt_format("%s/%s", path, entries[i]->d_name);
+		AUTO(rt_freep) char *below = rt_format("%s/%s", path, entries[i]->d_name);
 		status = read_entry(r, folder, below, entries[i]->d_name) ?: status;
-		rt_free(below);
 		free(entries[i]);
 	}
 	free(entries);
@@ -314,11 +313,10 @@ static int take_search_paths(struct reading *r, const char *given)
 	if (strlen(given) > SPRING_SEARCH_BYTES_MAX)
 		return app_fail(r->app, USAGE, "--search-paths: more than %u bytes; use a wildcard",
 			SPRING_SEARCH_BYTES_MAX);
-	char *copy = rt_strdup(given);
+	AUTO(rt_freep) char *copy = rt_strdup(given);
 	int status = OK;
 	for (char *rest = copy; status == OK && rest != NULL;)
 		status = add_search_path(r, strsep(&rest, ","));
-	rt_free(copy);
 	return status;
 }
 
@@ -329,7 +327,7 @@ static int take_branch(const struct reading *r)
 	if (r->label != NULL && !stem_ok(r->label))
 		return app_fail(r->app, USAGE,
 			"--label: expected the name of a branch, without , @ # [ or ]");
-	char *branch = git_branch(r->directory, r->label == NULL);
+	AUTO(rt_freep) char *branch = git_branch(r->directory, r->label == NULL);
 	r->out->checkout = spring_label_of(branch);
 	int status = OK;
 	if (branch != NULL && r->label != NULL && strcmp(r->out->checkout, r->label) != 0)
@@ -337,7 +335,6 @@ static int take_branch(const struct reading *r)
 			"%s has the branch %s checked out; check out the one that --label names, or "
 			"detach HEAD to import these files under that label",
 			r->directory, branch);
-	rt_free(branch);
 	return status;
 }
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 #define XML_HEAD_BYTES 16384u
@@ -27,6 +28,7 @@ static bool is_loaded_for(const char *wanted, const char *name)
 static int check_absent(
 	struct app *a, const char *place, struct rt_slice base, const char *relative)
 {
+	AUTO(rt_freep)
 	char *directory = rt_format("%.*s/%s", (int)base.len, (const char *)base.p, relative);
 	char *slash = strrchr(directory, '/');
 	*slash = '\0';
@@ -44,7 +46,6 @@ static int check_absent(
 				place, directory, entry->d_name);
 	if (listing != NULL)
 		closedir(listing);
-	rt_free(directory);
 	return status;
 }
 
@@ -74,7 +75,7 @@ int spring_check_import(
 	(void)skip(&target, "resource:");
 	bool is_absolute = skip(&target, "file:") || skip(&target, "classpath:") || *target == '/';
 	bool is_file = is_absolute || target[strcspn(target, ":/$")] != ':';
-	char *place = rt_format("%s:%u", path, location->line);
+	AUTO(rt_freep) char *place = rt_format("%s:%u", path, location->line);
 	int status = OK;
 	if (is_file && (strchr(target, '*') != NULL || strstr(target, "${") != NULL))
 		status = app_fail(a, FAILED,
@@ -88,7 +89,6 @@ int spring_check_import(
 			a, place, rt_slice_of(path, (size_t)(strrchr(path, '/') - path)), target);
 	if (status == OK)
 		app_warn(a, "%s: this optional import finds nothing in the repository", place);
-	rt_free(place);
 	return status;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/policy/policy.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/origin.h"
@@ -37,7 +38,7 @@ static int check_is_foreign(struct app *a, const struct spellings *s, size_t at,
 /* A path that names a node, now or in the history, is no pattern. */
 static int add_patterns(struct app *a, struct area *area, const char *path, bool is_alone)
 {
-	struct spellings s = spellings_of(&a->main, path);
+	AUTO(spellings_done) struct spellings s = spellings_of(&a->main, path);
 	bool is_plain = pattern_top(path) == strlen(path), is_known = is_plain && is_alone;
 	int r = restore_check_path(a, s.path[0]);
 	for (size_t i = 0; r == OK && !is_known && i < s.count; i++)
@@ -59,7 +60,6 @@ static int add_patterns(struct app *a, struct area *area, const char *path, bool
 		patterns_add_subtree(
 			&area->subtrees, s.path[i], is_known ? len : pattern_top(s.path[i]));
 	}
-	spellings_done(&s);
 	return r;
 }
 
@@ -74,13 +74,12 @@ int area_add(struct app *a, struct area *area, char *const *paths, int count)
 int area_add_all(struct app *a, struct area *area)
 {
 	static char root[] = "/";
-	struct path_list own = subtrees_of_history(a);
+	AUTO(path_list_done) struct path_list own = subtrees_of_history(a);
 	for (size_t i = 0; i < own.count; i++) {
 		patterns_add_literal(&area->patterns, own.paths[i]);
 		patterns_add_subtree(&area->subtrees, own.paths[i], strlen(own.paths[i]));
 	}
 	area->is_confined = own.count > 0;
-	path_list_done(&own);
 	return area->is_confined ? OK : area_add(a, area, (char *[]){ root }, 1);
 }
 
@@ -288,12 +287,11 @@ static struct past_extent extent_of(
 
 void changesets_add_roots(struct app *a, struct patterns *roots)
 {
-	struct path_list own = subtrees_of_history(a);
+	AUTO(path_list_done) struct path_list own = subtrees_of_history(a);
 	patterns_add(roots, "/", 1);
 	for (size_t i = 0; i < own.count; i++)
 		patterns_add(roots, own.paths[i], strlen(own.paths[i]));
 	qsort(roots->all, roots->count, sizeof *roots->all, path_order_of_pointers);
-	path_list_done(&own);
 }
 
 static int resolve_whole(struct app *a, struct past_id id, int64_t base, const struct area *area,
@@ -373,11 +371,9 @@ int changesets_complete(struct app *a, struct changeset_search *s)
 static void put_description(struct out *o, const struct past_changeset *changeset,
 	void (*put)(struct out *o, const char *text, size_t len))
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	past_changeset_describe(&text, changeset);
 	put(o, (const char *)text.p, text.len);
-	rt_buf_done(&text);
 }
 
 void changeset_show(struct out *o, const struct past_changeset *changeset)

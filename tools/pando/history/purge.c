@@ -1,4 +1,6 @@
 /* history purge */
+#include "schema/runtime/rt_auto.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/confirm.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/history/cmd_history.h"
@@ -67,7 +69,7 @@ static void show(struct out *o, const char *path, int64_t zxid, bool is_known)
 
 static int purge(struct app *a, const char *path, bool is_known)
 {
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	k->quiet = true;
 	int r = ask_wait(
 		a, k, pando_history_purge_async(a->main.client, path, 0, ask_done, k), path);
@@ -75,7 +77,6 @@ static int purge(struct app *a, const char *path, bool is_known)
 		show(&a->out, path, k->reply->stat->mzxid, is_known);
 	else if (k->answered && k->result != PANDO_OK)
 		r = explain(a, k->result, path);
-	ask_free(k);
 	return r;
 }
 
@@ -87,7 +88,7 @@ int purge_command(struct app *a, const struct call *c)
 	if (r == OK && strcmp(path, "/") == 0 && !call_has(c, 'y') && confirm_is_possible(a))
 		r = confirm(
 			a, "Erase the past values of all nodes, so that nothing can be undone?");
-	struct spellings s = spellings_of(&a->main, path);
+	AUTO(spellings_done) struct spellings s = spellings_of(&a->main, path);
 	bool has_match = false;
 	for (size_t i = 0; r == OK && i < s.count; i++) {
 		bool is_known;
@@ -96,7 +97,6 @@ int purge_command(struct app *a, const struct call *c)
 			r = purge(a, s.path[i], true);
 		has_match |= is_known;
 	}
-	spellings_done(&s);
 	if (r != OK || has_match)
 		return r;
 	r = purge(a, path, false);

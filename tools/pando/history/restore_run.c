@@ -1,8 +1,10 @@
 #include "tools/pando/history/restore_run.h"
 
 #include "common/policy/acl_list.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/history/changesets.h"
 #include "tools/pando/history/cmd_history.h"
@@ -116,11 +118,10 @@ static int read_changes(struct restore_run *run)
 static int read_parent(struct restore_run *run)
 {
 	struct pando_stat stat = { 0 };
-	char *parent = rt_strdup(run->x.read.path);
+	AUTO(rt_freep) char *parent = rt_strdup(run->x.read.path);
 	path_up(parent);
 	int r = tree_stat(run->app, &run->app->main, parent, &run->x.result, &stat);
 	run->x.parent_owner = stat.ephemeral_owner;
-	rt_free(parent);
 	return r;
 }
 
@@ -128,11 +129,10 @@ static int read_acl(struct restore_run *run)
 {
 	struct app *a = run->app;
 	const char *path = run->x.read.path;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_acl(a, k, &a->main, path);
 	int result = run->x.result = k->result;
 	run->x.world_perms = acl_perms_of(k->reply->acl, NULL);
-	ask_free(k);
 	if (result == PANDO_NO_NODE || result == PANDO_NO_AUTH)
 		return OK;
 	return result == PANDO_OK ? r : app_refused(a, result, path);
@@ -306,9 +306,8 @@ static void put_move_remedy(struct rt_buf *out, const struct past_verdict *v)
 
 static int fail_moved(struct app *a, const struct past_restore *x, enum status status)
 {
-	char *risk = past_verdict_text(&x->verdict);
-	struct rt_buf rest;
-	rt_buf_init(&rest, SIZE_MAX);
+	AUTO(rt_freep) char *risk = past_verdict_text(&x->verdict);
+	AUTO(rt_buf_done) struct rt_buf rest = { .max = SIZE_MAX };
 	if (status != OK) {
 		rt_buf_fmt(&rest, "; nothing %swas changed; ", x->transactions > 0 ? "more " : "");
 		put_move_remedy(&rest, &x->verdict);
@@ -316,10 +315,7 @@ static int fail_moved(struct app *a, const struct past_restore *x, enum status s
 		rt_buf_fmt(&rest, "; `pando undo %s` reverses the whole move",
 			past_id_format(x->verdict.id).text);
 	}
-	int r = app_fail(a, status, "%s%s", risk, rt_buf_text(&rest));
-	rt_buf_done(&rest);
-	rt_free(risk);
-	return r;
+	return app_fail(a, status, "%s%s", risk, rt_buf_text(&rest));
 }
 
 static int report_outcome(const struct restore_run *run)

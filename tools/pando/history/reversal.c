@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
+#include "schema/runtime/rt_text.h"
 
 enum { WORDS_MAX = 4, COMMANDS_MAX = 100 };
 
@@ -104,10 +106,9 @@ bool reversal_concerns(const struct area *area, const struct pando_change *chang
 	if (past_system_of(change) == PAST_ROLES)
 		return grants_within(area, change->before, change->after) ||
 		       grants_within(area, change->after, change->before);
+	AUTO(rt_freep)
 	char *target = past_system_of(change) == PAST_QUOTA ? quota_target(change) : NULL;
-	bool does = target != NULL && area_selects(area, target);
-	rt_free(target);
-	return does;
+	return target != NULL && area_selects(area, target);
 }
 
 /* ---- Commands ---- */
@@ -142,7 +143,8 @@ static void reverse_quota(struct rt_buf *out, const struct pando_change *change)
 {
 	static const char *const limits[][2] = { { "count=", "-n" }, { "bytes=", "-b" },
 		{ "countHardLimit=", "-N" }, { "byteHardLimit=", "-B" } };
-	char *target = quota_target(change), number[24];
+	AUTO(rt_freep) char *target = quota_target(change);
+	char number[24];
 	if (change->before == NULL)
 		put(out, "quota delete", target, NULL);
 	for (size_t i = 0; change->before != NULL && i < sizeof limits / sizeof *limits; i++) {
@@ -155,7 +157,6 @@ static void reverse_quota(struct rt_buf *out, const struct pando_change *change)
 		else
 			put(out, "quota set", limits[i][1], number, target, NULL);
 	}
-	rt_free(target);
 }
 
 /* The word at `at` of the statement that differs from `s` only there, or "". */
@@ -220,11 +221,8 @@ static void reverse_roles(struct rt_buf *out, const struct pando_change *change,
 
 static void put_map(struct rt_buf *out, const char *command, const struct statement *s)
 {
-	struct rt_buf id;
-	rt_buf_init(&id, SIZE_MAX);
-	rt_buf_fmt(&id, "digest:%s%c", s->word[1], 0);
-	put(out, command, s->account, (const char *)id.p, NULL);
-	rt_buf_done(&id);
+	AUTO(rt_freep) char *id = rt_format("digest:%s", s->word[1]);
+	put(out, command, s->account, id, NULL);
 }
 
 /* Only hashes of passwords and tokens are stored, so these commands ask for the old ones. */
@@ -345,9 +343,8 @@ int reversal_refuse(struct app *a, const struct past_extent *e)
 			      : system & PAST_OTHER_SYSTEM
 				      ? "; `log -r -v /zookeeper` shows what was there"
 				      : "";
-	struct rt_buf commands, what;
-	rt_buf_init(&commands, SIZE_MAX);
-	rt_buf_init(&what, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf commands = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf what = { .max = SIZE_MAX };
 	past_put_system(&what, system);
 	int r = find_commands(a, e, &commands);
 	if (r == OK) {
@@ -360,7 +357,5 @@ int reversal_refuse(struct app *a, const struct past_extent *e)
 					  : "; to reverse it, run:");
 		show_commands(a, &commands);
 	}
-	rt_buf_done(&commands);
-	rt_buf_done(&what);
 	return r;
 }

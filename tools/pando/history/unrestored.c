@@ -1,5 +1,6 @@
 #include "tools/pando/history/unrestored.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/cons.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -75,8 +76,7 @@ static void show_loss(struct out *o, const struct past_loss *loss, const char *a
 static void show_sessions(struct app *a, struct out *o, const struct past_survey *survey)
 {
 	struct connections connections = { 0 };
-	struct rt_buf commands;
-	rt_buf_init(&commands, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf commands = { .max = SIZE_MAX };
 	for (size_t i = 0; i < survey->loss_count; i++) {
 		const struct past_loss *loss = &survey->losses[i];
 		char address[ADDRESS_SIZE] = "";
@@ -94,7 +94,6 @@ static void show_sessions(struct app *a, struct out *o, const struct past_survey
 			"once the data are back, run as the super user:\n");
 		out_bytes(o, commands.p, commands.len);
 	}
-	rt_buf_done(&commands);
 	four_done(connections.servers, connections.count);
 }
 

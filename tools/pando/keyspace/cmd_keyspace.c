@@ -1,6 +1,8 @@
 /* keyspace: the trees under etcd's and Consul's APIs, as a whole. */
 #include "common/policy/policy.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/confirm.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/keyspace/keyspace_import.h"
@@ -9,7 +11,7 @@
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/path_set.h"
 #include "tools/pando/lib/tree/tree.h"
-#include "tools/pando/lib/tree/walk.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 enum { OPT_ACL = OPT_IMPORT_NEXT, OPT_DIALECT };
 
@@ -106,12 +108,11 @@ static int list(struct app *a, const struct call *c)
 
 static int check_login(struct app *a)
 {
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	int r = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL);
 	bool has_login = false;
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++)
 		has_login |= strcmp(k->reply->acl[i].scheme, "ip") != 0;
-	ask_free(k);
 	if (r == OK && !has_login)
 		return app_fail(
 			a, USAGE, "you are not logged in; say with --acl who may use the keyspace");
@@ -186,9 +187,8 @@ static bool admits_everybody(const struct pando_acl *acl)
 /* Adds each SCHEME:ID that has a permission down to that depth, as far as the caller may see. */
 static void collect_admitted(struct app *a, const char *root, unsigned depth, struct path_set *ret)
 {
-	struct walk *w = walk_new(a, &a->main, root, WALK_ACL, depth);
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(walk_freep) struct walk *w = walk_new(a, &a->main, root, WALK_ACL, depth);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	int fd = app_mute(a);
 	for (const struct walk_node *n; walk_next(w, &n) == OK && n != NULL;) {
 		for (const struct pando_acl *e = n->acl; e != NULL && e->scheme != NULL; e++) {
@@ -199,8 +199,6 @@ static void collect_admitted(struct app *a, const char *root, unsigned depth, st
 		}
 	}
 	app_unmute(a, fd);
-	rt_buf_done(&text);
-	walk_free(w);
 }
 
 static bool names(const struct pando_acl *acl, struct rt_slice scheme, struct rt_slice id)
@@ -218,7 +216,7 @@ static int replace_acls(
 	struct path_set admitted;
 	rt_set_init(&admitted.set);
 	collect_admitted(a, root, WALK_ALL_DEPTHS, &admitted);
-	struct path_list before = path_set_take(&admitted);
+	AUTO(path_list_done) struct path_list before = path_set_take(&admitted);
 	struct ask *old_acl = shut_out_read_acl(a, root);
 	int r = keyspace_set_acl(a, root, acl, ret_count);
 	shut_out_by_acl(a, root, true, old_acl);
@@ -229,17 +227,14 @@ static int replace_acls(
 		(void)policy_split_identity(rt_slice_str(before.paths[i]), &scheme, &id);
 		if (path_set_has(&admitted, before.paths[i]) || names(acl, scheme, id))
 			continue;
-		struct rt_buf shown;
-		rt_buf_init(&shown, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
 		policy_show_identity(&shown, scheme, id);
 		app_warn(a, "%.*s is now shut out of %s%s", (int)shown.len, (const char *)shown.p,
 			root,
 			by_roles ? ", unless a role admits it"
 				 : "; teams share a keyspace with --acl role:any:cdrwa");
-		rt_buf_done(&shown);
 	}
 	path_set_clear(&admitted);
-	path_list_done(&before);
 	return r;
 }
 

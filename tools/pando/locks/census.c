@@ -4,6 +4,7 @@
 
 #include "common/history/past.h"
 #include "common/locks/rc_places.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -44,17 +45,15 @@ static bool cut_gate(char *path)
 /* A walk meets a semaphore's holders before its waiters. */
 static void add_lock(struct path_set *locks, struct path_set *semaphores, const struct walk_node *n)
 {
-	char *path = rt_strdup(n->path);
+	AUTO(rt_freep) char *path = rt_strdup(n->path);
 	if (n->class != NODE_LOCKED)
 		path_up(path);
 	if (rc_is_kazoos_lease(n->name) ||
 		(rc_place_of(n->name).mark == RC_LEASE && cut_name(path, RC_LEASES)))
 		path_set_add(semaphores, path);
-	char *above = rt_strdup(path);
+	AUTO(rt_freep) char *above = rt_strdup(path);
 	if (!cut_gate(above) || !path_set_has(semaphores, above))
 		path_set_add(locks, path);
-	rt_free(above);
-	rt_free(path);
 }
 
 /* Keys that contend for a lock if the leases that they name are their own. */
@@ -71,7 +70,7 @@ struct candidates {
 static int settle_candidates(struct app *a, struct candidates *keys, struct path_set *locks, int r)
 {
 	for (size_t i = 0; i < keys->count; i++) {
-		char *path = keys->all[i].path;
+		AUTO(rt_freep) char *path = keys->all[i].path;
 		enum node_class class = NODE_LEASED;
 		if (r == OK)
 			r = node_class_wait(a,
@@ -82,7 +81,6 @@ static int settle_candidates(struct app *a, struct candidates *keys, struct path
 		path_up(path);
 		if (node_is_of_lock(class))
 			path_set_add(locks, path);
-		rt_free(path);
 	}
 	keys->count = 0;
 	return r;
@@ -135,22 +133,18 @@ static int find_locks(struct app *a, const char *top, struct path_list *ret, int
 static int find_visible_locks(
 	struct app *a, const char *top, struct path_list *ret, int *ret_hidden)
 {
-	struct path_list own = subtrees_below(a, top);
-	if (own.count == 0) {
-		path_list_done(&own);
+	AUTO(path_list_done) struct path_list own = subtrees_below(a, top);
+	if (own.count == 0)
 		return find_locks(a, top, ret, ret_hidden);
-	}
 	struct path_set all;
 	rt_set_init(&all.set);
 	int r = OK;
 	for (size_t i = 0; r == OK && i < own.count; i++) {
-		struct path_list some = { 0 };
+		AUTO(path_list_done) struct path_list some = { 0 };
 		r = find_locks(a, own.paths[i], &some, ret_hidden);
 		for (size_t k = 0; k < some.count; k++)
 			path_set_add(&all, some.paths[k]);
-		path_list_done(&some);
 	}
-	path_list_done(&own);
 	*ret = path_set_take(&all);
 	return r;
 }
@@ -330,7 +324,7 @@ static void show_all(struct app *a, const struct row *rows, size_t count, size_t
 
 int census_run(struct app *a, const struct call *c)
 {
-	struct path_list locks = { 0 };
+	AUTO(path_list_done) struct path_list locks = { 0 };
 	struct census_reader reader = { .locks = &locks };
 	int hidden = OK;
 	int r = keyspaces_load(a, &a->main)
@@ -364,6 +358,5 @@ int census_run(struct app *a, const struct call *c)
 	rt_free(rows);
 	census_reader_done(&reader);
 	history_prefetch_done(a);
-	path_list_done(&locks);
 	return r != OK ? r : hidden;
 }

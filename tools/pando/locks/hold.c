@@ -4,7 +4,9 @@
 #include <strings.h>
 
 #include "common/locks/rc_places.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/tree/keyspaces.h"
@@ -340,13 +342,10 @@ static int64_t report_outage(struct term *t)
  * library's locks do not ask, because a program may create thousands a second. */
 static struct ask *ask_for_kazoos_gate(const struct term *t)
 {
-	size_t size = strlen(t->path) + sizeof RC_KAZOO_GATE;
-	char *gate = rt_alloc(size);
-	snprintf(gate, size, "%s" RC_KAZOO_GATE, t->path);
+	AUTO(rt_freep) char *gate = rt_format("%s" RC_KAZOO_GATE, t->path);
 	struct ask *k = ask_new_quiet();
 	k->result = pando_exists_async(t->app->main.client, gate, NULL, PANDO_FOREVER, ask_done, k);
 	k->answered = k->result != PANDO_OK;
-	rt_free(gate);
 	return k;
 }
 
@@ -411,10 +410,8 @@ static int run_command(struct holding *h, struct term *t)
 {
 	char fence[60], slot[30];
 	const char *path = pando_grant_node(t->grant);
-	size_t size = strlen(path) + sizeof "PANDO_NODE=";
-	char *node = rt_alloc(size);
+	char *node = rt_format("PANDO_NODE=%s", path);
 	snprintf(fence, sizeof fence, "PANDO_FENCE=%lld", (long long)pando_grant_fence(t->grant));
-	snprintf(node, size, "PANDO_NODE=%s", path);
 	int number = pando_grant_slot(t->grant);
 	snprintf(slot, sizeof slot, SLOT_VARIABLE "=%d", number);
 	int64_t began_ms = app_now();

@@ -3,7 +3,9 @@
 #include <semaphore.h>
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -221,12 +223,9 @@ static int check_gate(struct app *a, const char *path, bool *ret)
 	const char *name = strrchr(path, '/') + 1;
 	if (strcmp(name, RC_GATE) != 0)
 		return OK;
-	struct rt_buf leases;
 	int result = PANDO_NO_NODE;
-	rt_buf_init(&leases, SIZE_MAX);
-	rt_buf_fmt(&leases, "%.*s" RC_LEASES "%c", (int)(name - path), path, 0);
-	int r = tree_stat(a, &a->main, (const char *)leases.p, &result, NULL);
-	rt_buf_done(&leases);
+	AUTO(rt_freep) char *leases = rt_format("%.*s" RC_LEASES "", (int)(name - path), path);
+	int r = tree_stat(a, &a->main, leases, &result, NULL);
 	*ret = result == PANDO_OK;
 	return r;
 }
@@ -234,7 +233,7 @@ static int check_gate(struct app *a, const char *path, bool *ret)
 /* A waiter is refused: it would not react, and would give up the lock as soon as it got it. */
 static int revoke_contender(struct app *a, const char *node)
 {
-	char *lock = rt_strdup(node);
+	AUTO(rt_freep) char *lock = rt_strdup(node);
 	path_up(lock);
 	struct lock_view view;
 	int r = lock_view_read(a, lock, &view);
@@ -250,7 +249,6 @@ static int revoke_contender(struct app *a, const char *node)
 			"%s holds nothing, so it was not revoked; to remove a waiter, stop its program",
 			node);
 	lock_view_done(&view);
-	rt_free(lock);
 	return r;
 }
 

@@ -7,8 +7,11 @@
 #include <unistd.h>
 
 #include "common/history/past.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/locks/held_since.h"
 
 enum { UNFINISHED = -1, POLL_MS = 100 };
@@ -28,10 +31,7 @@ static int64_t wall_now(void)
 /* For rt_free. */
 static char *record_path(const char *lock_path)
 {
-	size_t size = strlen(lock_path) + sizeof PAST_RUN_RECORD_SUFFIX;
-	char *path = rt_alloc(size);
-	snprintf(path, size, "%s" PAST_RUN_RECORD_SUFFIX, lock_path);
-	return path;
+	return rt_format("%s" PAST_RUN_RECORD_SUFFIX, lock_path);
 }
 
 static bool parse_record(const char *text, size_t len, struct run_record *record)
@@ -139,8 +139,7 @@ static void report_skip(
 	if (doubt == NULL && !follows_failure && run->quiet)
 		return;
 	int64_t ago_ms = wall_now() - last->fired_ms;
-	struct rt_buf ago;
-	rt_buf_init(&ago, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf ago = { .max = SIZE_MAX };
 	past_put_duration(&ago, ago_ms > 0 ? ago_ms : 0);
 	const char *done = last->failed     ? "run, and failed"
 			   : last->finished ? "run"
@@ -149,22 +148,20 @@ static void report_skip(
 		"%s: the job has already %s; %s fired it %.*s ago; %s%sto run it again, use --once-within 0",
 		run->lock_path, done, last->host, (int)ago.len, (const char *)ago.p, doubt ?: "",
 		doubt != NULL ? "; " : "");
-	rt_buf_done(&ago);
 }
 
 struct ask *last_run_ask(struct app *a, const char *lock_path)
 {
-	char *path = record_path(lock_path);
+	AUTO(rt_freep) char *path = record_path(lock_path);
 	struct ask *k = ask_new_quiet();
 	ask_sent(k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k));
-	rt_free(path);
 	return k;
 }
 
 int last_run_read(struct app *a, const char *lock_path, struct ask *k, bool may_be_hidden,
 	struct run_record *ret)
 {
-	char *path = record_path(lock_path);
+	AUTO(rt_freep) char *path = record_path(lock_path);
 	*ret = (struct run_record){ 0 };
 	k = k ?: last_run_ask(a, lock_path);
 	int r = ask_wait(a, k, PANDO_OK, path);
@@ -177,7 +174,6 @@ int last_run_read(struct app *a, const char *lock_path, struct ask *k, bool may_
 		r = app_fail(a, FAILED,
 			"%s: not a record of --once-within; delete the node, or use another path",
 			path);
-	rt_free(path);
 	ask_free(k);
 	return r;
 }
@@ -195,7 +191,7 @@ static int write_record(
 	struct out o;
 	out_init(&o, -1);
 	format_record(&o, run, status);
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	int result = pando_fenced_set_async(
 		lock, path, o.buf.p, o.buf.len, PANDO_FOREVER, on_written, k);
 	out_done(&o);
@@ -210,7 +206,6 @@ static int write_record(
 		app_request_stop(0);
 	if (result == PANDO_OK)
 		result = k->answered ? k->result : PANDO_UNKNOWN;
-	ask_free(k);
 	return result;
 }
 
@@ -281,18 +276,17 @@ int last_run_begin(struct last_run *run, struct pando_grant *lock, bool *ret_ski
 	run->succeeded_ms = last.succeeded_ms;
 	if (run->window_ms == 0)
 		run->fired_ms = last.fired_ms;
-	char *path = record_path(run->lock_path);
+	AUTO(rt_freep) char *path = record_path(run->lock_path);
 	int result = store_record(run, lock, path, UNFINISHED);
 	if (result == PANDO_OK && !pando_grant_held(lock))
 		result = PANDO_NOT_HELD;
 	r = result == PANDO_OK ? OK : app_refused(run->app, result, path);
-	rt_free(path);
 	return r;
 }
 
 void last_run_end(struct last_run *run, struct pando_grant *lock, int status)
 {
-	char *path = record_path(run->lock_path);
+	AUTO(rt_freep) char *path = record_path(run->lock_path);
 	if (status == OK)
 		run->succeeded_ms = wall_now();
 	int result = store_record(run, lock, path, status);
@@ -300,5 +294,4 @@ void last_run_end(struct last_run *run, struct pando_grant *lock, int status)
 		app_warn(run->app,
 			"%s: cannot record the end of the run, so a waiting host may repeat it: %s",
 			path, pando_text(result));
-	rt_free(path);
 }

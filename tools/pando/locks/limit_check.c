@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "common/locks/lock_queue.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/job/job.h"
 
 #define REMEDY "see \"Changing the number\" in pando-lock(1)"
@@ -93,12 +95,9 @@ static void list(
 {
 	const struct pando_page page = { .marks = rc_blocking_infixes(mark),
 		.flags = PANDO_PAGE_BY_SEQUENCE };
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
-	rt_buf_fmt(&path, "%s/%s%c", check->path, name, 0);
-	check->refs += pando_children_page_async(check->app->main.client, (const char *)path.p,
-			       &page, NULL, PANDO_FOREVER, done, check) == PANDO_OK;
-	rt_buf_done(&path);
+	AUTO(rt_freep) char *path = rt_format("%s/%s", check->path, name);
+	check->refs += pando_children_page_async(check->app->main.client, path, &page, NULL,
+			       PANDO_FOREVER, done, check) == PANDO_OK;
 }
 
 static void read_semaphore(struct pando *c, void *check)

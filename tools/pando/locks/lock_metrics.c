@@ -5,6 +5,7 @@
 
 #include "common/text/utf8.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/path_set.h"
@@ -47,11 +48,10 @@ static int begin_sample(
 		add_path(to_read, path);
 		ret->last_run = last_run_ask(a, path);
 	} else {
-		struct spellings s = spellings_of(&a->main, path);
+		AUTO(spellings_done) struct spellings s = spellings_of(&a->main, path);
 		for (size_t i = 0; i < s.count; i++)
 			if (spelling_is_valid(&a->main, s.path[i]))
 				add_path(to_read, s.path[i]);
-		spellings_done(&s);
 	}
 	ret->spellings = to_read->count - before;
 	return OK;
@@ -103,7 +103,7 @@ int lock_metrics_run(struct app *a, const struct call *c)
 	rt_set_init(&unique.set);
 	for (int i = 0; i < c->n; i++)
 		path_set_add(&unique, c->args[i]);
-	struct path_list locks = path_set_take(&unique);
+	AUTO(path_list_done) struct path_list locks = path_set_take(&unique);
 	struct sample *samples = rt_calloc(locks.count, sizeof *samples);
 	int r = app_open(a, &a->main, a->servers) ?: keyspaces_load(a, &a->main);
 	struct path_list to_read = { 0 };
@@ -125,6 +125,5 @@ int lock_metrics_run(struct app *a, const struct call *c)
 				print_value(&a->out, name, locks.paths[i], samples[i].values[m]);
 	}
 	rt_free(samples);
-	path_list_done(&locks);
 	return r;
 }

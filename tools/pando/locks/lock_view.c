@@ -1,6 +1,7 @@
 #include "tools/pando/locks/lock_view.h"
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 
 struct reading {
 	struct ask *ask;
@@ -55,12 +56,11 @@ static int wait_unless_missing(struct app *a, struct ask *k, int accepted, const
 static int find_unknown_child(struct app *a, const char *path, bool *ret)
 {
 	const struct pando_page page = { .limit = 4 }; /* one more than a semaphore has */
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = wait_unless_missing(a, k,
 		pando_children_page_async(a->main.client, path, &page, NULL, 0, ask_done, k), path);
 	for (size_t i = 0; r == OK && i < k->reply->names_count; i++)
 		*ret |= lock_child_is_unknown(k->reply->names[i]);
-	ask_free(k);
 	return r;
 }
 

@@ -9,8 +9,10 @@
 
 #include "common/policy/acl_list.h"
 #include "common/settings/settings_acl.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/job/job.h"
 #include "tools/pando/lib/job/run.h"
 
@@ -53,9 +55,8 @@ static int run_on(
 		r = app_fail(
 			w->app, FAILED, "cannot pass the item to the command: %s", strerror(errno));
 	} else {
-		char *node = rt_format("PANDO_NODE=%s", item->node);
+		AUTO(rt_freep) char *node = rt_format("PANDO_NODE=%s", item->node);
 		r = run_program(w->app, w->command, (const char *const[]){ node }, 1, guard);
-		rt_free(node);
 	}
 	if (own >= 0) {
 		dup2(own, STDIN_FILENO);
@@ -77,9 +78,9 @@ static int run_claimed(const struct queue_worker *w, const struct pando_item *it
 			.spares_daemons = true,
 			.stops_by_itself = true } };
 	sigemptyset(&claim.guard.forwarded);
-	char *taken = rt_format("%s/taken%s", w->path, strrchr(item->node, '/'));
+	AUTO(rt_freep) char *taken = rt_format("%s/taken%s", w->path, strrchr(item->node, '/'));
 	struct pando_watch *watch = pando_watch_new(c, on_claim, &claim);
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_exists_async(c, taken, watch, 0, ask_done, k), taken);
 	/* A role that may set no more watches can still do the work. */
 	bool is_lost = k->result == PANDO_NO_NODE || k->result == PANDO_SESSION_EXPIRED ||
@@ -89,8 +90,6 @@ static int run_claimed(const struct queue_worker *w, const struct pando_item *it
 	is_lost |= claim.guard.over;
 	*ret_stops = !k->answered || is_lost || claim.guard.interrupted || app_told_to_end();
 	pando_watch_free(watch);
-	ask_free(k);
-	rt_free(taken);
 	return is_lost ? fail_lost(w) : r;
 }
 
@@ -111,10 +110,10 @@ static int await_end(const struct queue_worker *w, struct ask *k, int accepted)
 static int next_priority(const struct queue_worker *w, const struct pando_item *item, int *ret)
 {
 	char after[32];
-	char *entries = rt_format("%s/entries", w->path);
+	AUTO(rt_freep) char *entries = rt_format("%s/entries", w->path);
 	(void)snprintf(after, sizeof after, "entry-%03d.", item->priority);
 	const struct pando_page page = { .after = after, .prefix = "entry-", .limit = 1 };
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	int r = ask_wait(w->app, k,
 		pando_children_page_async(
 			w->app->main.client, entries, &page, NULL, 0, ask_done, k),
@@ -122,8 +121,6 @@ static int next_priority(const struct queue_worker *w, const struct pando_item *
 	*ret = r == OK && k->reply->names_count > 0
 		       ? (int)strtol(k->reply->names[0] + strlen(page.prefix), NULL, 10)
 		       : item->priority;
-	ask_free(k);
-	rt_free(entries);
 	return r;
 }
 
@@ -133,7 +130,7 @@ static int copy_to_end(
 	int priority, r = next_priority(w, item, &priority);
 	if (r != OK)
 		return r;
-	char *path = rt_format("%s/entries/entry-%03d-", w->path, priority);
+	AUTO(rt_freep) char *path = rt_format("%s/entries/entry-%03d-", w->path, priority);
 	struct pando_multi *m = pando_multi_new(w->app->main.client);
 	pando_item_done_in(m, item);
 	pando_multi_create(m, path,
@@ -142,7 +139,6 @@ static int copy_to_end(
 	struct ask *k = ask_new_quiet();
 	int accepted = pando_multi_run_async(w->app->main.client, m, 0, ask_done, k);
 	pando_multi_free(m);
-	rt_free(path);
 	return await_end(w, k, accepted);
 }
 
@@ -150,8 +146,9 @@ static int copy_to_end(
 static int requeue(const struct queue_worker *w, const struct pando_item *item)
 {
 	struct app *a = w->app;
-	char *entries = rt_format("%s/entries", w->path);
-	struct ask *own = ask_new(), *queue = NULL;
+	AUTO(rt_freep) char *entries = rt_format("%s/entries", w->path);
+	AUTO(ask_freep) struct ask *own = ask_new();
+	AUTO(ask_freep) struct ask *queue = NULL;
 	int r = ask_acl(a, own, &a->main, item->node);
 	bool inherits = r == OK && acl_is_masked(own->reply->acl);
 	if (inherits) {
@@ -166,9 +163,6 @@ static int requeue(const struct queue_worker *w, const struct pando_item *item)
 			item->node);
 	if (r == OK)
 		r = copy_to_end(w, item, inherits ? NULL : own->reply->acl);
-	ask_free(own);
-	ask_free(queue);
-	rt_free(entries);
 	return r;
 }
 

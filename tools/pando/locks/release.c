@@ -1,19 +1,19 @@
 #include "tools/pando/locks/release.h"
 
+#include "tools/pando/cli/ask_auto.h"
+
 static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
 
 /* Whether a sync, and so every earlier request, was answered before the deadline. */
 static bool round_trip(struct app *a, const char *path, int64_t until_ms)
 {
-	struct ask *k = ask_new();
+	AUTO(ask_freep) struct ask *k = ask_new();
 	k->answered = pando_sync_async(a->main.client, path, PANDO_FOREVER, ask_done, k) !=
 		      PANDO_OK;
 	int r = OK;
 	for (int64_t left_ms; r == OK && !k->answered && (left_ms = until_ms - app_now()) > 0;)
 		r = app_turn(a, (int)left_ms, -1);
-	bool answered = k->answered;
-	ask_free(k);
-	return answered;
+	return k->answered;
 }
 
 /* The answer to one request may lead to another: a lookup of the node's name, or a deletion that has to be repeated.

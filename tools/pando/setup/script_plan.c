@@ -1,3 +1,4 @@
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/lines.h"
 #include "tools/pando/lib/plan/plan.h"
@@ -22,9 +23,8 @@ static int read_facts(struct app *a, struct rt_buf *text)
 static int print_plan(struct app *a, const struct plan_facts *facts)
 {
 	struct plan plan;
-	struct rt_buf steps;
+	AUTO(rt_buf_done) struct rt_buf steps = { .max = SIZE_MAX };
 	plan_init(&plan, facts);
-	rt_buf_init(&steps, SIZE_MAX);
 	int r = plan.is_refused ? FAILED : OK;
 	if (plan.is_refused)
 		out_fmt(&a->err, "%s\n", plan_argument(&plan, &plan.steps[0]));
@@ -32,7 +32,6 @@ static int print_plan(struct app *a, const struct plan_facts *facts)
 		plan_print(&plan, &steps);
 	out_bytes(&a->out, rt_buf_view(&steps).p, steps.len);
 	out_flush(&a->err);
-	rt_buf_done(&steps);
 	plan_done(&plan);
 	return r;
 }
@@ -40,8 +39,7 @@ static int print_plan(struct app *a, const struct plan_facts *facts)
 int script_plan(struct app *a, const struct call *c)
 {
 	struct plan_facts *facts = rt_alloc(sizeof *facts);
-	struct rt_buf text;
-	rt_buf_init(&text, FACTS_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = FACTS_BYTES };
 	int r = read_facts(a, &text);
 	const char *wrong = r == OK ? plan_facts_parse((char *)text.p, facts) : NULL;
 	if (wrong != NULL)
@@ -51,7 +49,6 @@ int script_plan(struct app *a, const struct call *c)
 			wrong);
 	if (r == OK)
 		r = print_plan(a, facts);
-	rt_buf_done(&text);
 	rt_free(facts);
 	return r;
 }

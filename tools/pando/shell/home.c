@@ -2,7 +2,9 @@
 
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/lib/tree/subtrees.h"
@@ -22,7 +24,7 @@ static bool is_named_after_login(const char *path, const struct pando_reply *log
 static const char *choose(struct app *a, const struct path_list *subtrees)
 {
 	const char *best = "/";
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = keyspaces_load(a, &a->main)
 			?: ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k),
 				   NULL);
@@ -36,7 +38,6 @@ static const char *choose(struct app *a, const struct path_list *subtrees)
 			best_rank = rank;
 		}
 	}
-	ask_free(k);
 	/* The next command must not work with a list from before the user began to type. */
 	rt_free(a->main.keyspaces);
 	a->main.keyspaces = NULL;
@@ -45,7 +46,6 @@ static const char *choose(struct app *a, const struct path_list *subtrees)
 
 void home_enter(struct app *a)
 {
-	struct path_list subtrees = subtrees_below(a, "/");
+	AUTO(path_list_done) struct path_list subtrees = subtrees_below(a, "/");
 	cwd_set(a, subtrees.count > 0 ? choose(a, &subtrees) : "/");
-	path_list_done(&subtrees);
 }

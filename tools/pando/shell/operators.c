@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/zkcli.h"
@@ -13,10 +14,9 @@
 bool operators_word_is_node(struct app *a, const char *word)
 {
 	int result = PANDO_NO_NODE;
-	char *path = cwd_resolve(a->cwd, word);
+	AUTO(rt_freep) char *path = cwd_resolve(a->cwd, word);
 	if (a->main.up)
 		(void)tree_stat(a, &a->main, path, &result, NULL);
-	rt_free(path);
 	return result == PANDO_OK;
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/shell_state.h"
@@ -40,11 +41,9 @@ static bool node_matches(
 	bool in_keyspace = keyspace_of(l, n->path) != NULL;
 	if (!in_keyspace || !names_a_key(n->path))
 		return !(in_keyspace && flags & CMD_KEY) && fnmatch(name, n->name, 0) == 0;
-	char *key = rt_strdup(n->name);
+	AUTO(rt_freep) char *key = rt_strdup(n->name);
 	key[strlen(key) - 1] = '\0';
-	bool matches = fnmatch(name, n->name, 0) == 0 || fnmatch(name, key, 0) == 0;
-	rt_free(key);
-	return matches;
+	return fnmatch(name, n->name, 0) == 0 || fnmatch(name, key, 0) == 0;
 }
 
 /* Adds the children of `parent` that `name` stands for. `flags` are as for spelling_find. */
@@ -103,7 +102,7 @@ static int match_path(struct app *a, char *pattern, unsigned flags, struct strin
 static int expand(struct app *a, const struct call *c, const char *word, struct strings *line)
 {
 	struct strings matches = { 0 };
-	char *pattern = cwd_resolve(a->cwd, word);
+	AUTO(rt_freep) char *pattern = cwd_resolve(a->cwd, word);
 	bool is_literal = strpbrk(pattern, WILDCARDS) == NULL;
 	a->doing = c->cmd->name;
 	int r = is_literal ? OK : app_open(a, &a->main, a->servers);
@@ -116,7 +115,6 @@ static int expand(struct app *a, const struct call *c, const char *word, struct 
 	for (size_t i = 0; i < matches.count; i++)
 		strings_take(line, rt_strdup(matches.all[i]));
 	strings_done(&matches);
-	rt_free(pattern);
 	return r;
 }
 

@@ -4,6 +4,7 @@
 
 #include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 
 static const char *const paths[BUILTIN_COUNT] = { "/", "/zookeeper", "/zookeeper/quota" };
 
@@ -39,7 +40,7 @@ static int missing(struct app *a, const struct item *item)
 static int compare(struct app *a, const struct item *item, bool *ret_data, bool *ret_acl)
 {
 	struct pando *client = a->main.client;
-	struct ask *data = ask_new_quiet();
+	AUTO(ask_freep) struct ask *data = ask_new_quiet();
 	int r = ask_wait(
 		a, data, pando_get_async(client, item->path, NULL, 0, ask_done, data), item->path);
 	if (r == OK) {
@@ -47,11 +48,10 @@ static int compare(struct app *a, const struct item *item, bool *ret_data, bool 
 		*ret_data = data->reply->data_len != item->data_len ||
 			    (item->data_len > 0 &&
 				    memcmp(data->reply->data, item->data, item->data_len) != 0);
-		struct ask *acl = ask_new();
+		AUTO(ask_freep) struct ask *acl = ask_new();
 		r = ask_wait(a, acl, pando_get_acl_async(client, item->path, 0, ask_done, acl),
 			item->path);
 		*ret_acl = r == OK && !item_has_acl(item, acl->reply->acl);
-		ask_free(acl);
 	} else if (data->result == PANDO_NO_NODE) {
 		r = missing(a, item);
 	} else if (data->result == PANDO_NO_AUTH) {
@@ -60,7 +60,6 @@ static int compare(struct app *a, const struct item *item, bool *ret_data, bool 
 	} else if (data->result != PANDO_OK) {
 		app_refused(a, data->result, item->path);
 	}
-	ask_free(data);
 	return r;
 }
 
@@ -70,20 +69,18 @@ static int overwrite(struct app *a, const struct item *item, bool data, bool acl
 	struct pando *client = a->main.client;
 	int r = OK;
 	if (data) {
-		struct ask *k = ask_new();
+		AUTO(ask_freep) struct ask *k = ask_new();
 		r = ask_wait(a, k,
 			pando_set_async(client, item->path, item->data, item->data_len,
 				PANDO_ANY_VERSION, 0, ask_done, k),
 			item->path);
-		ask_free(k);
 	}
 	if (r == OK && acl) {
-		struct ask *k = ask_new();
+		AUTO(ask_freep) struct ask *k = ask_new();
 		r = ask_wait(a, k,
 			pando_set_acl_async(
 				client, item->path, item->acl, PANDO_ANY_VERSION, 0, ask_done, k),
 			item->path);
-		ask_free(k);
 	}
 	return r;
 }

@@ -1,6 +1,7 @@
 #include "tools/pando/tree/bystanders.h"
 
 #include "common/history/past_rule.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 void bystanders_init(struct bystanders *b, struct app *a, const char *path, bool deletes_all)
@@ -35,14 +36,14 @@ void bystanders_see(struct bystanders *b, const char *path)
 {
 	if (b->app == NULL)
 		return;
-	char *top = past_is_system_node(path) ? rt_strdup(path) : top_of(path);
+	AUTO(rt_freep) char *top = past_is_system_node(path) ? rt_strdup(path) : top_of(path);
 	if (top != NULL)
 		path_set_add(&b->seen, top);
-	rt_free(top);
 }
 
 bool bystanders_have(struct bystanders *b, const char *path)
 {
+	AUTO(rt_freep)
 	char *top = b->app != NULL && !path_set_has(&b->seen, path) ? top_of(path) : NULL;
 	bool is_other = top != NULL && !path_set_has(&b->seen, top);
 	if (is_other && !path_set_has(&b->reported, top)) {
@@ -51,6 +52,5 @@ bool bystanders_have(struct bystanders *b, const char *path)
 			"%s is not in the source, and is left as it is; --delete would remove it",
 			top);
 	}
-	rt_free(top);
 	return is_other;
 }

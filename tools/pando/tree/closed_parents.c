@@ -1,7 +1,9 @@
 #include "tools/pando/tree/closed_parents.h"
 
 #include "common/policy/acl_list.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 
 enum { NAMED_MAX = 10 };
 
@@ -22,15 +24,13 @@ static void pop(struct closed_parents *p)
 /* The import copies missing parents with their ACLs too. */
 static void push_ancestors(struct closed_parents *p, struct app *a, const char *top)
 {
-	char *path = rt_strdup(top);
+	AUTO(rt_freep) char *path = rt_strdup(top);
 	for (char *end = path; (end = strchr(end + 1, '/')) != NULL; *end = '/') {
 		*end = '\0';
-		struct ask *k = ask_new_quiet();
+		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		if (ask_acl(a, k, &a->other, path) == OK)
 			push(p, path, k->reply->acl);
-		ask_free(k);
 	}
-	rt_free(path);
 }
 
 void closed_parents_see(struct closed_parents *p, struct app *a, const struct walk_node *n)

@@ -9,6 +9,7 @@
 
 #include "common/history/past.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/history/record.h"
@@ -16,6 +17,7 @@
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/lib/tree/write_rules.h"
 #include "tools/pando/tree/quota.h"
 
@@ -182,6 +184,7 @@ static int read_source(struct copy *x)
 	int r = !x->moves && x->has_children ? read_snapshot(x) : OK;
 	if (x->is_snapshot)
 		return r;
+	AUTO(walk_freep)
 	struct walk *w = walk_new(x->app, &x->app->main, x->from, WALK_WHOLE, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	size_t bytes = 0;
@@ -193,7 +196,6 @@ static int read_source(struct copy *x)
 			r = app_fail(x->app, REFUSED,
 				"%s has more than 1 GiB; use `dump` and `load --as`", x->from);
 	}
-	walk_free(w);
 	return r;
 }
 
@@ -255,13 +257,13 @@ static int match_copy(struct copy *x, const struct walk_node *copy)
 
 static int read_destination(struct copy *x)
 {
+	AUTO(walk_freep)
 	struct walk *w = walk_new(x->app, &x->app->main, x->to, WALK_WHOLE, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r = OK;
 	walk_may_miss(w);
 	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL)
 		r = match_copy(x, n);
-	walk_free(w);
 	return r;
 }
 
@@ -281,11 +283,10 @@ static int find_paths(struct copy *x, const struct call *c)
 	x->has_children = stat.num_children > 0;
 	bool is_key = keyspace_of(&a->main, x->from) != NULL ? names_a_key(x->from)
 							     : stat.num_children == 0;
-	char *to = spelling_trimmed(c->args[1]);
+	AUTO(rt_freep) char *to = spelling_trimmed(c->args[1]);
 	x->to = spelling_of_new(&a->main, to, is_key,
 		spelling_is_unslashed(&a->main, x->from) &&
 			!spelling_is_unslashed(&a->main, c->args[0]));
-	rt_free(to);
 	if (path_is_within(rt_slice_str(x->to), rt_slice_str(x->from)))
 		return app_fail(
 			a, USAGE, "%s is within %s; choose a path outside it", x->to, x->from);

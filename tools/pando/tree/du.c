@@ -5,11 +5,13 @@
 #include <stdlib.h>
 
 #include "common/memory/node_cost.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/cli/progress.h"
 #include "tools/pando/lib/tree/subtrees.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 enum { LINES_DEFAULT = 40, LINES_MAX = 1000000, UNREADABLE_NAMED = 10 };
 /* About what a key takes beyond a node, for its revisions and its place in the index. No Stat shows that. */
@@ -125,6 +127,7 @@ static void add_node(struct app *a, struct usage *u, const struct walk_node *n, 
 static int add_subtree(struct app *a, struct usage *u, const char *path, unsigned depth)
 {
 	struct progress progress;
+	AUTO(walk_freep)
 	struct walk *w = walk_new(a, &a->main, path, WALK_BOUNDED, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r;
@@ -136,7 +139,6 @@ static int add_subtree(struct app *a, struct usage *u, const char *path, unsigne
 		progress_show(&progress, count);
 	}
 	progress_end(&progress);
-	walk_free(w);
 	return r;
 }
 
@@ -159,9 +161,8 @@ static int add_own_subtrees(
 
 static int measure(struct app *a, const char *path, struct usage *u)
 {
-	struct path_list own = subtrees_below(a, path);
+	AUTO(path_list_done) struct path_list own = subtrees_below(a, path);
 	int r = own.count > 0 ? add_own_subtrees(a, u, path, &own) : add_subtree(a, u, path, 0);
-	path_list_done(&own);
 	close_from(u, 0);
 	keep_largest(u, (size_t)u->lines);
 	return r;

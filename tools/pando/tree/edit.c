@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/job/run.h"
 #include "tools/pando/lib/keyspace/leases.h"
@@ -56,10 +58,9 @@ static int run_editor(struct app *a, char *file)
 	const char *editor = variable("VISUAL") ?: variable("EDITOR") ?: "vi";
 	char shell[] = "/bin/sh", option[] = "-c";
 	/* The trap keeps the shell alive through a Ctrl-C that the editor handles. */
-	char *command = rt_format("trap : INT QUIT; %s \"$1\"", editor);
+	AUTO(rt_freep) char *command = rt_format("trap : INT QUIT; %s \"$1\"", editor);
 	int status = run_program(
 		a, (char *[]){ shell, option, command, shell, file, NULL }, NULL, 0, NULL);
-	rt_free(command);
 	if (app_told_to_end())
 		return INTERRUPTED;
 	app_calm();
@@ -113,7 +114,7 @@ static int save(
 	if (verdict.exposes_secret)
 		return exposure_fail(a, path, verdict.property);
 	struct pando_multi *m = pando_multi_new(a->main.client);
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = require_mzxid(a, m, path, old->mzxid);
 	if (keyspace_of(&a->main, path) != NULL) /* a key's value may be larger than a znode's */
 		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
@@ -128,7 +129,6 @@ static int save(
 	else if (k->result != PANDO_OK)
 		r = verdict.persists ? container_refused(a, k->result, path)
 				     : app_refused(a, k->result, path);
-	ask_free(k);
 	pando_multi_free(m);
 	return r;
 }
@@ -165,7 +165,7 @@ static int edit_node(struct app *a, const struct call *c, const struct pando_rep
 	if (r != OK)
 		return r;
 	r = run_editor(a, file);
-	struct rt_buf draft = { 0 };
+	AUTO(rt_buf_done) struct rt_buf draft = { 0 };
 	int reading = r == INTERRUPTED ? r : read_file(a, file, &draft);
 	struct rt_slice text = without_added_newline(&draft, old);
 	bool is_unchanged = reading == OK && rt_slice_eq(text, old);
@@ -177,14 +177,13 @@ static int edit_node(struct app *a, const struct call *c, const struct pando_rep
 		(void)unlink(file);
 	else if (access(file, F_OK) == 0)
 		app_warn(a, "your text is kept in %s; `set -f` can store it", file);
-	rt_buf_done(&draft);
 	return r;
 }
 
 int edit_run(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (k->result == PANDO_NO_NODE)
 		r = keyspace_fail_set(a, path);
@@ -196,6 +195,5 @@ int edit_run(struct app *a, const struct call *c)
 		r = write_check_holders(a, path, WRITE_SET, NULL);
 	if (r == OK)
 		r = edit_node(a, c, k->reply);
-	ask_free(k);
 	return r;
 }

@@ -5,9 +5,11 @@
 #include <regex.h>
 #include <time.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/keyspace/leases.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/tree/ls.h"
 
 enum { OPT_NAME = OPT_LONG, OPT_VALUE, OPT_NEWER, OPT_OLDER, OPT_LARGER, OPT_SMALLER, OPT_OWNER };
@@ -89,10 +91,9 @@ static bool name_matches(const struct filter *f, const char *name)
 	bool matches = fnmatch(f->name, name, f->name_flags) == 0;
 	if (matches || !names_a_key(name))
 		return matches;
-	char *key = rt_strdup(name);
+	AUTO(rt_freep) char *key = rt_strdup(name);
 	key[strlen(key) - 1] = '\0';
 	matches = fnmatch(f->name, key, f->name_flags) == 0;
-	rt_free(key);
 	return matches;
 }
 
@@ -130,6 +131,7 @@ int find_run(struct app *a, const struct call *c)
 	int r = read_filter(a, c, &f), hidden = OK;
 	if (r != OK)
 		return r;
+	AUTO(walk_freep)
 	struct walk *w = walk_new(
 		a, &a->main, call_arg(c, 0, "/"), f.has_value ? WALK_DATA : 0, (unsigned)f.depth);
 	const struct walk_node *n;
@@ -142,7 +144,6 @@ int find_run(struct app *a, const struct call *c)
 		else
 			out_fmt(&a->out, "%s\n", n->path);
 	}
-	walk_free(w);
 	if (f.has_value)
 		regfree(&f.value);
 	return r ?: hidden;

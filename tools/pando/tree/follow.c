@@ -2,6 +2,7 @@
  * be trusted; apply. After a round the copy has every change up to the zxid of its sync. */
 #include "tools/pando/tree/follow.h"
 
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/tree/tree.h"
 #include "tools/pando/tree/mirror.h"
 
@@ -107,7 +108,7 @@ static void on_timer(struct pando *client, void *arg) { report(arg); }
 static int set_watch(struct follower *f)
 {
 	struct app *a = f->app;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	const char *root = f->mirror.root;
 	int r = ask_wait(a, k, pando_watch_add_async(f->watch, root, true, 0, ask_done, k), root);
 	f->scans_only = k->result == PANDO_UNIMPLEMENTED;
@@ -119,7 +120,6 @@ static int set_watch(struct follower *f)
 	} else if (k->result != PANDO_OK) {
 		r = app_refused(a, k->result, root);
 	}
-	ask_free(k);
 	f->watching = r == OK;
 	f->mirror.needs_scan = true;
 	return r;
@@ -231,11 +231,9 @@ static int read_period(struct app *a, const char *option, const char *text, int6
 /* A mistyped path or chroot must not empty the destination. */
 static int check_source(struct app *a, const char *path)
 {
-	struct ask *k = ask_new();
-	int r = ask_wait(
+	AUTO(ask_freep) struct ask *k = ask_new();
+	return ask_wait(
 		a, k, pando_exists_async(a->other.client, path, NULL, 0, ask_done, k), path);
-	ask_free(k);
-	return r;
 }
 
 int follow(

@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "common/history/past.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/history/view.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/subtrees.h"
@@ -252,9 +254,8 @@ static int list_names(struct listing *l, const struct call *c)
 	struct waiter *w = waiter_new(l->app, l->path, call_has(c, 'w'));
 	if (w != NULL)
 		w->children = true;
-	struct rt_buf pages, names;
-	rt_buf_init(&pages, SIZE_MAX);
-	rt_buf_init(&names, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf pages = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf names = { .max = SIZE_MAX };
 	int r = OK;
 	if (page_option(c) == NULL) {
 		r = read_all(l, waiter_watch(w), &names);
@@ -272,8 +273,6 @@ static int list_names(struct listing *l, const struct call *c)
 			call_has(c, 's'));
 	for (size_t i = 0; i < pages.len / sizeof(struct ask *); i++)
 		ask_free(((struct ask **)(void *)pages.p)[i]);
-	rt_buf_done(&pages);
-	rt_buf_done(&names);
 	return waiter_end(w, r);
 }
 
@@ -339,7 +338,7 @@ static int fetch_children(struct listing *l, const struct pando_reply *page, str
 		for (; asked < page->names_count && asked < shown + READS_IN_FLIGHT; asked++)
 			asks[asked % READS_IN_FLIGHT] =
 				ask_for_child(l, child_path(l, page->names[asked], buffer));
-		struct ask *k = asks[shown % READS_IN_FLIGHT];
+		AUTO(ask_freep) struct ask *k = asks[shown % READS_IN_FLIGHT];
 		while (r == OK && !k->answered)
 			r = app_turn(l->app, -1, -1);
 		if (r != OK)
@@ -350,7 +349,6 @@ static int fetch_children(struct listing *l, const struct pando_reply *page, str
 					? k->reply
 					: &(struct pando_reply){ .result = k->result },
 				buffer);
-		ask_free(k);
 	}
 	for (; shown < asked; shown++)
 		ask_free(asks[shown % READS_IN_FLIGHT]);
@@ -359,15 +357,13 @@ static int fetch_children(struct listing *l, const struct pando_reply *page, str
 
 static int show_children(struct listing *l, const struct pando_reply *page)
 {
-	struct rt_buf buffer;
-	rt_buf_init(&buffer, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf buffer = { .max = SIZE_MAX };
 	int r = OK;
 	if (page->parts_count > 0 && page->parts[0].result == PANDO_UNIMPLEMENTED)
 		r = fetch_children(l, page, &buffer);
 	else
 		for (size_t i = 0; i < page->parts_count && r == OK; i++)
 			r = show_child(l, page->names[i], &page->parts[i], &buffer);
-	rt_buf_done(&buffer);
 	return r;
 }
 

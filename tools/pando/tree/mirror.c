@@ -2,10 +2,12 @@
 
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/secrets/secrets.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/closed_parents.h"
 #include "tools/pando/tree/new_parents.h"
@@ -36,10 +38,9 @@ void mirror_mark(struct mirror *m, const char *path, bool parent)
 	path_set_add(&m->dirty, path);
 	if (!parent || strcmp(path, m->root) == 0)
 		return;
-	char *above = rt_strdup(path);
+	AUTO(rt_freep) char *above = rt_strdup(path);
 	path_up(above);
 	path_set_add(&m->dirty, above);
-	rt_free(above);
 }
 
 static bool has_mode(const struct mirror *m, const struct item *item, const struct pando_stat *copy)
@@ -102,11 +103,9 @@ static bool is_other_root(
 	if (n == NULL || n->stat->czxid == 0 || n->stat->czxid != other.czxid ||
 		n->stat->ctime != other.ctime || strcmp(n->path, m->root) == 0)
 		return false;
-	char *here = full_path(own.chroot, n->path), *there = full_path(other.chroot, m->root);
-	bool same = strcmp(here, there) == 0;
-	rt_free(here);
-	rt_free(there);
-	return same;
+	AUTO(rt_freep) char *here = full_path(own.chroot, n->path);
+	AUTO(rt_freep) char *there = full_path(other.chroot, m->root);
+	return strcmp(here, there) == 0;
 }
 
 static int scan_walks(
@@ -237,13 +236,12 @@ static int mark_for_deletion(struct applying *x, const struct probe *p)
 						 .class = tree_class(&a->main, p->path, stat) });
 		return OK;
 	}
-	struct walk *w = walk_new(a, &a->main, p->path, 0, WALK_ALL_DEPTHS);
+	AUTO(walk_freep) struct walk *w = walk_new(a, &a->main, p->path, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r;
 	walk_may_miss(w);
 	while ((r = walk_next(w, &n)) == OK && n != NULL)
 		mark_one_for_deletion(x, n);
-	walk_free(w);
 	return r;
 }
 
@@ -312,7 +310,7 @@ static void on_conflict(void *arg, const char *path) { mirror_mark(arg, path, tr
 int mirror_apply(struct mirror *m)
 {
 	struct app *a = m->app;
-	struct path_list list = path_set_take(&m->dirty);
+	AUTO(path_list_done) struct path_list list = path_set_take(&m->dirty);
 	struct applying x = { .mirror = m };
 	bool differ;
 	int r = surplus_load_keyspaces(a);
@@ -339,7 +337,6 @@ int mirror_apply(struct mirror *m)
 	builtins_done(&x.builtins);
 	m->has_applied |= r == OK;
 	surplus_done(&x.to_delete);
-	path_list_done(&list);
 	m->needs_scan = m->needs_scan || r != OK;
 	return r;
 }

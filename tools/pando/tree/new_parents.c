@@ -4,14 +4,16 @@
 
 #include "common/policy/acl_list.h"
 #include "common/settings/settings_acl.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/node.h"
 #include "tools/pando/lib/tree/tree.h"
 
 int new_parents_create(struct app *a, const struct item *top, struct new_parents *ret)
 {
-	char *path = rt_strdup(top->path);
+	AUTO(rt_freep) char *path = rt_strdup(top->path);
 	int r = OK, result = PANDO_NO_NODE;
 	for (path_up(path); strlen(path) > 1; path_up(path)) {
 		r = tree_stat(a, &a->main, path, &result, NULL);
@@ -20,7 +22,6 @@ int new_parents_create(struct app *a, const struct item *top, struct new_parents
 		if (ret->count++ == 0)
 			ret->deepest = rt_strdup(path);
 	}
-	rt_free(path);
 	ret->top = item_copy(top);
 	if (r == OK && ret->count > 0)
 		r = node_parents(a, &a->main, top->path);
@@ -50,7 +51,8 @@ static bool is_more_open(struct app *a, const char *path, const struct pando_acl
 static int close_parent(struct app *a, const char *path, const struct item *top,
 	struct link *source, char **inout_open)
 {
-	struct ask *original = NULL, *k = NULL;
+	AUTO(ask_freep) struct ask *original = NULL;
+	AUTO(ask_freep) struct ask *k = NULL;
 	const struct pando_acl *acl = source != NULL ? read_acl(a, source, path, &original) : NULL;
 	int r = OK;
 	if (acl == NULL && *inout_open == NULL && is_more_open(a, path, top->acl))
@@ -63,15 +65,13 @@ static int close_parent(struct app *a, const char *path, const struct item *top,
 				a->main.client, path, acl, PANDO_ANY_VERSION, 0, ask_done, k),
 			path);
 	}
-	ask_free(original);
-	ask_free(k);
 	return r;
 }
 
 /* They were open until now, because an ACL need not let this client create the nodes below. */
 int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status)
 {
-	char *open = NULL;
+	AUTO(rt_freep) char *open = NULL;
 	int r = OK;
 	for (size_t i = 0; r == OK && i < parents->count; i++, path_up(parents->deepest))
 		r = close_parent(a, parents->deepest, parents->top, source, &open);
@@ -80,7 +80,6 @@ int new_parents_close(struct app *a, struct new_parents *parents, struct link *s
 			"%s was missing, and is more open than the copy below it; a parent's ACL decides who "
 			"may delete its children, so restrict it with `acl set` if you need to",
 			open);
-	rt_free(open);
 	rt_free(parents->deepest);
 	rt_free(parents->top);
 	return status ?: r;

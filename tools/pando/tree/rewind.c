@@ -7,7 +7,9 @@
 #include "common/policy/accounts.h"
 #include "common/text/key_spelling.h"
 #include "common/text/path.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/tree/path_set.h"
@@ -120,10 +122,9 @@ static bool has_only_live_accounts(struct rewind *r, const struct pando_past_nod
 	if (knows_accounts(r, n->acl))
 		return true;
 	struct app *a = r->app;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	if (ask_acl(a, k, &a->main, n->path) == OK)
 		learn_accounts(r, k->reply->acl);
-	ask_free(k);
 	return knows_accounts(r, n->acl);
 }
 
@@ -165,11 +166,10 @@ static void take_change(
 		r->lost_path = rt_strdup(change->path);
 	if ((change->before != NULL && change->after != NULL) || strcmp(change->path, r->root) == 0)
 		return;
-	char *parent = rt_strdup(change->path);
+	AUTO(rt_freep) char *parent = rt_strdup(change->path);
 	parent[path_parent(rt_slice_str(change->path)).len] = '\0';
 	if (is_news(r, parent))
 		path_set_add(parents, parent);
-	rt_free(parent);
 }
 
 static struct pando_history_query query_for(const struct rewind *r, const char *path)
@@ -182,7 +182,7 @@ static struct pando_history_query query_for(const struct rewind *r, const char *
 
 static void hold_parents(struct rewind *r, struct path_set *parents)
 {
-	struct path_list list = path_set_take(parents);
+	AUTO(path_list_done) struct path_list list = path_set_take(parents);
 	for (size_t i = 0; i < list.count && !app_interrupted(); i++) {
 		for (size_t k = i; i % HISTORY_PREFETCH_MAX == 0 && k < list.count &&
 				   k < i + HISTORY_PREFETCH_MAX;
@@ -195,7 +195,6 @@ static void hold_parents(struct rewind *r, struct path_set *parents)
 		history_state_done(&old);
 	}
 	history_prefetch_done(r->app);
-	path_list_done(&list);
 }
 
 /* A failure is not reported. It leaves live nodes in the result, whose Stats show that they are too new. */

@@ -1,5 +1,6 @@
 #include "tools/pando/tree/surplus.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/put.h"
@@ -47,27 +48,22 @@ void surplus_add(struct surplus *s, const struct walk_node *n)
 		path_set_add(&s->doomed, n->path);
 		return;
 	}
-	char *above = rt_strdup(n->path);
+	AUTO(rt_freep) char *above = rt_strdup(n->path);
 	for (path_up(above); !path_set_has(&s->needed, above); path_up(above))
 		path_set_add(&s->needed, above);
-	rt_free(above);
 }
 
 int surplus_delete(struct surplus *s, uint64_t *count)
 {
-	struct path_list list = path_set_take(&s->doomed);
-	struct rt_buf paths;
-	rt_buf_init(&paths, SIZE_MAX / 4);
+	AUTO(path_list_done) struct path_list list = path_set_take(&s->doomed);
+	AUTO(rt_buf_done) struct rt_buf paths = { .max = SIZE_MAX / 4 };
 	for (size_t i = 0; i < list.count; i++) {
 		if (path_set_has(&s->needed, list.paths[i]))
 			continue;
 		rt_buf_put(&paths, list.paths[i], strlen(list.paths[i]) + 1);
 		++*count;
 	}
-	int r = put_delete(s->app, &s->app->main, &paths);
-	rt_buf_done(&paths);
-	path_list_done(&list);
-	return r;
+	return put_delete(s->app, &s->app->main, &paths);
 }
 
 void surplus_done(struct surplus *s)

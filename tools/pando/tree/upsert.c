@@ -1,6 +1,8 @@
 #include "tools/pando/tree/upsert.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/keyspace/ports.h"
 #include "tools/pando/lib/keyspace/spelling.h"
 #include "tools/pando/lib/tree/guarded_set.h"
@@ -22,10 +24,9 @@ static int create_once(struct app *a, const struct guarded_set *set, int *ret_re
 		pando_multi_create_key(m, set->path, node.data, node.data_len, NULL, NULL);
 	else
 		pando_multi_create(m, set->path, &node);
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), set->path);
 	*ret_result = k->result;
-	ask_free(k);
 	pando_multi_free(m);
 	return *ret_result != PANDO_OK ? OK : r;
 }
@@ -59,9 +60,9 @@ static int upsert(struct app *a, const struct guarded_set *set)
 
 int upsert_run(struct app *a, const struct call *c)
 {
-	struct rt_buf file = { 0 };
+	AUTO(rt_buf_done) struct rt_buf file = { 0 };
 	struct pando_node node = { 0 };
-	char *path = NULL;
+	AUTO(rt_freep) char *path = NULL;
 	int r = set_read(a, c, &file, &node.data, &node.data_len) ?: keyspaces_load(a, &a->main);
 	r = r ?: port_prepare_put(a, c->args[0]) ?: spelling_find_key(a, c->args[0], false, &path);
 	if (r == OK && !call_has(c, OPT_FORCE_SET))
@@ -69,8 +70,6 @@ int upsert_run(struct app *a, const struct call *c)
 	const struct guarded_set set = { path, rt_slice_of(node.data, node.data_len),
 		PANDO_ANY_VERSION, call_has(c, OPT_PLAINTEXT) };
 	r = r ?: upsert(a, &set);
-	rt_free(path);
-	rt_buf_done(&file);
 	return r;
 }
 

@@ -1,6 +1,7 @@
 /* watch --from: changes out of the history, and then as they happen. The position in the history is the only state,
  * and means the same on every member, so a restart, a move and even a new session lose and repeat nothing. */
 #include "tools/pando/tree/watch_history.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/change.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -62,7 +63,7 @@ int watch_history(struct app *a, const struct call *c, int64_t count)
 	int r = history_zxid(a, "--from", call_value(c, OPT_FROM), &from);
 	if (r != OK)
 		return r;
-	char *root = common_ancestor(c);
+	AUTO(rt_freep) char *root = common_ancestor(c);
 	struct history_scan scan = {
 		.query = { .path = root,
 			.scope = call_has(c, 'r') || c->n > 1 ? PANDO_SCOPE_SUBTREE
@@ -93,6 +94,5 @@ int watch_history(struct app *a, const struct call *c, int64_t count)
 	}
 	a->hint = NULL;
 	history_scan_done(&scan);
-	rt_free(root);
 	return r;
 }

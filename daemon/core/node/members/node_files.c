@@ -3,6 +3,7 @@
 #include "daemon/base/member.h"
 #include "daemon/core/node/members/node_lines.h"
 #include "daemon/core/node/node_int.h"
+#include "schema/runtime/rt_auto.h"
 
 #define PLAN_EVERY_MS 250
 /* Election timeouts for which the conditions must hold before the leader acts, so that a member
@@ -126,8 +127,7 @@ bool files_follow(struct node *n, const struct list *members)
 	struct lines_server servers[2 * NODE_MEMBERS_MAX + 1];
 	struct lines_view view = view_of(n, members, servers);
 	struct lines_plan plan;
-	struct rt_buf text;
-	rt_buf_init(&text, LINES_TEXT_BYTES);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = LINES_TEXT_BYTES };
 	lines_plan(&view, &text, &plan);
 	f->status = plan.status;
 	bool catching_up = plan.status.wait == NODE_LINES_CATCH_UP;
@@ -137,7 +137,6 @@ bool files_follow(struct node *n, const struct list *members)
 	bool proposed = plan.propose &&
 			n->now_ms - f->steady_since_ms >= STEADY_TIMEOUTS * n->now.election_ms &&
 			list_propose(n->raft, &plan.next) == RAFT_DONE;
-	rt_buf_done(&text);
 	return proposed || catching_up;
 }
 

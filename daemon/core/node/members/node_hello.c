@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "daemon/base/member.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"
 
 /* ---- reading ---- */
@@ -118,9 +119,8 @@ static struct rt_slice own_address(const struct admit *a)
 static void put_more(const struct admit *a, const struct node_status *st, struct rt_buf *out)
 {
 	struct peer_hello_more more = { .may_found = a->may_found, .address = rt_slice_str("") };
-	struct rt_buf members, founders;
-	rt_buf_init(&members, ADMIT_LINES_BYTES);
-	rt_buf_init(&founders, ADMIT_LINES_BYTES);
+	AUTO(rt_buf_done) struct rt_buf members = { .max = ADMIT_LINES_BYTES };
+	AUTO(rt_buf_done) struct rt_buf founders = { .max = ADMIT_LINES_BYTES };
 	if (st != NULL) {
 		more.members_index = st->members_index;
 		more.quorum = st->role != NODE_LOOKING;
@@ -143,8 +143,6 @@ static void put_more(const struct admit *a, const struct node_status *st, struct
 	more.members.bytes = (uint32_t)members.len;
 	struct rt_writer w = writer_for(out, peer_hello_more_size(&more));
 	peer_hello_more_encode(&w, &more);
-	rt_buf_done(&members);
-	rt_buf_done(&founders);
 }
 
 /* A wiped server may have its log back, and be restarted, before the members note its new directory. Until they surely
@@ -162,8 +160,7 @@ static bool is_unlisted(const struct admit *a, const struct node_status *st)
 void hello_write(const struct admit *a, const struct node_status *st, struct rt_buf *out)
 {
 	ASSERT((st != NULL) == (a->node != NULL));
-	struct rt_buf lines;
-	rt_buf_init(&lines, ADMIT_LINES_BYTES);
+	AUTO(rt_buf_done) struct rt_buf lines = { .max = ADMIT_LINES_BYTES };
 	put_lines(&a->config, &lines);
 	struct peer_hello h = { .protocol = PEER_HELLO_PROTOCOL,
 		.from = a->config.server_id,
@@ -177,5 +174,4 @@ void hello_write(const struct admit *a, const struct node_status *st, struct rt_
 	struct rt_writer w = writer_for(out, peer_hello_size(&h));
 	peer_hello_encode(&w, &h);
 	put_more(a, st, out);
-	rt_buf_done(&lines);
 }

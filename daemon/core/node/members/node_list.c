@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "daemon/base/member.h"
+#include "schema/runtime/rt_auto.h"
 
 /* The records that follow the first member's extra. */
 static void read_made(struct list *l, struct rt_reader *r)
@@ -114,9 +115,8 @@ bool list_needs_completion(const struct list *l)
 
 enum raft_answer list_propose(struct raft *raft, struct list *l)
 {
-	struct rt_buf b, line;
-	rt_buf_init(&b, UINT32_MAX / 4);
-	rt_buf_init(&line, LIST_LINE_BYTES);
+	AUTO(rt_buf_done) struct rt_buf b = { .max = UINT32_MAX / 4 };
+	AUTO(rt_buf_done) struct rt_buf line = { .max = LIST_LINE_BYTES };
 	ASSERT(l->count <= NODE_MEMBERS_MAX && l->made_count <= DISK_CHANGES_MADE_KEPT);
 	size_t at[NODE_MEMBERS_MAX];
 	for (uint32_t i = 0; i < l->count; i++) {
@@ -145,7 +145,5 @@ enum raft_answer list_propose(struct raft *raft, struct list *l)
 		l->v[i].extra =
 			rt_slice_of(b.p + at[i], (i + 1 < l->count ? at[i + 1] : b.len) - at[i]);
 	enum raft_answer a = raft_change(raft, l->v, l->count);
-	rt_buf_done(&b);
-	rt_buf_done(&line);
 	return a;
 }

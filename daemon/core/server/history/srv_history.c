@@ -3,6 +3,8 @@
  * adds a third time. */
 #include "daemon/core/server/history/srv_history_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 #define FLAGS                                                                                      \
 	(WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL | WIRE_HISTORY_FLAG_PARTIAL |              \
 		WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS |                       \
@@ -211,15 +213,12 @@ static enum served reply(struct srv *s, struct srv_conn *c, const struct wire_re
 {
 	struct history_query *q = c->history.answered;
 	ASSERT(q->conn == conn_token(c));
-	struct rt_buf out;
-	rt_buf_init(&out, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf out = { .max = SIZE_MAX };
 	c->history.answered = NULL;
 	int32_t err = q->err != ZK_OK ? q->err : filter(s, c, view, q, &out);
 	s->turn_bytes += q->answer.len;
-	if (err == ZK_LATER) {
-		rt_buf_done(&out);
+	if (err == ZK_LATER)
 		return submit(s, c, q);
-	}
 	history_query_free(q);
 	if (err != ZK_OK) {
 		reply_error(s, c, h->xid, h->op, err);
@@ -229,7 +228,6 @@ static enum served reply(struct srv *s, struct srv_conn *c, const struct wire_re
 		struct rt_writer w = reply_begin(s, c, h->xid, s->zxid, ZK_OK, out.len);
 		rt_put_bytes(&w, out.p, out.len);
 	}
-	rt_buf_done(&out);
 	return SERVED;
 }
 

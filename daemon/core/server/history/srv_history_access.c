@@ -2,6 +2,7 @@
  * and digest hashes need ADMIN in the same way. The caller's identities are today's in both cases. */
 #include "common/text/command_record.h"
 #include "daemon/core/server/history/srv_history_int.h"
+#include "schema/runtime/rt_auto.h"
 
 /* The Stat of the live node. Its czxid is INT64_MAX if there is no such node. */
 static struct base_stat stat_of(const struct state *view, struct rt_slice path)
@@ -114,8 +115,7 @@ int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct st
 	if (wire_history_status_response_decode(&answered, &a) != 0 ||
 		wire_history_subtree_gaps_decode(&answered, &more) != 0)
 		return ZK_SYSTEM_ERROR;
-	struct rt_buf shown;
-	rt_buf_init(&shown, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
 	struct rt_reader r = rt_reader_of_vec(more.gaps);
 	for (struct wire_history_subtree_gap gap = { 0 };
 		rt_left(&r) > 0 && wire_history_subtree_gap_decode(&r, &gap) == 0;) {
@@ -125,7 +125,6 @@ int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct st
 	more.gaps = (struct rt_vec){ shown.p, (uint32_t)shown.len, more.gaps.count };
 	RT_APPEND(out, wire_history_status_response, &a);
 	RT_APPEND(out, wire_history_subtree_gaps, &more);
-	rt_buf_done(&shown);
 	return ZK_OK;
 }
 
@@ -295,9 +294,8 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 				POLICY_REFUSED)
 			return ZK_NO_AUTH;
 	}
-	struct rt_buf shown, shown_folds;
-	rt_buf_init(&shown, SIZE_MAX);
-	rt_buf_init(&shown_folds, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf shown_folds = { .max = SIZE_MAX };
 	struct rt_reader r = rt_reader_of_vec(a.changes), all_folds = rt_reader_of_vec(folds.folds);
 	struct wire_history_change change;
 	bool backwards = (request.flags & WIRE_HISTORY_FLAG_BACKWARDS) != 0;
@@ -335,8 +333,6 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 		(int32_t)(shown_folds.len / WIRE_HISTORY_FOLD_BYTES) };
 	if (is_partial)
 		RT_APPEND(out, wire_history_folds, &folds);
-	rt_buf_done(&shown_folds);
-	rt_buf_done(&shown);
 	return ZK_OK;
 }
 
@@ -419,8 +415,7 @@ int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, str
 		return ZK_SYSTEM_ERROR;
 	struct listed_nodes l = { .request = &request,
 		.cursor = history_cursor_decode(request.cursor) };
-	struct rt_buf cursor;
-	rt_buf_init(&cursor, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf cursor = { .max = SIZE_MAX };
 	rt_buf_init(&l.bytes, SIZE_MAX);
 	int32_t err = ZK_OK;
 	struct rt_reader r = rt_reader_of_vec(a.nodes);
@@ -445,6 +440,5 @@ int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, str
 	a.nodes = (struct rt_vec){ l.bytes.p, (uint32_t)l.bytes.len, l.count };
 	RT_APPEND(out, wire_history_nodes_response, &a);
 	rt_buf_done(&l.bytes);
-	rt_buf_done(&cursor);
 	return err;
 }

@@ -5,6 +5,7 @@
  * L3  callers who may only read have a share of etcd's leases, and can neither use up nor revoke those of writers
  * L4  until a lease has a key that says whose it is, it is for those who share a role with its creator */
 #include "daemon/core/state/keys/keyspace_int.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -215,14 +216,14 @@ static const struct rt_blob *block_at(const struct keyspace_scan *scan, uint32_t
 static int permit_write(
 	const struct op_context *c, const struct keyspace *ks, const struct rt_blob *block)
 {
-	struct rt_buf path; /* a put has its own path in the keyspaces' buffer */
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done)
+	struct rt_buf path = {
+		.max = SIZE_MAX
+	}; /* a put has its own path in the keyspaces' buffer */
 	key_path(root_of(ks), keyspace_key(block), &path);
 	c->budget->acls.checked_bytes += KEY_CHECK_BYTES + path.len;
-	int err = call_permit(
+	return call_permit(
 		c, WIRE_OP_SET_DATA, rt_buf_view(&path), state_find(c->s, rt_buf_view(&path)));
-	rt_buf_done(&path);
-	return err;
 }
 
 /* Whether the lease's keys in the span share an ACL, and the caller may write all of it. */
@@ -237,12 +238,10 @@ static bool is_uniform(const struct op_context *c, const struct lease *l, struct
 	if (c->caller->policy == NULL)
 		return true;
 	const struct keys_space space = { ks->stored.root, ks->stored.dialect, 0 };
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	keyspace_span_path(&space, span, &path);
 	struct access access = op_metered(
 		c, keyspace_access(c->caller, WIRE_PERM_WRITE, &space, span, rt_buf_view(&path)));
-	rt_buf_done(&path);
 	/* Below that level, an ACL said the same of all keys that the roles let through. */
 	return c->level < ACCESS_EVERY_MODE_LEVEL
 		       ? access.roles != POLICY_REFUSED
@@ -359,18 +358,15 @@ bool lock_is_delayed(const struct op_context *c, const struct keyspace *ks, stru
 {
 	if (znode_kids(tree_at(c->s, ks->delays))->count == 0)
 		return false;
-	struct rt_buf delay_path;
-	rt_buf_init(&delay_path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf delay_path = { .max = SIZE_MAX };
 	key_delay_path(ks->stored.root, path, &delay_path);
 	const struct znode *delay = state_find(c->s, rt_buf_view(&delay_path));
-	rt_buf_done(&delay_path);
 	return delay != NULL && !ttl_over(c->s, delay, c->elapsed_ms, 0);
 }
 
 static void add_delay(const struct op_context *c, const struct lease *l, struct rt_slice path)
 {
-	struct rt_buf delay_path;
-	rt_buf_init(&delay_path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf delay_path = { .max = SIZE_MAX };
 	key_delay_path(l->keyspace->stored.root, path, &delay_path);
 	/* Any earlier lock delay is over, since the key was acquired, but its znode may still exist. */
 	uint32_t earlier = tree_find(c->s, rt_buf_view(&delay_path));
@@ -378,7 +374,6 @@ static void add_delay(const struct op_context *c, const struct lease *l, struct 
 		op_remove_node(c, earlier, feed_copy(c->fb, rt_buf_view(&delay_path)));
 	(void)keyspace_add_child(c, l->keyspace->delays, path_name(rt_buf_view(&delay_path)),
 		rt_slice_str(""), l->lock_delay_ms);
-	rt_buf_done(&delay_path);
 }
 
 /* --- the end */
@@ -544,26 +539,24 @@ static int64_t choose_id(const struct op_context *c, const struct keyspace *ks)
 static void put_roles(
 	const struct op_context *c, const struct keyspace *ks, bool by_reader, struct rt_buf *out)
 {
-	struct rt_buf names;
-	rt_buf_init(&names, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf names = { .max = SIZE_MAX };
 	access_put_roles_within(c->caller, by_reader ? POLICY_NODE_RIGHTS : POLICY_WRITE_RIGHTS,
 		ks->stored.root, &names);
 	RT_PUT(out, keys_lease_roles, names.len > 0 ? rt_buf_view(&names) : rt_slice_str(""));
-	rt_buf_done(&names);
 }
 
 static int add_lease(struct keys_call *call, const struct keys_stored_lease *stored, bool by_reader)
 {
 	const struct op_context *c = &call->context;
 	struct keyspace *ks = call->keyspace;
-	struct rt_buf *path = &c->s->keyspaces->path, data;
+	struct rt_buf *path = &c->s->keyspaces->path;
+	AUTO(rt_buf_done) struct rt_buf data = { .max = SIZE_MAX };
 	uint8_t room[NAME_BYTES];
 	struct rt_slice name = name_of(stored->lease.id, room);
 	rt_buf_clear(path);
 	rt_buf_slice(path, ks->stored.root);
 	rt_buf_str(path, "/" KEY_LEASES_NAME "/");
 	rt_buf_slice(path, name);
-	rt_buf_init(&data, SIZE_MAX);
 	RT_APPEND(&data, keys_stored_lease, stored);
 	bool has_roles = c->level >= DISK_LEASE_ROLES_LEVEL &&
 			 policy_mode(c->caller->policy) == POLICY_ENFORCE;
@@ -578,7 +571,6 @@ static int add_lease(struct keys_call *call, const struct keys_stored_lease *sto
 		ASSERT(l != NULL);
 		renew(call, l);
 	}
-	rt_buf_done(&data);
 	return err;
 }
 

@@ -3,6 +3,7 @@
  * A directory overlaps a span if it lies inside it, where the index has it, or if the span's first key begins with it.
  * Of the latter, those above the deepest one that holds the whole span say nothing about it. */
 #include "daemon/core/state/keys/keyspace_int.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define USUAL_PATH_BYTES 256u
@@ -164,12 +165,10 @@ static const struct znode *find_key(const struct keyspace *ks, struct rt_slice k
 	if (key.len == 0 || key.len > KEYS_KEY_BYTES)
 		return NULL;
 	uint8_t storage[USUAL_PATH_BYTES];
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	rt_buf_borrow(&path, storage, sizeof storage);
 	key_path(root_of(ks), key, &path);
 	const struct znode *n = state_find(ks->state, rt_buf_view(&path));
-	rt_buf_done(&path);
 	return n;
 }
 
@@ -239,8 +238,7 @@ static void find_outer(
 {
 	struct key_root root = root_of(ks);
 	uint8_t storage[USUAL_PATH_BYTES];
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	rt_buf_borrow(&path, storage, sizeof storage);
 	put_holder_path(root, span, &path);
 	const struct znode *holder = nearest(ks, &path);
@@ -256,7 +254,6 @@ static void find_outer(
 		key_directory_path(root, rt_slice_str(""), &path);
 		ret->v[ret->count++] = nearest(ks, &path);
 	}
-	rt_buf_done(&path);
 }
 
 /* Returns a zxid after which no child of the directory has been deleted. It never decreases. */

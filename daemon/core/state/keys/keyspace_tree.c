@@ -1,6 +1,8 @@
 /* Keeps a keyspace's indexes and leases in step with its znodes (K1, K2), whoever changes them or rolls them back. */
 #include "daemon/core/state/keys/keyspace_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 /* What a trailer has beside the key, which the memory budget counts as part of the path. */
 #define TRAILER_BYTES 32u
 
@@ -254,9 +256,8 @@ static void check_lease(const struct keyspace *ks, const struct lease *l, struct
 
 void keyspaces_check(const struct state *s)
 {
-	struct rt_buf path;
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	uint64_t items = 0, leased = 0, keys = 0, leases = 0;
-	rt_buf_init(&path, SIZE_MAX);
 	for (uint32_t handle = ROOT; handle < s->next_unused; handle++) {
 		const struct znode *n = tree_at(s, handle);
 		if (n->id == 0 || !is_indexed(n))
@@ -287,5 +288,4 @@ void keyspaces_check(const struct state *s)
 	}
 	ASSERT(items == 0 && leased == 0); /* K1: the index has exactly the keys */
 	ASSERT(keys == s->counts.keyspace_keys && leases == s->counts.leases);
-	rt_buf_done(&path);
 }

@@ -8,6 +8,8 @@
  * W1  what is charged follows from the keys and their ACLs, never from the shape of the index */
 #include "daemon/core/state/keys/keyspace_int.h"
 
+#include "schema/runtime/rt_auto.h"
+
 #define LENGTH_BYTES 4u
 #define RESULT_HEAD_BYTES (2 + LENGTH_BYTES) /* of an op_result, before its body */
 /* As an outcome: a dry run has come to an operation that could see a key whose deletion it has skipped. */
@@ -26,24 +28,20 @@ int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span, 
 {
 	const struct op_context *c = &call->context;
 	uint32_t right = op_def(op)->right;
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	if (c->caller->policy != NULL) /* only roles need it */
 		keyspace_span_path(&call->space, span, &path);
 	*ret = op_metered(
 		c, keyspace_access(c->caller, right, &call->space, span, rt_buf_view(&path)));
 	op_note_roles(c, ret->roles, right, rt_buf_view(&path));
-	rt_buf_done(&path);
 	return ret->roles != POLICY_REFUSED ? ZK_OK : call_deny_span(call, op, span);
 }
 
 int call_deny_span(struct keys_call *call, int32_t op, struct keys_span span)
 {
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	keyspace_span_path(&call->space, span, &path);
 	provenance_failure(&call->context, op, rt_buf_view(&path), ZK_NO_AUTH);
-	rt_buf_done(&path);
 	return ZK_NO_AUTH;
 }
 

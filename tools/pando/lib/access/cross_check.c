@@ -1,6 +1,8 @@
 #include "tools/pando/lib/access/cross_check.h"
 
 #include "common/text/path.h"
+#include "schema/runtime/rt_auto.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/tree/tree.h"
 
@@ -33,10 +35,9 @@ bool cross_check_identity(struct app *a, const struct accounts *all, struct rt_s
 					: "the account has been deleted");
 		return false;
 	}
-	struct rt_buf now;
+	AUTO(rt_buf_done) struct rt_buf now = { 0 };
 	app_warn(a, "%.*s: nobody has this identity; the account %.*s is %s", SHOWN(identity),
 		SHOWN(name), users_identity(account, &now));
-	rt_buf_done(&now);
 	return false;
 }
 
@@ -93,16 +94,13 @@ struct access_caller cross_caller(const struct rt_buf *identities, const struct 
 
 bool cross_decide(const struct access *request, uint32_t perms, const struct pando_acl *acl)
 {
-	struct rt_buf entries;
-	rt_buf_init(&entries, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf entries = { .max = SIZE_MAX };
 	for (; acl->scheme != NULL; acl++) {
 		rt_store32(rt_buf_grow(&entries, sizeof(uint32_t)), (uint32_t)acl->perms);
 		cross_put_identity(&entries, rt_slice_str(acl->scheme), rt_slice_str(acl->id));
 	}
-	bool permits = access_decide(request, perms,
+	return access_decide(request, perms,
 		(struct access_acl){ .entries = rt_slice_of(entries.p, entries.len) });
-	rt_buf_done(&entries);
-	return permits;
 }
 
 /* An address, or the digest identity of the account's own password, cannot be checked here. */
@@ -125,9 +123,8 @@ static void check_grant(struct app *a, const struct accounts *all, const struct 
 	const struct policy_rule *end = roles->rules + roles->count;
 	char path[POLICY_TARGET_MAX + 1];
 	(void)snprintf(path, sizeof path, "%.*s", SHOWN(grant->target));
-	struct ask *k = NULL;
-	struct rt_buf identities;
-	rt_buf_init(&identities, SIZE_MAX);
+	AUTO(ask_freep) struct ask *k = NULL;
+	AUTO(rt_buf_done) struct rt_buf identities = { .max = SIZE_MAX };
 	for (const struct policy_rule *r = grant; r < end && r->role_number == grant->role_number;
 		r++) {
 		struct rt_slice id;
@@ -148,8 +145,6 @@ static void check_grant(struct app *a, const struct accounts *all, const struct 
 				"an entry role:any:cdrwa would leave that to the roles",
 				SHOWN(r->target), SHOWN(r->role), SHOWN(grant->target), path);
 	}
-	rt_buf_done(&identities);
-	ask_free(k);
 }
 
 void cross_check_roles(struct app *a, const char *role, const char *identity)
@@ -179,16 +174,14 @@ void cross_check_accounts(struct app *a, const struct accounts_draft *users)
 	for (uint32_t i = 0; roles.mode == POLICY_ENFORCE && i < users->count; i++) {
 		if (users->entries[i].kind != ACCOUNT_USER)
 			continue;
-		struct rt_buf text, identities;
+		AUTO(rt_buf_done) struct rt_buf text = { 0 };
+		AUTO(rt_buf_done) struct rt_buf identities = { .max = SIZE_MAX };
 		const char *identity = users_identity(&users->entries[i], &text);
-		rt_buf_init(&identities, SIZE_MAX);
 		cross_put_identities(users->accounts, rt_slice_str(identity), &identities);
 		if (!access_reaches(roles.policy, vec_of(&identities), rt_slice_str("/")))
 			app_warn(a,
 				"%s: no role gives it a right on any node; see pando access bind",
 				identity);
-		rt_buf_done(&identities);
-		rt_buf_done(&text);
 	}
 	policy_draft_done(&roles);
 }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/access/shut_out.h"
 
 #define DIGEST "digest:"
@@ -44,9 +45,8 @@ int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct pol
 	for (int attempt = 0; attempt < SUPER_NODE_ATTEMPTS; attempt++) {
 		struct super_node node;
 		struct policy_draft roles;
-		struct rt_buf text;
+		AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 		bool raced = false;
-		rt_buf_init(&text, SIZE_MAX);
 		int r = read_node(a, &node, &roles);
 		if (r == OK)
 			r = edit(a, &roles, arg);
@@ -62,7 +62,6 @@ int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct pol
 			else
 				policy_free(written);
 		}
-		rt_buf_done(&text);
 		policy_draft_done(&roles);
 		super_node_done(&node);
 		if (!raced)
@@ -102,16 +101,14 @@ bool roles_binding_is(const struct policy_rule *rule, const char *pattern)
 void roles_show_identity(struct out *o, const struct policy_rule *binding)
 {
 	struct rt_slice scheme, id;
-	struct rt_buf shown;
+	AUTO(rt_buf_done) struct rt_buf shown = { .max = SIZE_MAX };
 	bool split = policy_split_identity(binding->target, &scheme, &id);
 	ASSERT(split);
-	rt_buf_init(&shown, SIZE_MAX);
 	policy_show_identity(&shown, scheme, id);
 	if (o->json)
 		js_text(o, (const char *)shown.p, shown.len);
 	else
 		out_shown(o, (const char *)shown.p, shown.len);
-	rt_buf_done(&shown);
 }
 
 static void put_key(struct out *o, const char *name, struct rt_slice key, struct rt_buf *room)
@@ -124,8 +121,7 @@ static void put_key(struct out *o, const char *name, struct rt_slice key, struct
 
 void roles_show_target(struct out *o, const struct policy_rule *grant)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (o->json) {
 		js_key(o, "prefix");
 		js_text(o, (const char *)grant->target.p, grant->target.len);
@@ -137,5 +133,4 @@ void roles_show_target(struct out *o, const struct policy_rule *grant)
 		put_key(o, "fromKey", grant->keys.from, &text);
 		put_key(o, "toKey", grant->keys.to, &text);
 	}
-	rt_buf_done(&text);
 }

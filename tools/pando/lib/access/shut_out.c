@@ -1,5 +1,7 @@
 #include "tools/pando/lib/access/shut_out.h"
 
+#include "schema/runtime/rt_auto.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/access/users.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/path_set.h"
@@ -97,9 +99,8 @@ static struct path_list known_identities(const struct side *side)
 	for (uint32_t i = 0; i < count; i++) {
 		if (entries[i].kind != ACCOUNT_USER)
 			continue;
-		struct rt_buf text;
+		AUTO(rt_buf_done) struct rt_buf text = { 0 };
 		path_set_add(&all, users_identity(&entries[i], &text));
-		rt_buf_done(&text);
 	}
 	const struct policy_rule *rules = policy_rules(side->policy, &count);
 	for (uint32_t i = 0; i < count; i++) {
@@ -116,13 +117,12 @@ static struct path_list known_identities(const struct side *side)
 static void compare(struct app *a, struct comparison c)
 {
 	bool is_certain = c.path != NULL || policy_mode(c.after.policy) == POLICY_ENFORCE;
-	struct path_list identities = known_identities(&c.before);
+	AUTO(path_list_done) struct path_list identities = known_identities(&c.before);
 	size_t losers = 0;
 	for (size_t i = 0; i < identities.count; i++) {
 		struct rt_slice identity = rt_slice_str(identities.paths[i]), scheme, id;
-		struct rt_buf name, losses;
-		rt_buf_init(&name, SIZE_MAX);
-		rt_buf_init(&losses, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf name = { .max = SIZE_MAX };
+		AUTO(rt_buf_done) struct rt_buf losses = { .max = SIZE_MAX };
 		(void)policy_split_identity(identity, &scheme, &id);
 		policy_show_identity(&name, scheme, id);
 		put_losses(&c, identity, &losses);
@@ -132,12 +132,9 @@ static void compare(struct app *a, struct comparison c)
 				is_certain
 					? ""
 					: "; until roles are enforced, only where an ACL says role:any");
-		rt_buf_done(&name);
-		rt_buf_done(&losses);
 	}
 	if (losers > NAMED_MAX)
 		app_warn(a, "%zu identities lose rights in all; see pando access test", losers);
-	path_list_done(&identities);
 }
 
 void shut_out_by_roles(struct app *a, const struct policy *before, const struct policy *after)
@@ -153,12 +150,11 @@ void shut_out_by_roles(struct app *a, const struct policy *before, const struct 
 
 void shut_out_by_accounts(struct app *a, const struct accounts *before)
 {
-	struct accounts_draft users = { 0 };
+	AUTO(accounts_draft_done) struct accounts_draft users = { 0 };
 	struct policy_draft roles;
 	if (roles_read(a, &roles) == OK && users_read(a, &users) == OK)
 		compare(a, (struct comparison){ .before = { roles.policy, before, .acl = any_role },
 				   .after = { roles.policy, users.accounts, .acl = any_role } });
-	accounts_draft_done(&users);
 	policy_draft_done(&roles);
 }
 
@@ -175,9 +171,9 @@ struct ask *shut_out_read_acl(struct app *a, const char *path)
 
 void shut_out_by_acl(struct app *a, const char *path, bool is_recursive, struct ask *before)
 {
-	struct ask *after = before != NULL ? shut_out_read_acl(a, path) : NULL;
-	struct accounts_draft users = { 0 };
-	struct policy_draft roles = { 0 };
+	AUTO(ask_freep) struct ask *after = before != NULL ? shut_out_read_acl(a, path) : NULL;
+	AUTO(accounts_draft_done) struct accounts_draft users = { 0 };
+	AUTO(policy_draft_done) struct policy_draft roles = { 0 };
 	if (after != NULL && roles_read(a, &roles) == OK && users_read(a, &users) == OK)
 		compare(a,
 			(struct comparison){ .before = { roles.policy, users.accounts,
@@ -185,8 +181,5 @@ void shut_out_by_acl(struct app *a, const char *path, bool is_recursive, struct 
 				.after = { roles.policy, users.accounts, .acl = after->reply->acl },
 				.path = path,
 				.is_recursive = is_recursive });
-	accounts_draft_done(&users);
-	policy_draft_done(&roles);
 	ask_free(before);
-	ask_free(after);
 }

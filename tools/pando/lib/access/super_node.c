@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "tools/pando/cli/ask_auto.h"
+
 static const struct pando_acl marking_acl[] = { { PANDO_ALL, POLICY_SUPER, "" },
 	{ 0, NULL, NULL } };
 
@@ -39,7 +41,9 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 		return app_fail(a, USAGE,
 			"%s belong to the whole tree; give the servers without the chroot %s",
 			kind->what, chroot);
-	struct ask *sync = ask_new_quiet(), *acl = NULL, *data = NULL;
+	AUTO(ask_freep) struct ask *sync = ask_new_quiet();
+	AUTO(ask_freep) struct ask *acl = NULL;
+	struct ask *data = NULL;
 	int r = wait_for(a, kind, sync, pando_sync_async(c, "/", 0, ask_done, sync));
 	if (r == OK) {
 		data = ret->data = ask_new_quiet();
@@ -62,8 +66,6 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 		else if (ret->text.len == 0) /* as others see it */
 			r = refused(a, kind, PANDO_NO_AUTH);
 	}
-	ask_free(sync);
-	ask_free(acl);
 	return r;
 }
 
@@ -84,7 +86,7 @@ int super_node_write(
 	*ret_raced = false;
 	if (old->exists && rt_slice_eq(text, old->text))
 		return OK;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int accepted = old->exists
 			       ? pando_set_async(a->main.client, path, text.p, text.len,
 					 old->version, 0, ask_done, k)
@@ -94,7 +96,6 @@ int super_node_write(
 		     k->result == PANDO_NO_NODE;
 	if (k->result != PANDO_OK && !*ret_raced)
 		r = refused(a, old->kind, k->result);
-	ask_free(k);
 	return r;
 }
 
@@ -102,7 +103,7 @@ bool super_user_is_caller(struct app *a, const char *name)
 {
 	if (!link_is_pandod(&a->main))
 		return false;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL);
 	bool is_super = false;
 	for (size_t i = 1; r == OK && i < k->reply->acl_count; i++) {
@@ -114,6 +115,5 @@ bool super_user_is_caller(struct app *a, const char *name)
 		is_super |= name == NULL && policy_entry_is_administrator(rt_slice_str(one->scheme),
 						    rt_slice_str(one->id));
 	}
-	ask_free(k);
 	return is_super;
 }

@@ -1,5 +1,6 @@
 #include "tools/pando/lib/access/users.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/access/shut_out.h"
 #include "tools/pando/lib/keyspace/leases.h"
 
@@ -27,13 +28,10 @@ int users_read(struct app *a, struct accounts_draft *ret)
 static int write_users(
 	struct app *a, const struct super_node *node, struct accounts_draft *u, bool *ret_raced)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	const char *wrong = accounts_draft_print(u, &text);
-	int r = wrong != NULL ? app_fail(a, REFUSED, "%s", wrong)
-			      : super_node_write(a, node, rt_slice_of(text.p, text.len), ret_raced);
-	rt_buf_done(&text);
-	return r;
+	return wrong != NULL ? app_fail(a, REFUSED, "%s", wrong)
+			     : super_node_write(a, node, rt_slice_of(text.p, text.len), ret_raced);
 }
 
 static void warn_of_effects(struct app *a, const struct accounts_draft *u)

@@ -2,6 +2,7 @@
 #include "tools/pando/lib/history/change.h"
 
 #include "common/history/past_changeset.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/history/line_diff.h"
 #include "tools/pando/lib/tree/node.h"
@@ -20,11 +21,9 @@ void moment_text(char *ret, int64_t unix_ms)
 static void put_description(struct out *o, const struct pando_change *change,
 	void (*put)(struct out *o, const char *text, size_t len))
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX / 4);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX / 4 };
 	past_describe(&text, change);
 	put(o, (const char *)text.p, text.len);
-	rt_buf_done(&text);
 }
 
 void change_describe(struct out *o, const struct pando_change *change)
@@ -34,11 +33,9 @@ void change_describe(struct out *o, const struct pando_change *change)
 
 void change_show_client(struct out *o, const struct pando_change *change)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX / 4);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX / 4 };
 	past_put_client(&text, change);
 	out_shown(o, (const char *)text.p, text.len);
-	rt_buf_done(&text);
 }
 
 static const char *type_of(const struct pando_stat *s)
@@ -201,11 +198,9 @@ void identities_json(struct out *o, const struct pando_acl *identities)
 	js_key(o, "identities");
 	js_open(o, '[');
 	for (const struct pando_acl *who = identities; who->scheme != NULL; who++) {
-		struct rt_buf text;
-		rt_buf_init(&text, SIZE_MAX / 4);
+		AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX / 4 };
 		rt_buf_fmt(&text, "%s:%s", who->scheme, who->id);
 		js_text(o, (const char *)text.p, text.len);
-		rt_buf_done(&text);
 	}
 	js_close(o, ']');
 }

@@ -5,7 +5,9 @@
 
 #include "common/history/past_touched.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/history/change.h"
 
 enum {
@@ -181,10 +183,9 @@ static int catch_up(struct app *a, struct link *l)
 {
 	int r, result;
 	do {
-		struct ask *k = ask_new_quiet();
+		AUTO(ask_freep) struct ask *k = ask_new_quiet();
 		r = ask_wait(a, k, pando_sync_async(l->client, "/", 0, ask_done, k), "/");
 		result = k->result;
-		ask_free(k);
 	} while (result == PANDO_SESSION_EXPIRED);
 	return result == PANDO_OK ? r : app_refused(a, result, NULL);
 }
@@ -192,8 +193,7 @@ static int catch_up(struct app *a, struct link *l)
 /* Opens a->other to one member, with the chroot, and says nothing if that fails. */
 static bool open_other(struct app *a, const char *member, size_t len)
 {
-	struct rt_buf servers;
-	rt_buf_init(&servers, SIZE_MAX / 4);
+	AUTO(rt_buf_done) struct rt_buf servers = { .max = SIZE_MAX / 4 };
 	rt_buf_fmt(&servers, "%.*s%s%c", (int)len, member, link_chroot(&a->main), 0);
 	int64_t timeout_ms = a->timeout_ms;
 	int fd = app_mute(a);
@@ -202,7 +202,6 @@ static bool open_other(struct app *a, const char *member, size_t len)
 		    catch_up(a, &a->other) == OK;
 	app_unmute(a, fd);
 	a->timeout_ms = timeout_ms;
-	rt_buf_done(&servers);
 	return open;
 }
 

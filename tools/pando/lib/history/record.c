@@ -1,6 +1,8 @@
 #include "tools/pando/lib/history/record.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/origin.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/lib/history/history_query.h"
@@ -29,7 +31,7 @@ static bool has_own_author(struct app *a, const struct past_changeset *changeset
 {
 	if (changeset->address == NULL)
 		return true;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	bool is_own = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL) ==
 			      OK &&
 		      has_identity(k->reply, "ip", changeset->address) &&
@@ -37,7 +39,6 @@ static bool has_own_author(struct app *a, const struct past_changeset *changeset
 	for (const struct pando_acl *one = changeset->identities; is_own && one->scheme != NULL;
 		one++)
 		is_own = has_identity(k->reply, one->scheme, one->id);
-	ask_free(k);
 	return is_own;
 }
 
@@ -117,7 +118,7 @@ void record_show_id(struct app *a, const char *verb)
 	if (!a->err.terminal || !a->out.terminal || a->out.json || a->main.client == NULL ||
 		!writes_in_bulk(verb) || record_capacity(a) == 0)
 		return;
-	struct path_list own = subtrees_of_history(a);
+	AUTO(path_list_done) struct path_list own = subtrees_of_history(a);
 	for (size_t i = 0; i <= own.count; i++) {
 		struct past_id id;
 		if (record_find_id(a, i == 0 ? "/" : own.paths[i - 1], seen_zxid, &id) < 2 ||
@@ -128,7 +129,6 @@ void record_show_id(struct app *a, const char *verb)
 		out_fmt(&a->err, "to undo it, use `pando undo %s`\n", past_id_format(id).text);
 		out_flush(&a->err);
 	}
-	path_list_done(&own);
 }
 
 /* ---- The history's size ---- */

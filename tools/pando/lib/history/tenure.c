@@ -4,6 +4,7 @@
 
 #include "common/locks/rc_places.h"
 #include "common/text/path.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/history_query.h"
 
@@ -36,10 +37,9 @@ static struct pando_history_query changes_since_joining(struct tenure t, const c
 
 void tenure_prefetch_began(struct app *a, struct tenure t)
 {
-	char *queue = queue_of(t);
+	AUTO(rt_freep) char *queue = queue_of(t);
 	if (has_history(a))
 		history_prefetch(a, changes_since_joining(t, queue), false);
-	rt_free(queue);
 }
 
 /* A semaphore's contender leaves the queue when its lease is granted. Any other waits for older contenders. */
@@ -58,7 +58,7 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 {
 	if (!has_history(a))
 		return 0;
-	char *queue = queue_of(t);
+	AUTO(rt_freep) char *queue = queue_of(t);
 	struct history_scan scan = { changes_since_joining(t, queue), .optional = true,
 		.may_be_denied = true, .is_local = true };
 	const struct pando_change *change = NULL;
@@ -88,7 +88,6 @@ int64_t tenure_began_ms(struct app *a, struct tenure t)
 	app_unmute(a, fd);
 	is_known = is_known && scan.hidden == 0;
 	history_scan_done(&scan);
-	rt_free(queue);
 	return is_known ? began_ms : 0;
 }
 

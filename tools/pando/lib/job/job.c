@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/job/job_members.h"
 
 enum { KILL_AGAIN_MS = 10 };
@@ -152,11 +153,10 @@ static void signal_once(struct job *job, const struct proc *proc, int sig, unsig
 void job_forward(struct job *job, int sig, unsigned flags)
 {
 	pid_t command = job->shared->pid[JOB_COMMAND], root = job_innermost(job);
-	struct procs list = job_processes(job);
+	AUTO(procs_done) struct procs list = job_processes(job);
 	for (size_t i = 0; i < list.count; i++)
 		if (command != 0 ? list.items[i].pid == command : list.items[i].parent == root)
 			signal_once(job, &list.items[i], sig, flags);
-	procs_done(&list);
 }
 
 /* Sends SIGTERM to the processes that are not in `stopped`, and adds them to it. */
@@ -169,7 +169,7 @@ static void terminate(struct job *job, unsigned flags, struct procs *stopped)
 	if (is_first)
 		job_bind_sessions(job, flags & JOB_WAS_HIT);
 	/* Parents first: a script whose step is ended would otherwise begin the next one. */
-	struct procs list = job_processes(job);
+	AUTO(procs_done) struct procs list = job_processes(job);
 	for (size_t i = 0; i < list.count; i++) {
 		const struct proc *proc = &list.items[i];
 		if (!is_first && (proc->parent != getpid() || proc->state != '?' ||
@@ -181,7 +181,6 @@ static void terminate(struct job *job, unsigned flags, struct procs *stopped)
 		if (proc->state == 'T')
 			job_signal(job, proc, flags & JOB_LOCK_PASSED_ON ? SIGKILL : SIGCONT);
 	}
-	procs_done(&list);
 }
 
 void job_stop_for_pando(struct job *job)
@@ -206,9 +205,8 @@ void job_stop(struct job *job, unsigned flags)
 		s->stop_delegated = true;
 		job_wake_helpers(job);
 	} else {
-		struct procs stopped = { 0 };
+		AUTO(procs_done) struct procs stopped = { 0 };
 		terminate(job, flags, &stopped);
-		procs_done(&stopped);
 	}
 }
 
@@ -224,10 +222,9 @@ int job_enforce(struct job *job, int limit_ms)
 	int64_t wait_ms = due_ms - now_ms;
 	if (wait_ms <= 0) {
 		job_bind_sessions(job, false);
-		struct procs list = job_processes(job);
+		AUTO(procs_done) struct procs list = job_processes(job);
 		for (size_t i = 0; i < list.count; i++)
 			job_signal(job, &list.items[i], SIGKILL);
-		procs_done(&list);
 		/* Repeat soon for processes that were being forked, then less often for unkillable ones. */
 		wait_ms = KILL_AGAIN_MS + (now_ms > kill_at_ms ? (now_ms - kill_at_ms) / 8 : 0);
 	}

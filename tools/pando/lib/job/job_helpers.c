@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/cli/tls_options.h"
 #include "tools/pando/lib/job/job_members.h"
 #include "tools/pando/lib/job/job_signals.h"
@@ -46,7 +47,7 @@ void job_helpers_init(char **argv)
  * does not run until the tracer detaches. */
 static void seize(struct helper *h, pid_t pid)
 {
-	struct procs threads = proc_threads(pid);
+	AUTO(procs_done) struct procs threads = proc_threads(pid);
 	for (size_t i = 0; i < threads.count; i++) {
 		if (ptrace(PTRACE_SEIZE, threads.items[i].pid, NULL, NULL) != 0)
 			continue;
@@ -54,7 +55,6 @@ static void seize(struct helper *h, pid_t pid)
 		ptrace(PTRACE_INTERRUPT, threads.items[i].pid, NULL, NULL);
 		procs_add(&h->seized, threads.items[i]);
 	}
-	procs_done(&threads);
 }
 
 /* False if the thread has yet to stop. */
@@ -78,7 +78,7 @@ static void freeze(struct helper *h)
 {
 	h->job->shared->frozen = true;
 	job_signals_wake();
-	struct procs list = job_processes(h->job);
+	AUTO(procs_done) struct procs list = job_processes(h->job);
 	for (size_t i = 0; i < list.count; i++) {
 		const struct proc *proc = &list.items[i];
 		if (proc->state == 'T')
@@ -86,7 +86,6 @@ static void freeze(struct helper *h)
 		else if (job_signal(h->job, proc, SIGSTOP) && !procs_have(&h->frozen, proc->pid))
 			procs_add(&h->frozen, *proc);
 	}
-	procs_done(&list);
 }
 
 /* Resumes children first, so that a shell within the job does not find them suspended. */
@@ -94,11 +93,10 @@ static void thaw(struct helper *h)
 {
 	if (h->frozen.count + h->seized.count == 0 || h->job->shared->overdue)
 		return;
-	struct procs list = job_processes(h->job);
+	AUTO(procs_done) struct procs list = job_processes(h->job);
 	for (size_t i = list.count; i-- > 0;)
 		if (procs_have(&h->frozen, list.items[i].pid))
 			job_signal(h->job, &list.items[i], SIGCONT);
-	procs_done(&list);
 	procs_done(&h->frozen);
 	detach_all(h);
 }

@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/job/job_signals.h"
 
 enum {
@@ -140,7 +141,7 @@ static bool has_parent_in(const struct procs *members, const struct proc *proc)
 static void sort_descendants(const struct job *job, struct procs *members, struct procs *daemons)
 {
 	pid_t root = job_innermost(job), command = job->shared->pid[JOB_COMMAND];
-	struct procs all = procs_below(root);
+	AUTO(procs_done) struct procs all = procs_below(root);
 	for (size_t i = 0; i < all.count; i++) {
 		const struct proc *proc = &all.items[i];
 		pid_t id = getsid(proc->pid);
@@ -153,7 +154,6 @@ static void sort_descendants(const struct job *job, struct procs *members, struc
 		else if (proc->parent == root && daemons != NULL)
 			procs_add(daemons, *proc);
 	}
-	procs_done(&all);
 }
 
 struct procs job_processes(const struct job *job)
@@ -169,14 +169,14 @@ struct procs job_processes(const struct job *job)
 
 struct procs job_daemons(const struct job *job)
 {
-	struct procs members = { 0 }, daemons = { 0 }, living = { 0 };
+	AUTO(procs_done) struct procs members = { 0 };
+	AUTO(procs_done) struct procs daemons = { 0 };
+	struct procs living = { 0 };
 	if (job->spares_daemons && !job->shared->empty)
 		sort_descendants(job, &members, &daemons);
 	for (size_t i = 0; i < daemons.count; i++)
 		if (daemons.items[i].state != 'Z')
 			procs_add(&living, daemons.items[i]);
-	procs_done(&members);
-	procs_done(&daemons);
 	return living;
 }
 
@@ -187,9 +187,8 @@ void job_bind_sessions(struct job *job, bool was_hit)
 		return;
 	int64_t unset = 0, since_ms = job_now() - (was_hit ? s->survey_ms + NOTICE_MS : 0);
 	atomic_compare_exchange_strong(&s->bound_since_ms, &unset, since_ms > 0 ? since_ms : 1);
-	struct procs members = job_processes(job);
+	AUTO(procs_done) struct procs members = job_processes(job);
 	note_sessions(job, &members, false);
-	procs_done(&members);
 }
 
 /* ---- Watching them ---- */
@@ -204,7 +203,8 @@ static int64_t cpu_us(void)
 static void survey(struct job *job)
 {
 	struct job_shared *s = job->shared;
-	struct procs members = { 0 }, daemons = { 0 };
+	AUTO(procs_done) struct procs members = { 0 };
+	AUTO(procs_done) struct procs daemons = { 0 };
 	bool is_bound = s->bound_since_ms != 0, has_exited = s->pid[JOB_COMMAND] == 0;
 	sort_descendants(job, &members, &daemons);
 	if (!is_bound)
@@ -214,8 +214,6 @@ static void survey(struct job *job)
 		s->only_daemons[is_bound] = true;
 		job_signals_wake();
 	}
-	procs_done(&members);
-	procs_done(&daemons);
 }
 
 int job_survey(struct job *job, bool news, int limit_ms)

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 bool proc_is_ours(void)
@@ -64,19 +65,18 @@ struct procs proc_threads(pid_t pid)
  * Their children still name them. */
 static void add_children_of_hidden(struct procs *list, pid_t parent)
 {
-	struct procs all = list_pids("/proc");
+	AUTO(procs_done) struct procs all = list_pids("/proc");
 	for (size_t i = 0; i < all.count; i++) {
 		struct proc proc = proc_read(all.items[i].pid);
 		if (proc.parent == parent)
 			procs_add(list, proc);
 	}
-	procs_done(&all);
 }
 
 static void add_children(struct procs *list, pid_t parent)
 {
 	char path[80], word[16];
-	struct procs threads = proc_threads(parent);
+	AUTO(procs_done) struct procs threads = proc_threads(parent);
 	if (threads.count == 0 && getpgid(parent) >= 0)
 		add_children_of_hidden(list, parent);
 	for (size_t i = 0; i < threads.count; i++) {
@@ -94,7 +94,6 @@ static void add_children(struct procs *list, pid_t parent)
 		}
 		(void)fclose(children);
 	}
-	procs_done(&threads);
 }
 
 struct procs procs_below(pid_t root)

@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/job/job_helpers.h"
 #include "tools/pando/lib/job/job_members.h"
 #include "tools/pando/lib/job/job_signals.h"
@@ -274,7 +275,7 @@ static void report_survivor(struct run *r)
 	if (now_ms - r->killed_ms < r->survived_ms + (pause_ms ?: SURVIVOR_MIN_MS))
 		return;
 	r->survived_ms = now_ms - r->killed_ms;
-	struct procs list = job_processes(&r->job);
+	AUTO(procs_done) struct procs list = job_processes(&r->job);
 	char who[80] = "a process of the command";
 	if (list.count > 0)
 		snprintf(who, sizeof who, "process %d (%s, state %c)", (int)list.items[0].pid,
@@ -284,7 +285,6 @@ static void report_survivor(struct run *r)
 		who, (long long)r->survived_ms / 1000,
 		r->guard->passed_on ? "the lock is lost, so another holder may be running"
 				    : "the lock stays held until it does, so nobody can take over");
-	procs_done(&list);
 }
 
 static void turn(struct run *r, int wait_ms)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/layout.h"
@@ -209,9 +210,8 @@ static void show(struct app *a, const struct key_lock *lock, size_t i, struct le
 static int warn_of_delay(
 	struct app *a, const struct keyspace *ks, const char *path, const char *suffix)
 {
-	struct rt_buf key, delay;
-	rt_buf_init(&key, SIZE_MAX);
-	rt_buf_init(&delay, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf delay = { .max = SIZE_MAX };
 	rt_buf_fmt(&key, "%s%s", path, suffix);
 	key_delay_path(rt_slice_str(ks->root), rt_slice_of(key.p, key.len), &delay);
 	struct pando_stat stat = { 0 };
@@ -223,8 +223,6 @@ static int warn_of_delay(
 			"%s%s: its session ended at %s; nobody can acquire it during the lock delay",
 			path, suffix, when);
 	}
-	rt_buf_done(&key);
-	rt_buf_done(&delay);
 	return r;
 }
 
@@ -265,7 +263,7 @@ int key_holders(struct app *a, const char *path)
 	int r = find_keyspace(a, path, &ks);
 	if (ks == NULL)
 		return r;
-	struct spellings s = spellings_of(&a->main, path);
+	AUTO(spellings_done) struct spellings s = spellings_of(&a->main, path);
 	struct leases leases = { 0 };
 	size_t count = 0;
 	bool exists = false;
@@ -279,7 +277,6 @@ int key_holders(struct app *a, const char *path)
 		key_lock_done(&lock);
 	}
 	leases_done(&leases);
-	spellings_done(&s);
 	if (r == OK && !exists && !a->out.json)
 		app_warn(a, "%s matches no key, so nobody holds it; `locks` lists all locks", path);
 	return r == OK && count == 0 ? key_warn_of_delay(a, path) : r;

@@ -1,5 +1,6 @@
 #include "tools/pando/lib/keyspace/spelling.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/history/history_query.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -89,15 +90,13 @@ static int may_be_respelled(
 int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret)
 {
 	bool may_differ;
-	char *trimmed = spelling_trimmed(path);
+	AUTO(rt_freep) char *trimmed = spelling_trimmed(path);
 	int r = may_be_respelled(a, l, trimmed, flags, &may_differ);
-	rt_free(trimmed);
-	struct spellings s = spellings_of(l, path);
+	AUTO(spellings_done) struct spellings s = spellings_of(l, path);
 	size_t chosen = 0;
 	if (r == OK && may_differ && s.count > 1)
 		r = choose(a, l, &s, flags, &chosen);
 	*ret = rt_strdup(s.path[chosen]);
-	spellings_done(&s);
 	return r;
 }
 
@@ -118,12 +117,11 @@ int spelling_warn_if_missing(struct app *a, const char *path)
 {
 	if (!a->err.terminal)
 		return OK;
-	struct spellings s = spellings_of(&a->main, path);
+	AUTO(spellings_done) struct spellings s = spellings_of(&a->main, path);
 	int r = OK, result = PANDO_NO_NODE;
 	for (size_t i = 0; r == OK && result == PANDO_NO_NODE && i < s.count; i++)
 		if (spelling_is_valid(&a->main, s.path[i]))
 			r = tree_stat(a, &a->main, s.path[i], &result, NULL);
-	spellings_done(&s);
 	if (r == OK && result == PANDO_NO_NODE)
 		app_warn(a, "%s matches no node yet", path);
 	return r;

@@ -7,6 +7,7 @@
  * before the first step. Each later plan takes the same path with new facts, as far as its first look. */
 #include "tools/pando/lib/plan/plan_int.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 /* In the order in which they are applied: votes are added before any is taken. */
@@ -151,9 +152,8 @@ void plan_lines(struct plan *p)
 __attribute__((format(printf, 2, 3))) static void hold(
 	const struct change *c, const char *format, ...)
 {
-	struct rt_buf why;
+	AUTO(rt_buf_done) struct rt_buf why = { .max = SIZE_MAX };
 	va_list arguments;
-	rt_buf_init(&why, SIZE_MAX);
 	va_start(arguments, format);
 	rt_buf_vfmt(&why, format, arguments);
 	va_end(arguments);
@@ -162,13 +162,11 @@ __attribute__((format(printf, 2, 3))) static void hold(
 			(const char *)why.p);
 	else
 		plan_refuse(c->p, "Nothing was done: %.*s", (int)why.len, (const char *)why.p);
-	rt_buf_done(&why);
 }
 
 static void check_other_changes(const struct change *c)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	FOR_MEMBERS (m, c) {
 		bool differs = !agree(&m->listed, &m->applied) && !is_listed_as_wanted(m);
 		if (differs && m->listed.value != NULL)
@@ -190,7 +188,6 @@ static void check_other_changes(const struct change *c)
 				"The member list has been changed without this directory, and is left as it is.%s",
 				rt_buf_text(&text));
 	}
-	rt_buf_done(&text);
 }
 
 static void check_new_host(const struct change *c, const struct member *m)
@@ -605,8 +602,7 @@ static void begin(struct change *c)
 
 static void report_unfinished(const struct change *c)
 {
-	struct rt_buf left;
-	rt_buf_init(&left, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf left = { .max = SIZE_MAX };
 	FOR_HOSTS (h, c->f)
 		if (h->install > INSTALL_DONE)
 			rt_buf_fmt(&left, " %s", h->name);
@@ -615,7 +611,6 @@ static void report_unfinished(const struct change *c)
 	if (left.len > 0)
 		plan_addf(c->p, STEP_FAIL, NULL, "Not finished:%.*s. Run this again later.",
 			(int)left.len, (const char *)left.p);
-	rt_buf_done(&left);
 }
 
 void plan_install(struct plan *p)

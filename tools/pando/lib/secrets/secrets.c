@@ -4,7 +4,9 @@
 
 #include "common/pki/secret.h"
 #include "common/text/utf8.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/secrets/secret_input.h"
 
 /* Output up to this size is never moved by a realloc, which would leave a copy. */
@@ -51,10 +53,7 @@ void ring_close(struct app *a, struct keyring *ring)
 
 char *full_path(const char *chroot, const char *path)
 {
-	size_t size = strlen(chroot) + strlen(path) + 1;
-	char *full = rt_alloc(size);
-	snprintf(full, size, "%s%s", chroot, *chroot != '\0' && strcmp(path, "/") == 0 ? "" : path);
-	return full;
+	return rt_format("%s%s", chroot, *chroot != '\0' && strcmp(path, "/") == 0 ? "" : path);
 }
 
 /* Returns what is wrong with the text as a property's value, or NULL. */
@@ -105,7 +104,7 @@ int secret_of_node(struct app *a, const struct keyring *ring, const char *path,
 	struct cipher_error error;
 	struct cipher_text value;
 	const char *data = node->data;
-	char *full = full_path(link_chroot(&a->main), path);
+	AUTO(rt_freep) char *full = full_path(link_chroot(&a->main), path);
 	size_t root_len;
 	int r = OK;
 	*ret = (struct clear_text){ NULL, 0 };
@@ -119,7 +118,6 @@ int secret_of_node(struct app *a, const struct keyring *ring, const char *path,
 			"%s is a configuration layer; `config get` and `config render` decrypt its secrets",
 			path);
 	}
-	rt_free(full);
 	return r;
 }
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
 
 enum { DEFAULT_PORT = 2181 };
@@ -77,23 +78,20 @@ static bool has_only_moved(const struct setup_dir *dir, struct rt_slice text, si
 {
 	struct setup_path path = setup_path_of(dir, NULL, "admin.env");
 	size_t tail = strlen(".key'\n") + setup_script("relocate.sh").len;
-	struct tls_file old = { 0 };
+	AUTO(tls_file_done) struct tls_file old = { 0 };
 	struct tls_error error;
-	bool same = text.len > head + tail && tls_file_read(path.text, path.text, &old, &error) &&
-		    old.len > head + tail && memcmp(old.bytes, text.p, head) == 0 &&
-		    memcmp(old.bytes + old.len - tail, text.p + text.len - tail, tail) == 0;
-	tls_file_done(&old);
-	return same;
+	return text.len > head + tail && tls_file_read(path.text, path.text, &old, &error) &&
+	       old.len > head + tail && memcmp(old.bytes, text.p, head) == 0 &&
+	       memcmp(old.bytes + old.len - tail, text.p + text.len - tail, tail) == 0;
 }
 
 int admin_env_write(struct setup_dir *dir)
 {
 	char absolute[PATH_MAX];
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	if (realpath(dir->path, absolute) == NULL)
 		return app_fail(
 			dir->app, FAILED, "cannot resolve %s: %s", dir->path, strerror(errno));
-	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_str(&text,
 		"# Source this to act as the super user. pando setup rewrites it.\nexport PANDO_SERVERS='");
 	admin_env_servers(dir, &text);
@@ -106,7 +104,5 @@ int admin_env_write(struct setup_dir *dir)
 	/* The install scripts set this. They must leave a copy of the directory as it is. */
 	bool stays = getenv("pando_setup_has_run") != NULL &&
 		     has_only_moved(dir, rt_buf_view(&text), head);
-	int r = stays ? OK : setup_dir_put(dir, NULL, "admin.env", rt_buf_view(&text), 0600);
-	rt_buf_done(&text);
-	return r;
+	return stays ? OK : setup_dir_put(dir, NULL, "admin.env", rt_buf_view(&text), 0600);
 }

@@ -4,6 +4,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "schema/runtime/rt_auto.h"
+
 enum { DURATION_DAYS_MAX = 36500, LABEL_BYTES_MAX = 63 };
 
 /* A wildcard may be the first label. The last one is not a number, which catches mistyped addresses. */
@@ -74,7 +76,7 @@ struct cert_expiry cert_expiry_of(const char *path)
 {
 	struct cert_expiry expiry = { .is_near = true, .is_over = true };
 	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES };
-	struct tls_bundle bundle = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle bundle = { 0 };
 	struct tls_error error;
 	uint64_t now_s = (uint64_t)time(NULL);
 	bool readable = tls_bundle_read(&source, &bundle, &error);
@@ -92,7 +94,6 @@ struct cert_expiry cert_expiry_of(const char *path)
 		(void)snprintf(expiry.text, sizeof expiry.text, "%.400s %s at %s", path,
 			expiry.is_over ? "expired" : "expires", cert_time(end, when));
 	}
-	tls_bundle_done(&bundle);
 	return expiry;
 }
 
@@ -111,14 +112,13 @@ static bool verifies(X509_STORE *store, STACK_OF(X509) * chain, const char *host
 bool cert_suits_member(const char *ca_path, const char *path, const char *host)
 {
 	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES };
-	struct tls_bundle file = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle file = { 0 };
 	struct tls_error error;
 	X509_STORE *store = X509_STORE_new();
 	bool suits = store != NULL && tls_trust(store, ca_path, NULL, &error) &&
 		     tls_bundle_read(&source, &file, &error) &&
 		     verifies(store, file.certificates, host, X509_PURPOSE_SSL_SERVER) &&
 		     verifies(store, file.certificates, host, X509_PURPOSE_SSL_CLIENT);
-	tls_bundle_done(&file);
 	X509_STORE_free(store);
 	return suits;
 }

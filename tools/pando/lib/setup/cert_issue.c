@@ -11,6 +11,7 @@
 #include "common/files/atomic_file.h"
 #include "common/files/durable.h"
 #include "common/pki/secret.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/lib/setup/cert.h"
 
@@ -175,15 +176,14 @@ static X509 *staged_certificate(const struct paths *paths)
 {
 	struct tls_source cert_file = { .path = paths->staged, .needs = TLS_CERTIFICATES };
 	struct tls_source key_file = { .path = paths->key, .needs = TLS_KEYS };
-	struct tls_bundle certs = { 0 }, keys = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle certs = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle keys = { 0 };
 	struct tls_error error;
 	struct tls_key_pair pair;
 	bool found = !exists(paths->cert) && tls_bundle_read(&cert_file, &certs, &error) &&
 		     tls_bundle_read(&key_file, &keys, &error) &&
 		     tls_choose_key_pair(&certs, &keys, 0, &pair);
 	X509 *cert = found ? X509_dup(pair.certificate) : NULL;
-	tls_bundle_done(&certs);
-	tls_bundle_done(&keys);
 	return cert;
 }
 
@@ -401,7 +401,7 @@ int cert_renew(
 	struct app *a, const char *ca_dir, const char *path, int64_t lifetime_s, struct rt_buf *out)
 {
 	struct cert_ca ca;
-	struct tls_bundle old = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle old = { 0 };
 	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES, .wants = TLS_KEYS };
 	struct request request = { .lifetime_s = lifetime_s, .issuer = &ca };
 	struct tls_error error;
@@ -415,7 +415,6 @@ int cert_renew(
 		app_warn(a, "%s is not renewed: it is a CA's, or is from another CA", path);
 	else if (cert != NULL)
 		r = sign_again(a, cert, &request, out);
-	tls_bundle_done(&old);
 	cert_ca_done(&ca);
 	return r;
 }

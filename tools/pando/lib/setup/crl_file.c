@@ -6,6 +6,7 @@
 #include <openssl/pem.h>
 
 #include "common/pki/tls_revoked_key.h"
+#include "schema/runtime/rt_auto.h"
 
 /* What X509_CRL_get0_by_serial and _by_cert return, unless the entry only ends a hold. */
 enum { LISTED = 1 };
@@ -95,7 +96,7 @@ enum take { TAKE_ALL, TAKE_NEWS, TAKE_OWN_NEWS };
 static int take(struct crl_file *file, const char *path, enum take which)
 {
 	struct tls_source source = { .path = path, .wants = TLS_CRLS };
-	struct tls_bundle bundle = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle bundle = { 0 };
 	struct tls_error error;
 	if (access(path, F_OK) != 0 && errno == ENOENT)
 		return OK;
@@ -115,7 +116,6 @@ static int take(struct crl_file *file, const char *path, enum take which)
 		if (!push(file, crl))
 			r = app_fail(file->app, FAILED, "cannot read %s: %s", path, tls_reason());
 	}
-	tls_bundle_done(&bundle);
 	return r;
 }
 
@@ -151,15 +151,15 @@ static bool read_crls(const char *path, struct tls_bundle *ret)
 
 uint64_t crl_file_count_own(const char *path)
 {
-	struct tls_bundle file = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle file = { 0 };
 	uint64_t count = read_crls(path, &file) ? tls_count_revocations(file.crls) : 0;
-	tls_bundle_done(&file);
 	return count;
 }
 
 bool crl_file_is_behind(const char *path, const char *other_path)
 {
-	struct tls_bundle file = { 0 }, other = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle file = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle other = { 0 };
 	bool behind = false, readable = read_crls(path, &file) && read_crls(other_path, &other);
 	for (int i = 0; readable && i < sk_X509_CRL_num(other.crls); i++) {
 		X509_CRL *later = sk_X509_CRL_value(other.crls, i);
@@ -170,8 +170,6 @@ bool crl_file_is_behind(const char *path, const char *other_path)
 			behind |= supersedes(later, crl) && !includes(crl, later);
 		}
 	}
-	tls_bundle_done(&other);
-	tls_bundle_done(&file);
 	return behind;
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/text/host_port.h"
 #include "common/text/properties.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 
 #define DIGITS "0123456789"
@@ -267,9 +268,8 @@ static int append_line(struct app *a, struct ensemble_conf *conf)
 		rt_buf_char(&conf->text, '\n');
 		return OK;
 	}
-	struct rt_buf line, next;
-	rt_buf_init(&line, SIZE_MAX);
-	rt_buf_init(&next, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf line = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf next = { .max = SIZE_MAX };
 	bool follows = append_line_like(conf, host, &conf->hosts[0], &line);
 	for (const struct setup_host *other = conf->hosts + 1; follows && other < host; other++) {
 		rt_buf_clear(&next);
@@ -284,8 +284,6 @@ static int append_line(struct app *a, struct ensemble_conf *conf)
 			"the members have ports or client addresses of their own, so those of %s are not "
 			"known; add its line to ensemble.conf yourself, as in server.%d=%s",
 			host->name, host->id, rt_buf_text(&line));
-	rt_buf_done(&next);
-	rt_buf_done(&line);
 	return r;
 }
 

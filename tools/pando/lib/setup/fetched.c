@@ -7,6 +7,7 @@
 
 #include "common/files/revisions.h"
 #include "common/text/host_port.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_shell.h"
@@ -57,26 +58,22 @@ struct setup_path fetched_path(
 
 static int run(const struct fetched *f, const char *verb, const char *path, const char *host)
 {
-	struct rt_buf script;
-	rt_buf_init(&script, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf script = { .max = SIZE_MAX };
 	rt_buf_slice(&script, setup_script("fetch.sh"));
-	int r = setup_shell(f->dir->app,
+	return setup_shell(f->dir->app,
 		(const char *[]){ "-c", rt_buf_text(&script), "sh", verb, path, host, NULL });
-	rt_buf_done(&script);
-	return r;
 }
 
 /* Appends a file as whole lines, unless it is missing or empty. */
 static int append_file(const struct fetched *f, const char *path, struct rt_buf *out)
 {
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct stat st;
 	if (lstat(path, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size == 0)
 		return OK;
 	int r = setup_dir_load(f->dir, path, &file);
 	if (r == OK)
 		conf_text_append(out, rt_slice_of(file.bytes, file.len));
-	tls_file_done(&file);
 	return r;
 }
 
@@ -97,9 +94,8 @@ static int count_servers(struct rt_slice text)
 static int read_id(const struct fetched *f, struct fetched_host *host)
 {
 	struct rt_slice conf = rt_buf_view(&host->conf), rest = conf;
-	struct rt_buf ids;
+	AUTO(rt_buf_done) struct rt_buf ids = { .max = SIZE_MAX };
 	int64_t id = -1;
-	rt_buf_init(&ids, SIZE_MAX);
 	int r = append_file(f, fetched_path(f, host, ".myid").text, &ids);
 	for (struct conf_line line; count_servers(conf) == 1 && conf_text_next(&rest, &line);)
 		if (is_server_line(&line))
@@ -110,7 +106,6 @@ static int read_id(const struct fetched *f, struct fetched_host *host)
 	(void)text_number(conf_text_get(conf, "myid").text, 0, SETUP_ID_MAX, &id);
 	(void)text_number(conf_text_get(conf, "serverId").text, 0, SETUP_ID_MAX, &id);
 	host->id = (int)id;
-	rt_buf_done(&ids);
 	return r;
 }
 
@@ -118,9 +113,8 @@ static int read_host(const struct fetched *f, struct fetched_host *host)
 {
 	struct setup_path conf = fetched_path(f, host, "pando.conf");
 	struct rt_slice shared, own;
-	struct rt_buf dynamic;
+	AUTO(rt_buf_done) struct rt_buf dynamic = { .max = SIZE_MAX };
 	struct stat st;
-	rt_buf_init(&dynamic, SIZE_MAX);
 	int r = append_file(f, conf.text, &host->conf);
 	if (r == OK)
 		r = append_file(f, fetched_path(f, host, ".dynamic").text, &dynamic);
@@ -128,7 +122,6 @@ static int read_host(const struct fetched *f, struct fetched_host *host)
 	for (struct conf_line line; conf_text_next(&rest, &line);)
 		if (is_server_line(&line))
 			conf_text_append(&host->conf, line.raw);
-	rt_buf_done(&dynamic);
 	host->is_up = host->conf.len > 0;
 	host->is_managed = host_conf_split(rt_buf_view(&host->conf), &shared, &own);
 	host->revision = revisions_last(conf.text).number;

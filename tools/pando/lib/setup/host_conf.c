@@ -1,6 +1,7 @@
 #include "tools/pando/lib/setup/host_conf.h"
 
 #include "common/pki/tls_files.h"
+#include "schema/runtime/rt_auto.h"
 
 #define OWN_SETTINGS                                                                               \
 	"# Settings of this host alone go below this line, where pando setup keeps them."
@@ -84,14 +85,13 @@ static bool append_own(const struct setup_dir *dir, const struct setup_host *hos
 int host_conf_own(const struct setup_dir *dir, const struct setup_host *host, struct rt_buf *out)
 {
 	struct setup_path path = setup_path_of(dir, host, "pando.conf");
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	if (!setup_dir_has(dir, host, "pando.conf"))
 		return OK;
 	int r = setup_dir_load(dir, path.text, &file);
 	if (r == OK && !append_own(dir, host, rt_slice_of(file.bytes, file.len), out))
 		r = app_fail(dir->app, FAILED, "%s was not written by pando setup; move it away",
 			path.text);
-	tls_file_done(&file);
 	return r;
 }
 
@@ -100,8 +100,7 @@ static int put(
 {
 	char complete[sizeof "hosts//" COMPLETE + sizeof host->name];
 	(void)snprintf(complete, sizeof complete, "hosts/%s/" COMPLETE, host->name);
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	rt_buf_fmt(&text,
 		"# For %s. To change it, edit ensemble.conf and run pando setup again.\nserverId=%d\n\n",
 		host->name, host->id);
@@ -112,7 +111,6 @@ static int put(
 			 : setup_dir_put(dir, host, "pando.conf", rt_buf_view(&text), 0600);
 	if (r == OK && !as_found && setup_dir_has(dir, host, COMPLETE))
 		r = setup_dir_retire(dir, host, COMPLETE);
-	rt_buf_done(&text);
 	return r;
 }
 
@@ -124,15 +122,12 @@ int host_conf_put(struct setup_dir *dir, const struct setup_host *host, struct r
 int host_conf_draft(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own)
 {
 	char name[sizeof "hosts//pando.conf" + sizeof host->name];
-	struct rt_buf text;
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	(void)snprintf(name, sizeof name, "hosts/%s/pando.conf", host->name);
-	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_str(&text, OWN_SETTINGS "\n");
 	rt_buf_slice(&text, own);
-	int r = setup_dir_create_host(dir, host)
-			?: setup_dir_put(dir, NULL, name, rt_buf_view(&text), 0600);
-	rt_buf_done(&text);
-	return r;
+	return setup_dir_create_host(dir, host)
+		       ?: setup_dir_put(dir, NULL, name, rt_buf_view(&text), 0600);
 }
 
 bool host_conf_is_edited(
@@ -161,12 +156,10 @@ bool host_conf_is_as_found(const struct setup_dir *dir, const struct setup_host 
 
 int host_conf_update(struct setup_dir *dir, const struct setup_host *host)
 {
-	struct rt_buf own;
-	rt_buf_init(&own, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
 	int r = host_conf_own(dir, host, &own);
 	if (r == OK)
 		r = put(dir, host, rt_buf_view(&own), host_conf_is_as_found(dir, host));
-	rt_buf_done(&own);
 	return r;
 }
 
@@ -174,11 +167,9 @@ struct conf_value host_conf_get(
 	const struct setup_dir *dir, const struct setup_host *host, const char *key)
 {
 	struct tls_file conf;
-	struct rt_buf own;
-	rt_buf_init(&own, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
 	(void)append_own(dir, host, peek(dir, host, "pando.conf", &conf), &own);
 	struct conf_value value = conf_text_get(rt_buf_view(&own), key);
-	rt_buf_done(&own);
 	tls_file_done(&conf);
 	return value.is_set ? value : conf_text_get(rt_buf_view(&dir->conf.text), key);
 }

@@ -7,6 +7,7 @@
 #include "common/files/durable.h"
 #include "common/pki/secret.h"
 #include "common/pki/tls_files.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
 
 #define KEY_NAME "backup.key"
@@ -19,13 +20,11 @@ static struct rt_slice bytes_of(const struct tls_file *file)
 /* Whether writing the key there would lose nothing. */
 static bool is_free_for(const char *path, struct rt_slice key)
 {
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct tls_error error;
 	if (access(path, F_OK) != 0 && errno == ENOENT)
 		return true;
-	bool same = tls_file_read(path, path, &file, &error) && rt_slice_eq(bytes_of(&file), key);
-	tls_file_done(&file);
-	return same;
+	return tls_file_read(path, path, &file, &error) && rt_slice_eq(bytes_of(&file), key);
 }
 
 static bool is_free_everywhere(const struct setup_dir *dir, const char *name, struct rt_slice key)
@@ -72,14 +71,12 @@ static int retire(struct setup_dir *dir, struct rt_slice key)
 static int replace(struct setup_dir *dir)
 {
 	struct setup_path path = setup_path_of(dir, NULL, KEY_NAME);
-	struct tls_file old = { 0 };
+	AUTO(tls_file_done) struct tls_file old = { 0 };
 	struct tls_error error;
-	int r = tls_file_read(path.text, path.text, &old, &error)
-			? retire(dir, bytes_of(&old))
-			: app_fail(dir->app, FAILED, "%s; --new-backup-key needs the present key",
-				  error.text);
-	tls_file_done(&old);
-	return r;
+	return tls_file_read(path.text, path.text, &old, &error)
+		       ? retire(dir, bytes_of(&old))
+		       : app_fail(dir->app, FAILED, "%s; --new-backup-key needs the present key",
+				 error.text);
 }
 
 /* The unit's sandbox lets pandod write below its dataDir, and in /var/lib/pando. */

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/files/durable.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/conf_text.h"
 #include "tools/pando/lib/setup/setup_certs.h"
 #include "tools/pando/lib/setup/setup_revoked.h"
@@ -35,9 +36,8 @@ static bool is_foreign(const char *path, const struct tls_bundle *cas)
 
 static int trust_and_sign_with(struct setup_dir *dir, struct rt_slice cert, struct rt_slice key)
 {
-	struct tls_file old = { 0 };
-	struct rt_buf both;
-	rt_buf_init(&both, SIZE_MAX);
+	AUTO(tls_file_done) struct tls_file old = { 0 };
+	AUTO(rt_buf_done) struct rt_buf both = { .max = SIZE_MAX };
 	int r = setup_dir_load(dir, setup_path_of(dir, NULL, "ca.crt").text, &old);
 	if (r == OK && memmem(old.bytes, old.len, cert.p, cert.len) == NULL) {
 		rt_buf_put(&both, old.bytes, old.len);
@@ -46,8 +46,6 @@ static int trust_and_sign_with(struct setup_dir *dir, struct rt_slice cert, stru
 	}
 	if (r == OK && !setup_dir_holds(dir, NULL, "ca.key", key))
 		r = setup_dir_keep(dir, NULL, "ca.key");
-	rt_buf_done(&both);
-	tls_file_done(&old);
 	return r == OK ? setup_dir_put(dir, NULL, "ca.key", key, 0600) : r;
 }
 
@@ -68,7 +66,8 @@ static int give_it_a_list(struct setup_dir *dir)
 
 int setup_ca_add(struct setup_dir *dir)
 {
-	struct tls_file cert = { 0 }, key = { 0 };
+	AUTO(tls_file_done) struct tls_file cert = { 0 };
+	AUTO(tls_file_done) struct tls_file key = { 0 };
 	if (!setup_dir_has(dir, NULL, "ca.crt"))
 		return app_fail(dir->app, FAILED,
 			"%s has no CA to replace; --secure creates the first CA", dir->path);
@@ -82,8 +81,6 @@ int setup_ca_add(struct setup_dir *dir)
 	if (r == OK)
 		r = trust_and_sign_with(
 			dir, rt_slice_of(cert.bytes, cert.len), rt_slice_of(key.bytes, key.len));
-	tls_file_done(&cert);
-	tls_file_done(&key);
 	return r == OK ? give_it_a_list(dir) : r;
 }
 
@@ -119,7 +116,7 @@ int setup_ca_drop_old(struct setup_dir *dir)
 {
 	struct setup_path path = setup_path_of(dir, NULL, NEXT "/ca.crt");
 	struct renewal_check check = { .app = dir->app };
-	struct tls_file cert = { 0 };
+	AUTO(tls_file_done) struct tls_file cert = { 0 };
 	if (!setup_dir_has(dir, NULL, NEXT "/ca.crt")) {
 		app_warn(dir->app, "no CA is being replaced, so none was dropped");
 		return OK;
@@ -134,7 +131,6 @@ int setup_ca_drop_old(struct setup_dir *dir)
 	if (r == OK)
 		r = setup_dir_put(dir, NULL, "ca.crt", rt_slice_of(cert.bytes, cert.len), 0644);
 	tls_bundle_done(&check.next);
-	tls_file_done(&cert);
 	return r == OK ? remove_next(dir) : r;
 }
 
@@ -160,14 +156,13 @@ static int recall_key(struct setup_dir *dir, const struct tls_bundle *cas)
 			    is_retired_ca_key, alphasort);
 	for (int i = 0; i < count; i++) {
 		char name[sizeof SETUP_RETIRED "/" + NAME_MAX];
-		struct tls_file key = { 0 };
+		AUTO(tls_file_done) struct tls_file key = { 0 };
 		(void)snprintf(name, sizeof name, SETUP_RETIRED "/%s", names[i]->d_name);
 		struct setup_path path = setup_path_of(dir, NULL, name);
 		if (r == OK && is_key_of(path.text, cas))
 			r = setup_dir_load(dir, path.text, &key)
 				    ?: setup_dir_put(dir, NULL, "ca.key",
 					       rt_slice_of(key.bytes, key.len), 0600);
-		tls_file_done(&key);
 		free(names[i]);
 	}
 	free((void *)names);
@@ -176,7 +171,8 @@ static int recall_key(struct setup_dir *dir, const struct tls_bundle *cas)
 
 int setup_ca_retire_foreign(struct setup_dir *dir)
 {
-	struct tls_bundle cas, key = { 0 };
+	struct tls_bundle cas;
+	AUTO(tls_bundle_done) struct tls_bundle key = { 0 };
 	struct setup_path key_path = setup_path_of(dir, NULL, "ca.key");
 	int r = OK;
 	bool has_cas = read_part(setup_path_of(dir, NULL, "ca.crt").text, TLS_CERTIFICATES, &cas);
@@ -187,7 +183,6 @@ int setup_ca_retire_foreign(struct setup_dir *dir)
 	if (r == OK && has_cas && is_foreign(setup_path_of(dir, NULL, "admin.crt").text, &cas))
 		r = setup_dir_retire(dir, NULL, "admin.key")
 			    ?: setup_dir_retire(dir, NULL, "admin.crt");
-	tls_bundle_done(&key);
 	tls_bundle_done(&cas);
 	return r;
 }

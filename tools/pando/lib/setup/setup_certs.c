@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
 
 static int is_certificate(const struct dirent *entry)
@@ -106,10 +107,9 @@ int setup_certs_require(const struct setup_dir *dir)
 static int renew(void *arg, const struct setup_cert *cert)
 {
 	struct setup_dir *dir = arg;
-	struct rt_buf pem;
+	AUTO(rt_buf_done) struct rt_buf pem = { .max = SIZE_MAX };
 	if (cert->kind == SETUP_CERT_CA)
 		return OK;
-	rt_buf_init(&pem, SIZE_MAX);
 	int r = cert_renew(dir->app, dir->path, cert->path, dir->lifetime_s, &pem);
 	/* A CRL that this copy of the directory has yet to see may list only the old serial number. */
 	if (r == OK && pem.len > 0)
@@ -119,7 +119,6 @@ static int renew(void *arg, const struct setup_cert *cert)
 	if (r == OK && pem.len > 0 && cert->kind == SETUP_CERT_CLIENT)
 		app_warn(dir->app, "renewed %s; give it to its client, whose key stays the same",
 			cert->path);
-	rt_buf_done(&pem);
 	return r;
 }
 

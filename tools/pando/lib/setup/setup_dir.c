@@ -15,6 +15,7 @@
 #include "common/files/durable.h"
 #include "common/pki/secret.h"
 #include "common/text/properties.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_hex.h"
 #include "tools/pando/lib/setup/admin_env.h"
@@ -72,12 +73,10 @@ int setup_dir_load(const struct setup_dir *dir, const char *path, struct tls_fil
 
 static bool holds(const char *path, struct rt_slice bytes)
 {
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct tls_error error;
-	bool same = tls_file_read(path, path, &file, &error) &&
-		    rt_slice_eq(rt_slice_of(file.bytes, file.len), bytes);
-	tls_file_done(&file);
-	return same;
+	return tls_file_read(path, path, &file, &error) &&
+	       rt_slice_eq(rt_slice_of(file.bytes, file.len), bytes);
 }
 
 bool setup_dir_holds(const struct setup_dir *dir, const struct setup_host *host, const char *name,
@@ -143,11 +142,10 @@ static int write_script(
 {
 	static const char mark[] = "pando setup rewrites it.";
 	struct setup_path path = setup_path_of(dir, host, name);
-	struct tls_file old = { 0 };
+	AUTO(tls_file_done) struct tls_file old = { 0 };
 	struct tls_error error;
 	bool is_foreign = tls_file_read(path.text, path.text, &old, &error) &&
 			  memmem(old.bytes, old.len, mark, strlen(mark)) == NULL;
-	tls_file_done(&old);
 	if (!is_foreign)
 		return setup_dir_put(dir, host, name, setup_script(source), 0700);
 	app_warn(dir->app, "%s was not written by pando setup; move it away to get pando's script",
@@ -166,7 +164,7 @@ static int make_directory(const struct setup_dir *dir, const char *path)
 int setup_dir_keep(struct setup_dir *dir, const struct setup_host *host, const char *name)
 {
 	struct setup_path path = setup_path_of(dir, host, name);
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct stat st;
 	char copy[NAME_MAX];
 	if (!exists(path.text) || (stat(path.text, &st) == 0 && st.st_size == 0))
@@ -180,7 +178,6 @@ int setup_dir_keep(struct setup_dir *dir, const struct setup_host *host, const c
 			host != NULL ? host->name : "", host != NULL ? "-" : "", name);
 		r = write_file(dir, NULL, copy, rt_slice_of(file.bytes, file.len));
 	}
-	tls_file_done(&file);
 	return r;
 }
 
@@ -219,11 +216,10 @@ static int load(struct app *a, struct setup_dir *dir, const char *path, bool loc
 	dir->is_new = !exists(conf.text);
 	if (dir->is_new)
 		return ensemble_conf_init(a, &dir->conf, conf.text, ensemble_conf_template());
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	int r = setup_dir_load(dir, conf.text, &file);
 	if (r == OK)
 		r = ensemble_conf_init(a, &dir->conf, conf.text, rt_slice_of(file.bytes, file.len));
-	tls_file_done(&file);
 	return r;
 }
 
@@ -317,7 +313,7 @@ static int copy_to_host(
 {
 	struct setup_path from = setup_path_of(dir, NULL, name),
 			  to = setup_path_of(dir, host, name);
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	int r = setup_dir_load(dir, from.text, &file);
 	struct rt_slice bytes = rt_slice_of(file.bytes, file.len);
 	if (r == OK && is_key && exists(to.text) && !holds(to.text, bytes)) /* D1: no key is lost */
@@ -329,7 +325,6 @@ static int copy_to_host(
 			from.text, to.text);
 	else if (r == OK)
 		r = write_file(dir, host, name, bytes);
-	tls_file_done(&file);
 	return r;
 }
 
@@ -439,15 +434,13 @@ static int write_keys(struct setup_dir *dir)
 /* With the file `servers`, pando on that host connects with TLS and /etc/pando/ca.crt. */
 static int write_host_files(struct setup_dir *dir, const struct setup_host *host)
 {
-	struct rt_buf servers;
-	rt_buf_init(&servers, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf servers = { .max = SIZE_MAX };
 	admin_env_servers(dir, &servers);
 	rt_buf_char(&servers, '\n');
 	int r = host_conf_update(dir, host);
 	if (r == OK && !host_conf_is_as_found(dir, host) && admin_env_uses_tls(dir) &&
 		setup_dir_has(dir, host, "ca.crt"))
 		r = write_file(dir, host, "servers", rt_buf_view(&servers));
-	rt_buf_done(&servers);
 	return r == OK ? write_script(dir, host, "install", "install_host.sh") : r;
 }
 

@@ -12,6 +12,7 @@
 
 #include "common/files/revisions.h"
 #include "common/pki/secret.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/setup/fetched.h"
 #include "tools/pando/lib/setup/host_conf.h"
@@ -44,9 +45,8 @@ static int replace(struct setup_dir *dir, const struct setup_host *host, const c
 static int copy(
 	struct setup_dir *dir, const char *from, const struct setup_host *host, const char *name)
 {
-	struct tls_file file = { 0 };
-	struct rt_buf cas;
-	rt_buf_init(&cas, SIZE_MAX);
+	AUTO(tls_file_done) struct tls_file file = { 0 };
+	AUTO(rt_buf_done) struct rt_buf cas = { .max = SIZE_MAX };
 	int r = setup_dir_load(dir, from, &file);
 	struct rt_slice bytes = rt_slice_of(file.bytes, file.len);
 	if (r == OK && host == NULL && strcmp(name, "ca.crt") == 0) {
@@ -55,8 +55,6 @@ static int copy(
 	}
 	if (r == OK)
 		r = replace(dir, host, name, bytes);
-	rt_buf_done(&cas);
-	tls_file_done(&file);
 	return r;
 }
 
@@ -116,13 +114,12 @@ static int note_fetched(const struct fetched *f, const struct fetched_host *from
 {
 	struct setup_dir *dir = f->dir;
 	struct setup_path path = fetched_path(f, from, name);
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	if (strcmp(name, "pando.conf") == 0)
 		return OK;
 	int r = setup_dir_load(dir, path.text, &file);
 	bool differs = r == OK && setup_dir_may_share(name) && setup_dir_has(dir, NULL, name) &&
 		       !setup_dir_holds(dir, NULL, name, rt_slice_of(file.bytes, file.len));
-	tls_file_done(&file);
 	if (differs)
 		app_warn(dir->app, "%s has another %s than %s; a copy is in %s/" SETUP_RETIRED,
 			to->name, name, dir->path, dir->path);
@@ -139,7 +136,7 @@ static bool is_old_backup_key(const char *name) { return fnmatch("backup-*.key",
 static bool is_same_everywhere(
 	const struct fetched *f, const struct fetched_host *newest, const char *name)
 {
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	int same = 0;
 	bool differs = setup_dir_load(f->dir, fetched_path(f, newest, name).text, &file) != OK;
 	for (int i = 0; !differs && i < f->dir->conf.count; i++) {
@@ -150,7 +147,6 @@ static bool is_same_everywhere(
 		differs = !setup_dir_holds(f->dir, member, name, rt_slice_of(file.bytes, file.len));
 		same++;
 	}
-	tls_file_done(&file);
 	return !differs && (same > 1 || f->dir->conf.count == 1);
 }
 
@@ -316,12 +312,11 @@ static int note_adoption(const struct fetched *f)
 
 static int forget_edits(struct setup_dir *dir)
 {
-	struct tls_file lines = { 0 };
+	AUTO(tls_file_done) struct tls_file lines = { 0 };
 	int r = setup_dir_load(dir, setup_path_of(dir, NULL, SETUP_MEMBERS).text, &lines);
 	if (r == OK)
 		r = setup_dir_put(dir, NULL, SETUP_MEMBERS_APPLIED,
 			rt_slice_of(lines.bytes, lines.len), 0600);
-	tls_file_done(&lines);
 	return r;
 }
 
@@ -347,11 +342,10 @@ static int update(struct fetched *f, struct rt_slice running)
 /* After a reconfig, the hosts' files have an old list. */
 static int update_members(struct fetched *f)
 {
-	struct rt_buf running, settings;
+	AUTO(rt_buf_done) struct rt_buf running = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf settings = { .max = SIZE_MAX };
 	if (!conf_value_is_on(conf_text_get(rt_buf_view(&f->dir->conf.text), "reconfigEnabled")))
 		return OK;
-	rt_buf_init(&running, SIZE_MAX);
-	rt_buf_init(&settings, SIZE_MAX);
 	rt_buf_slice(&settings, rt_buf_view(&f->dir->conf.text));
 	int r = fetched_running_members(f, &running);
 	if (r == OK && running.len == 0)
@@ -359,8 +353,6 @@ static int update_members(struct fetched *f)
 			"`pando members` fails, so the member list is that of the hosts' files");
 	if (r == OK && follow_running(&settings, rt_buf_view(&running)))
 		r = update(f, rt_buf_view(&running));
-	rt_buf_done(&settings);
-	rt_buf_done(&running);
 	return r;
 }
 

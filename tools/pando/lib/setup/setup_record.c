@@ -12,6 +12,7 @@
 #include "common/files/revisions.h"
 #include "common/pki/tls_files.h"
 #include "common/text/properties.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hex.h"
 
 /* In a host's directory; merge_files.sh describes it. */
@@ -24,11 +25,10 @@ static int append_file(const struct setup_dir *dir, const char *path, struct rt_
 	if (stat(path, &st) == 0 ? !S_ISREG(st.st_mode) || st.st_size == 0
 				 : errno == ENOENT || errno == ENOTDIR)
 		return OK;
-	struct tls_file file = { 0 };
+	AUTO(tls_file_done) struct tls_file file = { 0 };
 	int r = setup_dir_load(dir, path, &file);
 	if (r == OK)
 		rt_buf_put(out, file.bytes, file.len);
-	tls_file_done(&file);
 	return r;
 }
 
@@ -36,9 +36,8 @@ static int append_file(const struct setup_dir *dir, const char *path, struct rt_
 static int write_members(struct setup_dir *dir, const char *name, const struct rt_buf *settings)
 {
 	static const char prefix[] = "server.";
-	struct rt_buf lines;
+	AUTO(rt_buf_done) struct rt_buf lines = { .max = SIZE_MAX };
 	struct properties reader;
-	rt_buf_init(&lines, SIZE_MAX);
 	properties_init(&reader, rt_buf_view(settings), settings->len);
 	for (struct property line; properties_next(&reader, &line);)
 		if (line.error == PROPERTY_OK && line.key.len > strlen(prefix) &&
@@ -47,9 +46,7 @@ static int write_members(struct setup_dir *dir, const char *name, const struct r
 				(const char *)line.key.p, (int)line.value.len,
 				(const char *)line.value.p);
 	properties_done(&reader);
-	int r = lines.len > 0 ? setup_dir_put(dir, NULL, name, rt_buf_view(&lines), 0600) : OK;
-	rt_buf_done(&lines);
-	return r;
+	return lines.len > 0 ? setup_dir_put(dir, NULL, name, rt_buf_view(&lines), 0600) : OK;
 }
 
 static int recover_members(struct setup_dir *dir)
@@ -58,13 +55,11 @@ static int recover_members(struct setup_dir *dir)
 	for (int i = 0;
 		r == OK && i < dir->conf.count && !setup_dir_has(dir, NULL, SETUP_MEMBERS_APPLIED);
 		i++) {
-		struct rt_buf old;
-		rt_buf_init(&old, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf old = { .max = SIZE_MAX };
 		r = append_file(
 			dir, setup_path_of(dir, &dir->conf.hosts[i], "pando.conf").text, &old);
 		if (r == OK && old.len > 0)
 			r = write_members(dir, SETUP_MEMBERS_APPLIED, &old);
-		rt_buf_done(&old);
 	}
 	return r;
 }
@@ -131,15 +126,13 @@ static int add_revision(struct setup_dir *dir, const struct setup_host *host, ui
 	int r = digest_files(dir, host, last.number, &digest);
 	if (r != OK || digest == last.digest)
 		return r;
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	r = append_file(dir, path.text, &text);
 	if (r == OK)
 		r = digest_files(dir, host, number, &digest);
 	rt_buf_fmt(&text, "%" PRIu64 " %" PRIu64 "\n", number, digest);
 	if (r == OK)
 		r = setup_dir_put(dir, host, REVISIONS_FILE, rt_buf_view(&text), 0600);
-	rt_buf_done(&text);
 	return r;
 }
 
@@ -174,9 +167,8 @@ static bool has_line(const struct rt_buf *text, const uint8_t *line, size_t len)
 static int inherit_revisions(
 	struct setup_dir *dir, const struct setup_host *host, const struct rt_buf *former)
 {
-	struct rt_buf own, text;
-	rt_buf_init(&own, SIZE_MAX);
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	int r = append_file(dir, setup_path_of(dir, host, REVISIONS_FILE).text, &own);
 	for (size_t start = 0, end = 0; end < former->len; end++) {
 		if (former->p[end] != '\n')
@@ -191,8 +183,6 @@ static int inherit_revisions(
 		rt_buf_put(&text, own.p, own.len);
 		r = setup_dir_put(dir, host, REVISIONS_FILE, rt_buf_view(&text), 0600);
 	}
-	rt_buf_done(&text);
-	rt_buf_done(&own);
 	return r;
 }
 
@@ -234,9 +224,8 @@ static int add_version(struct versions *v, const struct setup_dir *dir, const ch
 	const char *name, bool only_new)
 {
 	uint8_t hash[SHA256_DIGEST_LENGTH] = { 0 };
-	struct rt_buf file, line;
-	rt_buf_init(&file, SIZE_MAX);
-	rt_buf_init(&line, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf file = { .max = SIZE_MAX };
+	AUTO(rt_buf_done) struct rt_buf line = { .max = SIZE_MAX };
 	int r = append_file(dir, path, &file) ?: hash_and_wipe(dir, &file, hash);
 	rt_hex_append(&line, hash, sizeof hash);
 	rt_buf_fmt(&line, " %s/", name);
@@ -244,8 +233,6 @@ static int add_version(struct versions *v, const struct setup_dir *dir, const ch
 	rt_buf_fmt(&line, "%s\n", v->revision);
 	if (r == OK && !has_line(&v->text, line.p, only_new ? version_len : line.len))
 		conf_text_append(&v->text, rt_buf_view(&line));
-	rt_buf_done(&line);
-	rt_buf_done(&file);
 	return r;
 }
 
@@ -307,13 +294,11 @@ int setup_record_after(struct setup_dir *dir)
 	for (int i = 0; r == OK && i < dir->conf.count; i++)
 		r = add_revision(dir, &dir->conf.hosts[i], highest + 1)
 			    ?: record_versions(dir, &dir->conf.hosts[i]);
-	struct rt_buf former;
-	rt_buf_init(&former, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf former = { .max = SIZE_MAX };
 	if (r == OK)
 		r = append_former_revisions(dir, &former);
 	for (int i = 0; r == OK && i < dir->conf.count; i++)
 		r = inherit_revisions(dir, &dir->conf.hosts[i], &former);
-	rt_buf_done(&former);
 	return r;
 }
 
@@ -321,13 +306,11 @@ bool setup_record_has_edits(const struct setup_dir *dir)
 {
 	struct setup_path paths[] = { setup_path_of(dir, NULL, SETUP_MEMBERS),
 		setup_path_of(dir, NULL, SETUP_MEMBERS_APPLIED) };
-	struct tls_file wanted = { 0 }, applied = { 0 };
+	AUTO(tls_file_done) struct tls_file wanted = { 0 };
+	AUTO(tls_file_done) struct tls_file applied = { 0 };
 	struct tls_error error;
-	bool differ = tls_file_read(paths[0].text, paths[0].text, &wanted, &error) &&
-		      tls_file_read(paths[1].text, paths[1].text, &applied, &error) &&
-		      !rt_slice_eq(rt_slice_of(wanted.bytes, wanted.len),
-			      rt_slice_of(applied.bytes, applied.len));
-	tls_file_done(&applied);
-	tls_file_done(&wanted);
-	return differ;
+	return tls_file_read(paths[0].text, paths[0].text, &wanted, &error) &&
+	       tls_file_read(paths[1].text, paths[1].text, &applied, &error) &&
+	       !rt_slice_eq(rt_slice_of(wanted.bytes, wanted.len),
+		       rt_slice_of(applied.bytes, applied.len));
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/pki/tls_revoked_key.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/setup_certs.h"
 #include "tools/pando/lib/setup/setup_trust.h"
 
@@ -39,11 +40,10 @@ static int revoke_key(const struct setup_dir *dir, struct crl_file *list, X509 *
 static X509 *first_certificate(const char *path, struct tls_error *ret_error)
 {
 	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES };
-	struct tls_bundle bundle = { 0 };
+	AUTO(tls_bundle_done) struct tls_bundle bundle = { 0 };
 	X509 *cert = tls_bundle_read(&source, &bundle, ret_error)
 			     ? sk_X509_shift(bundle.certificates)
 			     : NULL;
-	tls_bundle_done(&bundle);
 	return cert;
 }
 
@@ -114,14 +114,12 @@ static int retire_if_revoked(void *arg, const struct setup_cert *file)
 
 int setup_revoked_save(struct setup_dir *dir, const struct crl_file *list)
 {
-	struct rt_buf pem;
+	AUTO(rt_buf_done) struct rt_buf pem = { .max = SIZE_MAX };
 	if (!list->changed)
 		return OK;
-	rt_buf_init(&pem, SIZE_MAX);
 	int r = crl_file_print(list, true, &pem);
 	if (r == OK)
 		r = setup_dir_put(dir, NULL, "crl.pem", rt_buf_view(&pem), 0644);
-	rt_buf_done(&pem);
 	return r;
 }
 

@@ -2,6 +2,7 @@
 
 #include "common/files/durable.h"
 #include "common/text/host_port.h"
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/admin_env.h"
 #include "tools/pando/lib/setup/host_conf.h"
 #include "tools/pando/lib/setup/setup_shell.h"
@@ -115,16 +116,14 @@ static int open_https_on(struct setup_dir *dir, const struct setup_host *host)
 {
 	struct conf_value address = host_conf_plain_address(dir, host);
 	char value[sizeof address.text + sizeof "[]:65535"];
-	struct rt_buf own;
+	AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
 	struct host_port parts;
 	(void)host_port_split(rt_slice_str(*address.text != 0 ? address.text : "*"), &parts);
 	host_port_print(value, sizeof value, parts.host, (uint32_t)strtoul(HTTPS_PORT, NULL, 10));
-	rt_buf_init(&own, SIZE_MAX);
 	int r = host_conf_own(dir, host, &own);
 	conf_text_set(&own, "httpsAddress", value);
 	if (r == OK)
 		r = host_conf_put(dir, host, rt_buf_view(&own));
-	rt_buf_done(&own);
 	return r;
 }
 
@@ -247,8 +246,7 @@ static int close_host(struct setup_dir *dir, const struct setup_host *host, int6
 	/* The port for TLS must not listen on more addresses than the plain one did. */
 	struct conf_value address = host_conf_plain_address(dir, host);
 	char number[sizeof "-2147483648"];
-	struct rt_buf own;
-	rt_buf_init(&own, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
 	int r = host_conf_own(dir, host, &own);
 	(void)snprintf(number, sizeof number, "%d", (int)ports.plain);
 	if (ports.secure == 0 && ports.plain != port)
@@ -258,7 +256,6 @@ static int close_host(struct setup_dir *dir, const struct setup_host *host, int6
 	close_ports_in(&own);
 	if (r == OK)
 		r = host_conf_put(dir, host, rt_buf_view(&own));
-	rt_buf_done(&own);
 	return r;
 }
 
@@ -303,7 +300,7 @@ static int move_client_port(struct setup_dir *dir)
 
 int setup_secure_close(struct setup_dir *dir)
 {
-	struct rt_buf settings;
+	AUTO(rt_buf_done) struct rt_buf settings = { .max = SIZE_MAX };
 	if (!clients_can_use_tls(dir) || setup_dir_has(dir, NULL, SETUP_SECURING))
 		return app_fail(dir->app, FAILED,
 			"the members do not accept TLS yet; finish `pando setup %s --secure` first",
@@ -317,10 +314,8 @@ int setup_secure_close(struct setup_dir *dir)
 		conf_text_set(&dir->conf.text, "etcdTls", "true");
 	if (host_conf_any_sets(dir, "consulAddress"))
 		conf_text_set(&dir->conf.text, "consulTls", "true");
-	rt_buf_init(&settings, SIZE_MAX);
 	rt_buf_slice(&settings, rt_buf_view(&dir->conf.text));
 	if (r == OK)
 		r = setup_dir_set_conf(dir, rt_buf_view(&settings));
-	rt_buf_done(&settings);
 	return r;
 }

@@ -1,5 +1,6 @@
 #include "tools/pando/lib/setup/setup_trust.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
 
 static const struct {
@@ -42,12 +43,10 @@ int setup_trust_move_settings(struct setup_dir *dir, const struct crl_file *revo
 	(void)move_in(&dir->conf.text);
 	int r = OK;
 	for (int i = 0; r == OK && i < dir->conf.count; i++) {
-		struct rt_buf own;
-		rt_buf_init(&own, SIZE_MAX);
+		AUTO(rt_buf_done) struct rt_buf own = { .max = SIZE_MAX };
 		r = host_conf_own(dir, &dir->conf.hosts[i], &own);
 		if (r == OK && move_in(&own))
 			r = host_conf_put(dir, &dir->conf.hosts[i], rt_buf_view(&own));
-		rt_buf_done(&own);
 	}
 	return r;
 }
@@ -67,9 +66,8 @@ int setup_trust_write(
 	bool has_store = is_used_by(dir, host);
 	if (!has_store && !setup_dir_shares(dir, host, "ca.crt"))
 		return OK;
-	struct tls_file file = { 0 };
-	struct rt_buf store;
-	rt_buf_init(&store, SIZE_MAX);
+	AUTO(tls_file_done) struct tls_file file = { 0 };
+	AUTO(rt_buf_done) struct rt_buf store = { .max = SIZE_MAX };
 	int r = setup_dir_load(dir, setup_path_of(dir, NULL, "ca.crt").text, &file);
 	struct rt_slice cas = rt_slice_of(file.bytes, file.len);
 	if (r == OK && has_store) {
@@ -79,8 +77,6 @@ int setup_trust_write(
 	}
 	if (r == OK)
 		r = setup_dir_put(dir, host, "ca.crt", cas, 0600);
-	rt_buf_done(&store);
-	tls_file_done(&file);
 	return r;
 }
 

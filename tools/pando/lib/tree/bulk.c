@@ -2,6 +2,7 @@
 
 #include <stdarg.h>
 
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/tree/put.h"
 
 enum { ANNOUNCED_MIN = 1000, COUNT_SIZE = 32 };
@@ -44,7 +45,7 @@ static bool settle(struct app *a, int64_t until_ms)
 int bulk_commit(struct bulk *b, struct pando_multi *m, uint64_t count, struct bulk_outcome *ret)
 {
 	struct app *a = b->progress.app;
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), NULL);
 	r = k->answered ? OK : r;
 	for (int64_t until_ms = r != OK ? begin_settling(a, r) : 0;
@@ -60,7 +61,6 @@ int bulk_commit(struct bulk *b, struct pando_multi *m, uint64_t count, struct bu
 	b->is_in_doubt |= ask_is_in_doubt(k);
 	if (ret->result == PANDO_OK)
 		bulk_advance(b, b->done + count);
-	ask_free(k);
 	pando_multi_free(m);
 	return r;
 }

@@ -1,5 +1,6 @@
 #include "tools/pando/lib/tree/container.h"
 
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/tree/tree.h"
 
 int container_test(struct app *a, const char *path, bool *ret)
@@ -28,7 +29,8 @@ int container_refused(struct app *a, int result, const char *path)
 int container_persist(struct app *a, const char *path)
 {
 	struct pando *client = a->main.client;
-	struct ask *node = ask_new_quiet(), *k = NULL;
+	AUTO(ask_freep) struct ask *node = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = NULL;
 	struct pando_multi *m = pando_multi_new(client);
 	int r = ask_wait(a, node, pando_get_async(client, path, NULL, 0, ask_done, node), path);
 	if (r == OK) {
@@ -40,7 +42,5 @@ int container_persist(struct app *a, const char *path)
 	}
 	int result = k != NULL ? k->result : node->result;
 	pando_multi_free(m);
-	ask_free(node);
-	ask_free(k);
 	return result != PANDO_OK ? container_refused(a, result, path) : r;
 }

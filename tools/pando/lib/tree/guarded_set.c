@@ -1,7 +1,9 @@
 #include "tools/pando/lib/tree/guarded_set.h"
 
 #include "common/text/key_spelling.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/cli/keyspace_list.h"
 #include "tools/pando/lib/tree/container.h"
 
@@ -64,10 +66,8 @@ char *exposure_text(const char *place, const char *property)
 
 int exposure_fail(struct app *a, const char *place, const char *property)
 {
-	char *text = exposure_text(place, property);
-	int r = app_fail(a, FAILED, "%s", text);
-	rt_free(text);
-	return r;
+	AUTO(rt_freep) char *text = exposure_text(place, property);
+	return app_fail(a, FAILED, "%s", text);
 }
 
 /* Says nothing of a refusal, but sets *ret_result. */
@@ -83,7 +83,7 @@ static int send_set(struct app *a, const struct guarded_set *set, const struct s
 		pando_multi_set(m, set->path, data.p, data.len, verdict->version);
 		container_amend(m, set->path);
 	}
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		m != NULL ? pando_multi_run_async(client, m, 0, ask_done, k)
 			  : pando_set_async(client, set->path, data.p, data.len, verdict->version,
@@ -92,7 +92,6 @@ static int send_set(struct app *a, const struct guarded_set *set, const struct s
 	if (r == OK)
 		*ret_stat = *(m != NULL ? k->reply->parts : k->reply)->stat;
 	*ret_result = k->result;
-	ask_free(k);
 	pando_multi_free(m);
 	return *ret_result != PANDO_OK ? OK : r;
 }

@@ -1,8 +1,11 @@
 #include "tools/pando/lib/tree/keyspaces.h"
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/ask_auto.h"
 #include "tools/pando/lib/tree/transfer.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 /* ---- Flags and dialects ---- */
 
@@ -17,23 +20,16 @@ static const struct keyspace *consul_key(const struct link *l, const char *path,
 
 bool keyspace_has_flags(const struct link *l, const char *path)
 {
-	struct rt_buf key;
-	rt_buf_init(&key, SIZE_MAX);
-	bool is_key = consul_key(l, path, &key) != NULL;
-	rt_buf_done(&key);
-	return is_key;
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
+	return consul_key(l, path, &key) != NULL;
 }
 
 int keyspace_ask_flags(const struct link *l, const char *path, pando_done_fn *done, void *arg)
 {
-	struct rt_buf key;
-	rt_buf_init(&key, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf key = { .max = SIZE_MAX };
 	const struct keyspace *ks = consul_key(l, path, &key);
 	ASSERT(ks != NULL);
-	int accepted =
-		pando_keyspace_flags_async(l->client, ks->root, key.p, key.len, 0, done, arg);
-	rt_buf_done(&key);
-	return accepted;
+	return pando_keyspace_flags_async(l->client, ks->root, key.p, key.len, 0, done, arg);
 }
 
 const char *dialect_name(enum pando_dialect dialect)
@@ -76,13 +72,12 @@ void keyspace_warn_if_missing(struct app *a, struct link *l, const char *path)
 int keyspace_open(struct app *a, const char *root, enum pando_dialect dialect, int64_t min_revision,
 	int *ret_result)
 {
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_keyspace_open_async(
 			a->main.client, root, dialect, min_revision, 0, ask_done, k),
 		NULL);
 	*ret_result = k->result;
-	ask_free(k);
 	if (*ret_result != PANDO_OK)
 		return OK;
 	return r == OK ? keyspaces_load(a, &a->main) : r;
@@ -127,7 +122,7 @@ int keyspace_fail_open(struct app *a, const char *root, enum pando_dialect diale
 int keyspace_figure(struct app *a, struct link *l, const struct keyspace *ks,
 	enum pando_keyspace_figure figure, int64_t *ret)
 {
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k,
 		pando_keyspace_query_async(
 			l->client, ks->root, ks->dialect, figure, 0, ask_done, k),
@@ -137,7 +132,6 @@ int keyspace_figure(struct app *a, struct link *l, const struct keyspace *ks,
 		r = OK;
 	else if (k->result != PANDO_OK)
 		app_refused(a, k->result, ks->root);
-	ask_free(k);
 	return r;
 }
 
@@ -146,6 +140,7 @@ int keyspace_figure(struct app *a, struct link *l, const struct keyspace *ks,
 /* Collects the NUL-terminated paths of all nodes, or of those whose ACL is unreadable or differs from the root's. */
 static int collect(struct app *a, const char *root, bool all, struct rt_buf *ret)
 {
+	AUTO(walk_freep)
 	struct walk *w = walk_new(a, &a->main, root, all ? 0 : WALK_ACL, WALK_ALL_DEPTHS);
 	struct item *top = NULL;
 	const struct walk_node *n;
@@ -158,7 +153,6 @@ static int collect(struct app *a, const char *root, bool all, struct rt_buf *ret
 			rt_buf_put(ret, n->path, n->path_len + 1);
 	}
 	rt_free(top);
-	walk_free(w);
 	return r;
 }
 
@@ -187,10 +181,9 @@ static int set_each(
 
 static bool may_read(struct app *a, const char *path)
 {
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	(void)ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), NULL);
 	bool is_denied = k->result == PANDO_NO_AUTH;
-	ask_free(k);
 	return !is_denied;
 }
 
@@ -199,8 +192,7 @@ int keyspace_set_acl(
 	struct app *a, const char *root, const struct pando_acl *acl, uint64_t *ret_count)
 {
 	enum { PASSES_MAX = 10 };
-	struct rt_buf paths;
-	rt_buf_init(&paths, SIZE_MAX / 4);
+	AUTO(rt_buf_done) struct rt_buf paths = { .max = SIZE_MAX / 4 };
 	int r = OK;
 	*ret_count = 0;
 	for (int pass = 0; r == OK; pass++) {
@@ -223,6 +215,5 @@ int keyspace_set_acl(
 			break;
 		}
 	}
-	rt_buf_done(&paths);
 	return r;
 }

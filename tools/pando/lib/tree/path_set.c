@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/lib/tree/tree.h"
@@ -39,8 +40,7 @@ struct path_list path_set_take(struct path_set *s)
 
 void path_set_clear(struct path_set *s)
 {
-	struct path_list l = path_set_take(s);
-	path_list_done(&l);
+	AUTO(path_list_done) struct path_list l = path_set_take(s);
 }
 
 void path_list_done(struct path_list *l)

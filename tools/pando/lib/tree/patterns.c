@@ -5,6 +5,7 @@
 
 #include "common/text/path.h"
 #include "schema/runtime/rt_array.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SPECIAL "*?[\\"
@@ -17,12 +18,12 @@ void patterns_add(struct patterns *list, const char *pattern, size_t len)
 
 void patterns_add_literal(struct patterns *list, const char *path)
 {
-	char *quoted = rt_alloc(2 * strlen(path) + 1), *to = quoted;
+	AUTO(rt_freep) char *quoted = rt_alloc(2 * strlen(path) + 1);
+	char *to = quoted;
 	for (; *path != '\0'; *to++ = *path++)
 		if (strchr(SPECIAL, *path) != NULL)
 			*to++ = '\\';
 	patterns_add(list, quoted, (size_t)(to - quoted));
-	rt_free(quoted);
 }
 
 void patterns_add_subtree(struct patterns *list, const char *path, size_t len)

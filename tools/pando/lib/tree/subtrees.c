@@ -2,6 +2,8 @@
 
 #include "common/policy/own_subtree.h"
 #include "common/text/path.h"
+#include "schema/runtime/rt_auto.h"
+#include "tools/pando/cli/ask_auto.h"
 
 static struct path_list find(struct app *a, const char *path, bool with_missing)
 {
@@ -9,7 +11,7 @@ static struct path_list find(struct app *a, const char *path, bool with_missing)
 		return (struct path_list){ 0 };
 	struct path_set found;
 	rt_set_init(&found.set);
-	struct ask *k = ask_new_quiet();
+	AUTO(ask_freep) struct ask *k = ask_new_quiet();
 	int r = ask_wait(a, k, pando_my_subtrees_async(a->main.client, 0, ask_done, k), NULL);
 	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++) {
 		const struct pando_acl *one = &k->reply->acl[i];
@@ -19,7 +21,6 @@ static struct path_list find(struct app *a, const char *path, bool with_missing)
 			path_is_within(rt_slice_str(one->id), rt_slice_str(path)))
 			path_set_add(&found, one->id);
 	}
-	ask_free(k);
 	return path_set_take(&found);
 }
 
@@ -28,22 +29,19 @@ struct path_list subtrees_of_history(struct app *a) { return find(a, "/", true);
 
 void subtrees_suggest(struct app *a, const char *path)
 {
-	struct path_list own = subtrees_below(a, path);
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
+	AUTO(path_list_done) struct path_list own = subtrees_below(a, path);
+	AUTO(rt_buf_done) struct rt_buf text = { .max = SIZE_MAX };
 	for (size_t i = 0; i < own.count; i++)
 		rt_buf_fmt(&text, "%s%s", i > 0 ? ", " : "", own.paths[i]);
 	if (own.count > 0)
 		app_warn(a, "your roles may read %.*s", (int)text.len, (const char *)text.p);
-	rt_buf_done(&text);
-	path_list_done(&own);
 }
 
 void subtrees_suggest_instead(struct app *a, const char *path, const char *option)
 {
 	if (app_open(a, &a->main, a->servers) != OK)
 		return;
-	struct path_list all = subtrees_below(a, "/");
+	AUTO(path_list_done) struct path_list all = subtrees_below(a, "/");
 	struct own_subtree own = { .refused = rt_slice_str(path) };
 	for (size_t i = 0; i < all.count; i++)
 		own_subtree_consider(
@@ -52,5 +50,4 @@ void subtrees_suggest_instead(struct app *a, const char *path, const char *optio
 	if (home.len > 0)
 		app_warn(a, "your roles cover %.*s; use %s%.*s%s", (int)home.len,
 			(const char *)home.p, option, (int)home.len, (const char *)home.p, path);
-	path_list_done(&all);
 }

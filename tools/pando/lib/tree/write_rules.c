@@ -3,10 +3,13 @@
 #include "common/history/past.h"
 #include "common/locks/rc_places.h"
 #include "common/policy/acl_list.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_text.h"
 #include "tools/pando/cli/confirm.h"
 #include "tools/pando/lib/tree/keyspaces.h"
 #include "tools/pando/lib/tree/tree.h"
+#include "tools/pando/lib/tree/walk_auto.h"
 
 /* ---- Locks and sessions ---- */
 
@@ -24,13 +27,11 @@ struct holders {
 struct ask *node_class_begin(struct app *a, const struct walk_node *n)
 {
 	struct live_node node = tree_live_node(&a->main, n->path, n->stat);
-	struct rt_buf path;
-	rt_buf_init(&path, SIZE_MAX);
+	AUTO(rt_buf_done) struct rt_buf path = { .max = SIZE_MAX };
 	struct ask *k = live_node_names_lease(&node, &path) ? ask_new_quiet() : NULL;
 	if (k != NULL)
 		ask_sent(k, pando_exists_async(
 				    a->main.client, (const char *)path.p, NULL, 0, ask_done, k));
-	rt_buf_done(&path);
 	return k;
 }
 
@@ -153,10 +154,10 @@ int write_spare_lock(struct app *a, const char *top, const struct walk_node *n)
 {
 	struct holders h = { .top = top };
 	int r = see_node(a, n, false, &h);
+	AUTO(rt_freep)
 	char *objection = h.lock != NULL ? objection_text(&h, WRITE_DELETE_SUBTREE, false) : NULL;
 	if (objection != NULL)
 		r = app_fail(a, BAD_VERSION, "%s", objection);
-	rt_free(objection);
 	rt_free(h.lock);
 	return r;
 }
@@ -183,16 +184,13 @@ int write_warn_of_key(struct app *a, const char *path)
 	int r = a->main.keyspaces == NULL ? keyspaces_load(a, &a->main) : OK;
 	if (r != OK || keyspace_of(&a->main, path) == NULL || names_a_key(path))
 		return r;
-	struct rt_buf key;
 	int result;
-	rt_buf_init(&key, SIZE_MAX);
-	rt_buf_fmt(&key, "%s=%c", path, 0);
-	r = tree_stat(a, &a->main, (const char *)key.p, &result, NULL);
+	AUTO(rt_freep) char *key = rt_format("%s=", path);
+	r = tree_stat(a, &a->main, key, &result, NULL);
 	if (r == OK && result == PANDO_OK)
 		app_warn(a,
 			"%s means the keys below it; the key of that name is left out, and its path is %s=",
 			path, path);
-	rt_buf_done(&key);
 	return r;
 }
 
@@ -201,7 +199,7 @@ int write_warn_of_key(struct app *a, const char *path)
 /* Reads the ACL of the directory at ceiling->top, or the nearest one above it. An unreadable ACL allows nothing. */
 static int read_ceiling(struct app *a, struct acl_ceiling *ceiling)
 {
-	char *path = rt_strdup(ceiling->top);
+	AUTO(rt_freep) char *path = rt_strdup(ceiling->top);
 	struct ask *k;
 	int r = tree_nearest_acl(a, path, &k);
 	ceiling->perms = acl_perms_of(k->reply->acl, NULL);
@@ -210,7 +208,6 @@ static int read_ceiling(struct app *a, struct acl_ceiling *ceiling)
 	if (*missing != 0)
 		*strchrnul(missing + 1, '/') = 0;
 	ask_free(k);
-	rt_free(path);
 	return r;
 }
 
@@ -238,6 +235,7 @@ static int check_imported_subtree(struct app *a, const char *top)
 	struct acl_ceiling ceiling = { 0 };
 	struct item item = { .path = top };
 	int r = write_cap_acl(a, &ceiling, &item);
+	AUTO(walk_freep)
 	struct walk *w = r == OK && item.inherits_acl
 				 ? walk_new(a, &a->other, top, WALK_ACL, WALK_ALL_DEPTHS)
 				 : NULL;
@@ -251,7 +249,6 @@ static int check_imported_subtree(struct app *a, const char *top)
 				"%s: its ACL would open a closed keyspace to everybody, so nothing was imported; "
 				"close the source, or use dump and load, which give it the keyspace's ACL",
 				n->path);
-	walk_free(w);
 	rt_free(ceiling.top);
 	return r;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "libclient/loop/lp_sasl.h"
+#include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/lib/wire/frame.h"
@@ -91,12 +92,11 @@ bool raw_login_step(struct raw_login *login, const struct raw_credentials *crede
 	size_t before = out->len;
 	if (credentials->uses_sasl && login->awaits <= RAW_SASL) {
 		/* Cyrus SASL wants a NUL after the challenge. */
-		char *token = rt_calloc((size_t)challenge.token.len + 1, 1);
+		AUTO(rt_freep) char *token = rt_calloc((size_t)challenge.token.len + 1, 1);
 		if (challenge.token.len > 0)
 			memcpy(token, challenge.token.p, challenge.token.len);
 		bool is_good = put_sasl(login, credentials, host,
 			rt_slice_of(token, challenge.token.len), out, error);
-		rt_free(token);
 		if (!is_good)
 			return false;
 	}
