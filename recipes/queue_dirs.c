@@ -1,4 +1,5 @@
 /* Creating a queue's directories: Q7 and Q8 of queue.c. */
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -39,7 +40,7 @@ static int create_dirs(struct pando_queue *q)
 	int rc = guard.result;
 	if (rc == PANDO_OK)
 		q->is_unseen = false;
-	for (size_t i = 0; rc == PANDO_OK && i < sizeof dirs / sizeof *dirs; i++) {
+	for (size_t i = 0; rc == PANDO_OK && i < countof(dirs); i++) {
 		pando_done_fn *done = dirs[i] == q->later ? last_dir_created : dir_created;
 		rc = i == 0 ? rc_make_dir(q->client, dirs[i], NULL, true, first_dir_created, q)
 			    : pando_create_async(q->client, dirs[i], NULL, PANDO_FOREVER, done, q);
@@ -60,7 +61,7 @@ static bool is_other_queue(const struct pando_reply *children)
 		const char *name = children->names[i];
 		if (strcmp(name, "entries") == 0)
 			return false;
-		for (size_t k = 0; k < sizeof prefixes / sizeof *prefixes; k++)
+		for (size_t k = 0; k < countof(prefixes); k++)
 			has_item |= strncmp(name, prefixes[k], strlen(prefixes[k])) == 0 &&
 				    rc_contender_of(name, children->stat->cversion).foreign;
 	}
@@ -93,7 +94,7 @@ void queue_create_if_new(struct pando_queue *q)
 	int rc = m != NULL && parent != NULL ? PANDO_OK : PANDO_NO_MEMORY;
 	if (rc == PANDO_OK && *parent != '\0')
 		rc = rc_make_dir(q->client, parent, NULL, true, NULL, NULL);
-	for (size_t i = 0; rc == PANDO_OK && i < sizeof nodes / sizeof *nodes; i++)
+	for (size_t i = 0; rc == PANDO_OK && i < countof(nodes); i++)
 		rc = pando_multi_create(m, nodes[i], NULL);
 	if (rc == PANDO_OK)
 		(void)pando_multi_run_async(q->client, m, PANDO_FOREVER, NULL, NULL);

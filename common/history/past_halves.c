@@ -1,5 +1,6 @@
 #include "common/history/past_halves.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include "common/history/past_rule.h"
@@ -174,7 +175,7 @@ static void pair_group(struct past_half **singles, size_t count, bool may_guess)
 	const unsigned evidence[] = { NAME | DATA, DATA | NOT_EMPTY, NAME, is_mv ? 0 : DATA };
 	/* The transactions of a split mv end anywhere, so they say nothing about partners. */
 	for (int is_atomic = !is_mv; is_atomic >= 0; is_atomic--) {
-		for (size_t i = 0; i < sizeof evidence / sizeof *evidence; i++) {
+		for (size_t i = 0; i < countof(evidence); i++) {
 			/* Any two empty nodes have the same data, which means little unless all else fits. */
 			if (evidence[i] == DATA && (!is_atomic || !is_balanced(singles, count)))
 				continue;

@@ -7,6 +7,8 @@
  * reverses too. A trail that ends in a transaction with unseen changes may go on there, and so is not safe. */
 #include "common/history/past_moves.h"
 
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_text.h"
 
@@ -23,7 +25,7 @@ enum { LEAVES_DELETION, LEAVES_CREATION, REMOVES_NODE };
 static bool is_of_one_way_command(const struct pando_change *change)
 {
 	static const char *const verbs[] = { "create", "put", "cp", "delete" };
-	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++)
+	for (size_t i = 0; i < countof(verbs); i++)
 		if (past_has_verb(change, verbs[i]))
 			return true;
 	return false;

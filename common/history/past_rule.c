@@ -1,5 +1,7 @@
 #include "common/history/past_rule.h"
 
+#include <stdcountof.h>
+
 #include "common/policy/accounts.h"
 #include "common/text/key_path.h"
 
@@ -167,7 +169,7 @@ void past_put_system(struct rt_buf *out, unsigned bits)
 	static const char *const names[] = { "accounts", "roles", "quotas", "the list of keyspaces",
 		"the history's old values", "nodes in /zookeeper" };
 	bool is_first = true;
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+	for (size_t i = 0; i < countof(names); i++) {
 		if (!(bits >> i & 1))
 			continue;
 		rt_buf_fmt(out, "%s%s", is_first ? "" : bits >> i == 1 ? " and " : ", ", names[i]);

@@ -4,6 +4,7 @@
 
 #include <openssl/err.h>
 #include <openssl/provider.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #define TRUSTED_KEY_USAGE "2.16.840.1.113894.746875.1.1" /* marks keytool's trustedCertEntry */
@@ -184,7 +185,7 @@ bool tls_decode_pkcs12(struct tls_decoder *d, PKCS12 *store)
 	ok = ok && trust_unmarked(&r);
 	sk_PKCS7_pop_free(safes, PKCS7_free);
 	ASN1_OBJECT_free(r.trust_mark);
-	for (size_t i = 0; i < sizeof r.providers / sizeof r.providers[0]; i++)
+	for (size_t i = 0; i < countof(r.providers); i++)
 		if (r.providers[i] != NULL)
 			OSSL_PROVIDER_unload(r.providers[i]);
 	if (r.legacy != NULL)

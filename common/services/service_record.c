@@ -3,6 +3,7 @@
  * text is invalid there. */
 #include "common/services/service_record.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -90,7 +91,7 @@ static const char *read_scalar(const char *at)
 	static const char *const words[] = { "true", "false", "null" };
 	if (*at == '"')
 		return read_string(at, NULL);
-	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+	for (size_t i = 0; i < countof(words); i++)
 		if (strncmp(at, words[i], strlen(words[i])) == 0)
 			return at + strlen(words[i]);
 	at += *at == '-';
@@ -153,7 +154,7 @@ static void take_field(void *record, const char *name, char *value)
 	static const char *const texts[] = { "name", "id", "address", "payload" };
 	struct service_record *s = record;
 	char **fields[] = { &s->name, &s->id, &s->address, &s->payload };
-	for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+	for (size_t i = 0; i < countof(texts); i++)
 		if (strcmp(name, texts[i]) == 0) {
 			free(*fields[i]);
 			*fields[i] = value;

@@ -1,6 +1,7 @@
 #include "common/settings/settings_render.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -177,7 +178,7 @@ static void put_name(const char *name, size_t len, int indent, FILE *out)
 	static const char *const typed[] = { "y", "n", "yes", "no", "on", "off", "true", "false",
 		"null" };
 	bool plain = strspn(name, LETTERS) > 0 && strspn(name, LETTERS DIGITS "-") >= len;
-	for (size_t i = 0; i < sizeof typed / sizeof *typed; i++)
+	for (size_t i = 0; i < countof(typed); i++)
 		plain = plain && (strlen(typed[i]) != len || strncasecmp(name, typed[i], len) != 0);
 	fprintf(out, "%*s%s", indent, "", len > YAML_SIMPLE_KEY_MAX ? "? " : "");
 	if (plain)
@@ -254,7 +255,7 @@ bool settings_form_of(const char *name, enum settings_form *ret)
 	static const char *const names[] = { [SETTINGS_PROPERTIES] = "properties",
 		[SETTINGS_ENV] = "env",
 		[SETTINGS_YAML] = "yaml" };
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+	for (size_t i = 0; i < countof(names); i++)
 		if (strcmp(name, names[i]) == 0) {
 			*ret = (enum settings_form)i;
 			return true;

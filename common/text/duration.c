@@ -1,5 +1,6 @@
 #include "common/text/duration.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,7 +16,7 @@ static double take_unit(char **at)
 		const char *name;
 		double ms;
 	} units[] = { { "ms", 1 }, { "s", 1e3 }, { "m", 60e3 }, { "h", 3600e3 }, { "d", 86400e3 } };
-	for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
+	for (size_t i = 0; i < countof(units); i++) {
 		size_t len = strlen(units[i].name);
 		if (strncmp(*at, units[i].name, len) == 0) {
 			*at += len;

@@ -1,6 +1,8 @@
 /* The table of /commands, and those that describe the server itself. */
 #include "daemon/admin/admin_commands_int.h"
 
+#include <stdcountof.h>
+
 #include "config.h"
 #include "daemon/admin/admin_standing.h"
 #include "schema/runtime/rt_auto.h"
@@ -206,7 +208,7 @@ static bool is_alias(const char *aliases, const char *name)
 
 const struct command *commands_find(const char *name)
 {
-	for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+	for (size_t i = 0; i < countof(commands); i++)
 		if (strcmp(commands[i].name, name) == 0 || is_alias(commands[i].aliases, name))
 			return &commands[i];
 	return NULL;
@@ -216,7 +218,7 @@ bool commands_list_own(const struct command *command) { return command->fill == 
 
 void commands_print_index(struct rt_buf *out)
 {
-	for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+	for (size_t i = 0; i < countof(commands); i++)
 		rt_buf_fmt(out, "<a href=\"/commands/%s\">%s</a>\n<br/>\n", commands[i].name,
 			commands[i].name);
 }

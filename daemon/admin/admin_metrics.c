@@ -5,6 +5,7 @@
  * names keep their meaning. man/from_metrics.py makes the list in pando-metrics(7) from the table. */
 #include "daemon/admin/admin_metrics.h"
 
+#include <stdcountof.h>
 #include <sys/resource.h>
 
 #include "config.h"
@@ -728,7 +729,7 @@ static const struct metric metrics[] = {
 
 const struct metric *metrics_table(size_t *ret_count)
 {
-	*ret_count = sizeof metrics / sizeof metrics[0];
+	*ret_count = countof(metrics);
 	return metrics;
 }
 

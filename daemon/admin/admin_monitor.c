@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include "daemon/admin/admin_commands.h"
@@ -489,7 +490,7 @@ struct monitor *monitor_new(const struct monitor_source *source, struct http_ser
 	m->patience = evtimer_new(http_event_base(server), on_patience_over, m);
 	if (m->pause == NULL || m->patience == NULL)
 		rt_panic(__FILE__, __LINE__, "out of memory");
-	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+	for (size_t i = 0; i < countof(routes); i++) {
 		struct http_route route = routes[i];
 		route.methods = HTTP_GET;
 		route.monitoring = true;

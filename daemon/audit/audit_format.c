@@ -1,5 +1,6 @@
 #include "daemon/audit/audit_format.h"
 
+#include <stdcountof.h>
 #include <time.h>
 
 #include "daemon/core/state/view.h"
@@ -181,7 +182,7 @@ void audit_put_users(
 	/* Anybody can add digest names, so they come last and cannot push a verified login out. */
 	static const char *const schemes[] = { "super", "user", "x509", "sasl", "digest" };
 	struct list list = list_begin(out, "user", limit);
-	for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++)
+	for (size_t i = 0; i < countof(schemes); i++)
 		add_users(f, &list, identities, schemes[i]);
 	list_end(&list);
 }
@@ -201,7 +202,7 @@ void audit_put_acl(struct audit_format *f, struct rt_buf *out, struct rt_vec ent
 		rt_buf_char(&list.item, ':');
 		rt_buf_slice(&list.item, public_id(f, entry.id.scheme, entry.id.id));
 		rt_buf_char(&list.item, ':');
-		for (size_t i = 0; i < sizeof perms / sizeof perms[0]; i++)
+		for (size_t i = 0; i < countof(perms); i++)
 			if (entry.perms & perms[i].bit)
 				rt_buf_char(&list.item, perms[i].letter);
 		list_add(&list);

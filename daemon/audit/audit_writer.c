@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -165,7 +166,7 @@ static int open_directory(struct audit_writer *w, struct rt_err *ret_err)
 	if (w->dir_fd < 0)
 		return fail(w, errno, "open", "", ret_err);
 	static const char *const names[] = { AUDIT_FILE_NAME, AUDIT_CHECKPOINT_NAME };
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+	for (size_t i = 0; i < countof(names); i++) {
 		struct stat st;
 		if (fstatat(w->dir_fd, names[i], &st, 0) == 0 && !S_ISREG(st.st_mode))
 			return rt_err_set(ret_err, PANDO_EIO,

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <sched.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -86,7 +87,7 @@ static int check_free_space(const struct backup_thread_options *server, struct r
 	struct stat backups, data;
 	if (stat(server->conf->backup_dir, &backups) != 0)
 		return 0; /* the write will say why */
-	for (size_t i = 0; i < sizeof dirs / sizeof dirs[0]; i++)
+	for (size_t i = 0; i < countof(dirs); i++)
 		if (stat(dirs[i], &data) == 0 && data.st_dev == backups.st_dev &&
 			!data_has_room(server->data, dirs[i], BACKUP_CHUNK_PAYLOAD_MAX))
 			return rt_err_set(ret_err, PANDO_ENOSPC,

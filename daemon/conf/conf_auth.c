@@ -1,6 +1,8 @@
 /* The keys that say how clients log in: those that can be given several times, and what they mean together. */
 #include "daemon/conf/conf_int.h"
 
+#include <stdcountof.h>
+
 #include "common/policy/policy_warn.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_mem.h"
@@ -41,7 +43,7 @@ static bool is_built_in_provider(const char *class)
 {
 	static const char *const classes[] = { PROVIDER("SASL"), PROVIDER("X509"),
 		PROVIDER("Digest"), PROVIDER("IP"), PROVIDER("Ensemble") };
-	for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++)
+	for (size_t i = 0; i < countof(classes); i++)
 		if (strcmp(class, classes[i]) == 0)
 			return true;
 	return false;
@@ -148,7 +150,7 @@ size_t run_conf_digest_bytes(const char *digest_id)
 	size_t padding = strspn(hash + digits, "=");
 	if (hash[digits + padding] != '\0' || padding > 2 || (digits + padding) % 4 != 0)
 		return 0;
-	for (size_t i = 0; i < sizeof digest_algorithms / sizeof digest_algorithms[0]; i++)
+	for (size_t i = 0; i < countof(digest_algorithms); i++)
 		if (digest_algorithms[i].bytes == digits * 3 / 4)
 			return digest_algorithms[i].bytes;
 	return 0;

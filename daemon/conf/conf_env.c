@@ -1,6 +1,7 @@
 /* pandod --env: settings from the variables of the official ZooKeeper image, and from PANDO_CFG_*. */
 #include "daemon/conf/conf_int.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -151,7 +152,7 @@ static void take_zoo_variable(const struct reading *r, const struct zoo_variable
 /* Other images have variables such as ZOO_ENABLE_AUTH, which must not be skipped. */
 static void check_zoo_name(const struct reading *r, const char *name)
 {
-	for (size_t i = 0; i < sizeof zoo_variables / sizeof zoo_variables[0]; i++)
+	for (size_t i = 0; i < countof(zoo_variables); i++)
 		if (strcmp(name, zoo_variables[i].name) == 0)
 			return;
 	run_conf_fail(r->report,
@@ -279,7 +280,7 @@ void run_conf_env_begin(struct run_conf *conf, bool has_file, struct run_conf_re
 void run_conf_env_take(struct run_conf *conf, struct run_conf_report *report)
 {
 	const struct reading r = { conf, report };
-	for (size_t i = 0; i < sizeof zoo_variables / sizeof zoo_variables[0]; i++)
+	for (size_t i = 0; i < countof(zoo_variables); i++)
 		take_zoo_variable(&r, &zoo_variables[i]);
 	for (char **entry = environ; *entry != NULL; entry++) {
 		size_t len = strcspn(*entry, "=");

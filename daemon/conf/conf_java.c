@@ -2,6 +2,7 @@
  * variables that its image reads are applied. Any other option that would have restricted access stops the start. */
 #include "daemon/conf/conf_int.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include "schema/runtime/rt_auto.h"
@@ -99,7 +100,7 @@ static bool take_word(const char **list, bool knows_quotes, struct rt_buf *word)
 
 static bool is_refused(const char *option)
 {
-	for (size_t i = 0; i < sizeof refused_options / sizeof refused_options[0]; i++)
+	for (size_t i = 0; i < countof(refused_options); i++)
 		if (starts_with(option, refused_options[i]))
 			return true;
 	return false;
@@ -138,7 +139,7 @@ static void take_option(struct run_conf *conf, const struct java_variable *from,
 void run_conf_java_take(struct run_conf *conf, struct run_conf_report *report)
 {
 	AUTO(rt_buf_done) struct rt_buf word = { .max = SIZE_MAX };
-	for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
+	for (size_t i = 0; i < countof(variables); i++) {
 		const struct java_variable *v = &variables[i];
 		const char *list = v->reader != BY_OTHERS ? getenv(v->name) : NULL;
 		while (list != NULL && *(list += strspn(list, BLANKS)) != '\0') {
@@ -154,7 +155,7 @@ void run_conf_java_take(struct run_conf *conf, struct run_conf_report *report)
 
 static bool closes(const struct run_conf_key *row, const char *value)
 {
-	for (size_t i = 0; i < sizeof closing_keys / sizeof closing_keys[0]; i++)
+	for (size_t i = 0; i < countof(closing_keys); i++)
 		if (strcmp(row->name, closing_keys[i].name) == 0)
 			return !run_conf_is_word(closing_keys[i].open, value, NULL);
 	return false;
@@ -216,14 +217,13 @@ static void check_script(
 
 void run_conf_java_check(const struct run_conf *conf, bool env, struct run_conf_report *report)
 {
-	for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
+	for (size_t i = 0; i < countof(variables); i++) {
 		const char *text = getenv(variables[i].name);
 		if (text != NULL && (!env || variables[i].reader == BY_OTHERS))
 			check_text(conf, variables[i].name, text, report);
 	}
 	/* A container's own command may bypass the image's entry point, which runs these scripts. */
 	bool ran = env && getenv("PANDO_ENTRY_POINT") != NULL;
-	for (size_t i = 0; !ran && conf->file != NULL && i < sizeof scripts / sizeof scripts[0];
-		i++)
+	for (size_t i = 0; !ran && conf->file != NULL && i < countof(scripts); i++)
 		check_script(conf, scripts[i], report);
 }

@@ -32,6 +32,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sqlite3.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -394,7 +395,7 @@ void file_remove(const struct history_options *options)
 	/* In this order a crash leaves no database that has lost its write-ahead log. SQLite ignores a stale one. */
 	static const char *const suffixes[] = { "", "-wal", "-shm", "-journal", COPY_SUFFIX,
 		HISTORY_VALUES_SUFFIX };
-	for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+	for (size_t i = 0; i < countof(suffixes); i++) {
 		char *name = sqlite3_mprintf("%s%s", options->path, suffixes[i]);
 		ASSERT(name != NULL);
 		(void)vfs->xDelete(vfs, name, 0);

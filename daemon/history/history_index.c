@@ -5,6 +5,8 @@
  * are hashes, so a lookup may name a block too many, but never one too few. */
 #include "daemon/history/history_int.h"
 
+#include <stdcountof.h>
+
 #include "daemon/base/minmax.h"
 #include "schema/runtime/rt_array.h"
 #include "schema/runtime/rt_hash.h"
@@ -33,13 +35,13 @@ static uint32_t session_key(const struct history *h, enum key_kind kind, int64_t
 void keys_add_path(
 	const struct history *h, struct keys *keys, enum key_kind kind, struct rt_slice path)
 {
-	ASSERT(keys->count < sizeof keys->v / sizeof *keys->v);
+	ASSERT(keys->count < countof(keys->v));
 	keys->v[keys->count++] = path_key(h, kind, path);
 }
 
 void keys_add_session(const struct history *h, struct keys *keys, enum key_kind kind, int64_t id)
 {
-	ASSERT(keys->count < sizeof keys->v / sizeof *keys->v);
+	ASSERT(keys->count < countof(keys->v));
 	keys->v[keys->count++] = session_key(h, kind, id);
 }
 
@@ -426,6 +428,6 @@ void index_find(struct history *h, int64_t block, const struct keys *keys, struc
 	struct keys folds = keys_of_folds(h);
 	struct candidates folded;
 	find_any(h, block, &folds, &folded);
-	for (size_t i = 0; i < sizeof ret->bits / sizeof *ret->bits; i++)
+	for (size_t i = 0; i < countof(ret->bits); i++)
 		ret->bits[i] &= folded.bits[i];
 }

@@ -1,6 +1,8 @@
 /* A scan: the records of a range, in either direction, from the blocks that the index names. */
 #include "daemon/history/history_int.h"
 
+#include <stdcountof.h>
+
 static bool ends_at_or_after(const struct disk_history_block *head, const void *arg)
 {
 	struct wire_history_position last = { head->last_zxid, head->last_index };
@@ -42,7 +44,7 @@ static bool scan_block(struct history *h, struct scan *scan, int64_t block)
 	struct record record = { .block = block };
 	while (rt_left(&r) > 0) {
 		record.offset = (uint32_t)(r.p - start);
-		if (count == sizeof offsets / sizeof *offsets || !record_decode(&r, &record)) {
+		if (count == countof(offsets) || !record_decode(&r, &record)) {
 			file_corrupt(h->file, TABLE_BLOCKS, block);
 			return false;
 		}

@@ -8,6 +8,8 @@
  * V3  a value is at most DEPTH_MAX deltas away from one that has no base */
 #include "daemon/history/history_int.h"
 
+#include <stdcountof.h>
+
 #include "daemon/history/history_delta.h"
 #include "schema/runtime/rt_hash.h"
 
@@ -25,7 +27,7 @@ struct value {
 void values_trim(struct history *h)
 {
 	struct rt_buf *buffers[] = { &h->value_scratch, &h->old_value, &h->new_value };
-	for (size_t i = 0; i < sizeof buffers / sizeof *buffers; i++) {
+	for (size_t i = 0; i < countof(buffers); i++) {
 		rt_buf_done(buffers[i]);
 		rt_buf_init(buffers[i], SIZE_MAX);
 	}

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -109,7 +110,7 @@ static int write_files(struct export *x, const struct state *s)
 		return fail(x, "open", STAGING_NAME, errno);
 	empty_staging(x); /* of what an interrupted export left */
 	int rc = write_file(x, (const char *)x->snapshot_name.p, s, zk_write_snapshot);
-	for (size_t i = 0; rc == 0 && i < sizeof epoch_names / sizeof epoch_names[0]; i++)
+	for (size_t i = 0; rc == 0 && i < countof(epoch_names); i++)
 		rc = write_file(x, epoch_names[i], s, write_epoch);
 	if (rc == 0)
 		rc = finish(x, x->staging, STAGING_NAME);

@@ -5,6 +5,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -153,7 +154,7 @@ static int put_in_place(struct founding *f, struct rt_err *ret_err)
 		quarantine_history(r->conf->data_dir, number) != 0)
 		rc = rt_err_set(ret_err, PANDO_EIO,
 			"cannot quarantine the old history; fix the error above and run this command again");
-	for (size_t i = 0; rc == 0 && i < sizeof names / sizeof names[0]; i++)
+	for (size_t i = 0; rc == 0 && i < countof(names); i++)
 		if (put_aside(r->conf->data_dir, names[i], number, &count) != 0)
 			rc = rt_err_set(ret_err, PANDO_EIO,
 				"cannot quarantine the old state file; fix the error above and run "
@@ -199,7 +200,7 @@ static int require_empty(struct data *r, struct rt_err *ret_err)
 	static const char *const names[] = { STORE_DB_NAME, STORE_DB_NAME "-wal",
 		FOLDER_DIFFERS_NAME, FOLDER_CLAIMED_NAME };
 	const char *dir = r->conf->data_dir, *log_dir = run_conf_log_dir(r->conf);
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+	for (size_t i = 0; i < countof(names); i++)
 		if (is_there(dir, names[i]))
 			return refuse_data(r, dir, ret_err);
 	int count = 0;

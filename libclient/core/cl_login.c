@@ -5,6 +5,7 @@
  * One that has keeps trying, because a ticket can be renewed and a server's users corrected. Each try
  * attaches to the session and so keeps it alive, with its locks. After a session timeout of failures
  * the client therefore gives the session up. If servers go on refusing it, requests fail instead of waiting. */
+#include <stdcountof.h>
 #include <string.h>
 
 #include "libclient/core/cl_int.h"
@@ -110,7 +111,7 @@ static bool has_identity(const struct cl *cl)
 {
 	const struct rt_list *lists[] = { &cl->identities, &cl->sent_auth, &cl->first,
 		&cl->waiting };
-	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+	for (size_t i = 0; i < countof(lists); i++)
 		rt_list_each (lists[i], l, next)
 			if (rt_list_entry(l, struct cl_request, in)->op == WIRE_OP_AUTH)
 				return true;

@@ -1,6 +1,7 @@
 #include "libclient/tls/tls_config.h"
 
 #include <pthread.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -232,7 +233,7 @@ static bool read_switch(const char *name, bool *ret, struct tls_error *error)
 	const char *value = variable(name);
 	if (value == NULL)
 		return true;
-	for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+	for (size_t i = 0; i < countof(words); i++) {
 		if (strcasecmp(value, words[i]) == 0) {
 			*ret = i % 2 == 1;
 			return true;

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -98,7 +99,7 @@ static void put_key(struct rt_buf *b, uint32_t number)
 static void put_value(struct rt_buf *b)
 {
 	uint64_t value[VALUE_BYTES / 8 + 1];
-	for (size_t i = 0; i < sizeof value / sizeof value[0]; i++)
+	for (size_t i = 0; i < countof(value); i++)
 		value[i] = rt_rand_u64(&load.rand);
 	put_field(b, 2, value, VALUE_BYTES);
 }

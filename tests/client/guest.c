@@ -6,6 +6,7 @@
 #include <locale.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <sys/epoll.h>
 #include <sys/resource.h>
 #include <sys/time.h>
@@ -266,7 +267,7 @@ int main(int argc, char **argv)
 	if (argc != 3)
 		return 2;
 	servers = argv[1];
-	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+	for (size_t i = 0; i < countof(cases); i++)
 		if (strcmp(argv[2], cases[i].name) == 0)
 			cases[i].run();
 	pando_grant_free(lock);

@@ -1,6 +1,8 @@
 /* What reads and watches of keyspaces cost, in basic blocks (meter.h): a page does not depend on the
  * size of the keyspace, a write does not depend on others' watches, and no turn is long. Ten
  * times the keys, waiters or watchers cost about ten times the work. */
+#include <stdcountof.h>
+
 #include "tests/unit/server/keys_fixture.h"
 
 #include "tests/cost/meter.h"
@@ -82,7 +84,7 @@ TEST(test_no_read_takes_a_long_iteration)
 		{ .span = ALL_KEYS, .limit = 1, .sort = KEYS_TARGET_CREATE_REVISION },
 		{ .span = ALL_KEYS, .limit = 1, .min_mod_revision = INT64_MAX },
 	};
-	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+	for (size_t i = 0; i < countof(ranges); i++) {
 		keys_send_range(ann, &ranges[i]);
 		(void)meter_take_peak_bytes();
 		ck_assert_uint_lt(settle().longest_iteration, ITERATION_WORK);
@@ -234,7 +236,7 @@ static uint64_t work_of(void (*load)(int count), int count)
 }
 
 /* The indexes have a level more. */
-TEST(test_ten_times_as_many_cost_about_ten_times_as_much, .to = sizeof loads / sizeof loads[0])
+TEST(test_ten_times_as_many_cost_about_ten_times_as_much, .to = countof(loads))
 {
 	uint64_t few = work_of(loads[_i], 400), many = work_of(loads[_i], 4000);
 	if (getenv("PANDO_VERBOSE") != NULL)

@@ -2,6 +2,8 @@
  *
  * A message must come back from JSON as it went in, and a transaction that the port accepts must become
  * one that the server can decode. */
+#include <stdcountof.h>
+
 #include "tests/fuzz/fuzz.h"
 
 #include "daemon/front/etcd/etcd_permission.h"
@@ -153,7 +155,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 	if (len < 2)
 		return 0;
 	enum form form = data[0] % FORMS;
-	const ProtobufCMessageDescriptor *type = types[data[1] % (sizeof types / sizeof types[0])];
+	const ProtobufCMessageDescriptor *type = types[data[1] % countof(types)];
 	struct rt_slice input = rt_slice_of(data + 2, len - 2);
 	struct arena arena;
 	struct rt_buf scratch;

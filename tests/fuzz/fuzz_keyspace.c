@@ -1,6 +1,8 @@
 /* Entries for keyspaces. The input is a run of requests, each an opcode's place in `ops`, a length of two bytes and a
  * body. They meet two keyspaces with keys and leases. Whatever they do, two members must agree, and the state must load
  * again from its rows. */
+#include <stdcountof.h>
+
 #include "tests/fuzz/fuzz.h"
 
 #include "tests/lib/c/keyspace_rig.h"
@@ -37,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 	fill(&rig, "/c", KEYS_DIALECT_CONSUL);
 	struct rt_reader r = rt_reader_of(data, len);
 	for (int i = 0; i < REQUESTS_MAX && rt_left(&r) > 3; i++) {
-		int32_t op = ops[rt_get_u8(&r) % (sizeof ops / sizeof ops[0])];
+		int32_t op = ops[rt_get_u8(&r) % countof(ops)];
 		size_t bytes = rt_get_u16(&r);
 		bytes = bytes < rt_left(&r) ? bytes : rt_left(&r);
 		struct rt_slice body = rt_slice_of(rt_take(&r, bytes), bytes);

@@ -7,6 +7,7 @@
  * A block ends at an empty line, so one within a reply is shown as a dot. */
 #include "tests/golden/golden.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #include "daemon/admin/admin.h"
@@ -228,7 +229,7 @@ static bool starts_with(struct rt_slice s, struct rt_slice prefix)
 
 static void show_line(struct rt_slice line, struct rt_buf *out)
 {
-	for (size_t i = 0; i < sizeof masked / sizeof masked[0]; i++) {
+	for (size_t i = 0; i < countof(masked); i++) {
 		if (starts_with(line, rt_slice_str(masked[i]))) {
 			rt_buf_fmt(out, "%s...\n", masked[i]);
 			return;

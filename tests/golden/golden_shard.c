@@ -17,6 +17,8 @@
  *   time MS
  *
  * Indented lines happen together with the command above them, before the server has a turn. */
+#include <stdcountof.h>
+
 #include "tests/golden/golden.h"
 
 #include "daemon/core/server/srv_int.h"
@@ -143,7 +145,7 @@ static void show_counters(struct scenario *s)
 		COUNTER(wrong_ensemble), COUNTER(sessions_over), COUNTER(identities_refused),
 		COUNTER(let_go) };
 	size_t start = s->out->len;
-	for (size_t i = 0; i < sizeof counters / sizeof *counters; i++)
+	for (size_t i = 0; i < countof(counters); i++)
 		if (counters[i].added > 0)
 			rt_buf_fmt(s->out, "%s %s %d", s->out->len == start ? "  counted:" : ",",
 				counters[i].name, (int)counters[i].added);

@@ -8,6 +8,8 @@
 #include <pando/service.h>
 #include <pando/settings.h>
 
+#include <stdcountof.h>
+
 #include "tests/lib/c/client_check.h"
 
 #define ADDS 300
@@ -138,7 +140,7 @@ int main(int argc, char **argv)
 	struct pando *c = open_client();
 	int rc = argc > 4 ? pando_add_auth(c, "digest", argv[4], strlen(argv[4]), PATIENCE)
 			  : PANDO_OK;
-	for (size_t i = 0; i < sizeof recipes / sizeof *recipes; i++)
+	for (size_t i = 0; i < countof(recipes); i++)
 		if (strcmp(recipes[i].name, argv[2]) == 0)
 			puts(pando_name(rc ?: recipes[i].run(c, argv[3])));
 	pando_close(c);

@@ -9,6 +9,7 @@
 #include <pando/queue.h>
 #include <pando/service.h>
 #include <pando/settings.h>
+#include <stdcountof.h>
 #include <unistd.h>
 
 #include "tests/lib/c/client_check.h"
@@ -126,7 +127,7 @@ static void test_any_name_has_a_lock(struct pando *c)
 {
 	static const char *const cases[][2] = { { "", "/%" }, { "%", "/%25" }, { "..", "/%2E%2E" },
 		{ "a.b/c d", "/a.b%2Fc%20d" }, { "\1\377", "/%01%FF" } };
-	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+	for (size_t i = 0; i < countof(cases); i++) {
 		char *path = pando_child_path("/", cases[i][0]);
 		struct pando_grant *g = pando_lock_new(c, path, NULL);
 		CHECK_TEXT(path, cases[i][1]);

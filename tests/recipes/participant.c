@@ -8,6 +8,8 @@
 #include <pando/service.h>
 #include <pando/settings.h>
 
+#include <stdcountof.h>
+
 #include "tests/lib/c/client_check.h"
 
 enum { OTHER, AWAITED };
@@ -142,7 +144,7 @@ int main(int argc, char **argv)
 	size = (int)strtol(argv[4], NULL, 10);
 	struct pando *c = open_client();
 	int rc = PANDO_INVALID;
-	for (size_t i = 0; i < sizeof recipes / sizeof *recipes; i++)
+	for (size_t i = 0; i < countof(recipes); i++)
 		if (strcmp(recipes[i].name, argv[2]) == 0)
 			rc = recipes[i].run(c, argv[3]);
 	pando_close(c);

@@ -2,6 +2,7 @@
  *
  *	recipes_secrets HOST:PORT */
 #include <errno.h>
+#include <stdcountof.h>
 #include <unistd.h>
 
 #include <pando/settings.h>
@@ -62,7 +63,7 @@ static void test_conditions(struct pando *c)
 		{ { "1", NULL }, PANDO_BAD_VERSION }, { { "1", "3" }, PANDO_BAD_VERSION },
 		{ { "1", "2" }, PANDO_OK } };
 	int64_t number = 0;
-	for (size_t i = 0; i < sizeof steps / sizeof *steps; i++)
+	for (size_t i = 0; i < countof(steps); i++)
 		CHECK_IS(pando_settings_change_if(
 				 c, "/if", edits, steps[i].expected, 2, NULL, NULL, 0, &number),
 			steps[i].result);

@@ -1,5 +1,7 @@
 /* Counts the one-way message delays between members that a client's request takes, with whole servers on a simulated
  * network. A round trip is two. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "schema/peer_gen.h"
@@ -60,7 +62,7 @@ static uint32_t delays_until(struct zk_client *c, const char *expected)
 	return hops;
 }
 
-TEST(test_delays_of_a_write_a_sync_and_a_linearizable_read, .to = sizeof rows / sizeof rows[0])
+TEST(test_delays_of_a_write_a_sync_and_a_linearizable_read, .to = countof(rows))
 {
 	const struct row *row = &rows[_i];
 	start(row->voters, row->learners);

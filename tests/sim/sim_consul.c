@@ -3,6 +3,8 @@
  *
  * Clients destroy no session that another still uses, and delete no key that is held. They give up a session whose
  * release has no answer, since that may still be applied. */
+#include <stdcountof.h>
+
 #include "tests/sim/sim_consul.h"
 
 #include "daemon/core/consul/consul_query.h"
@@ -184,7 +186,7 @@ static void put(struct sim_client *c, uint32_t k, uint8_t flags, int64_t cas)
 	static const char *const values[] = { "", "one", "two" };
 	struct consul_client *me = c->consul;
 	struct keys_put q = { .key = rt_slice_str(consul_keys[k]), .flags = flags };
-	q.value = rt_slice_str(values[draw(c, sizeof values / sizeof values[0])]);
+	q.value = rt_slice_str(values[draw(c, countof(values))]);
 	q.user_flags = draw(c, 4) == 0 ? UINT64_MAX : 0;
 	q.lease = flags != 0 ? me->session.granted.id : 0;
 	if (flags & KEYS_PUT_FLAG_RELEASE) {

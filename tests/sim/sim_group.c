@@ -6,6 +6,7 @@
  *     that are enabled, as they were registered */
 #include "tests/sim/sim_recipes.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "recipes/include/pando/cache.h"
@@ -142,7 +143,7 @@ static bool cache_is_current(struct participant *x)
 {
 	static const char *const dirs[] = { GROUP, GROUP "/members", GROUP "/" SERVICE };
 	size_t nodes = program_node(&x->program, GROUP, MTREE_NOW) != NULL, reported = 0;
-	for (size_t i = 0; i < sizeof dirs / sizeof dirs[0]; i++) {
+	for (size_t i = 0; i < countof(dirs); i++) {
 		const struct mtree_state *dir = program_node(&x->program, dirs[i], MTREE_NOW);
 		nodes += dir != NULL ? (size_t)dir->stat.num_children : 0;
 	}

@@ -1,5 +1,6 @@
 /* The requests of a keyspace's clients. They share a few keys and leases, and peek at the model so that comparisons
  * often hold and revisions can often be read. */
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "tests/lib/c/make.h"
@@ -12,7 +13,7 @@
 /* In order. Some are prefixes of others, and some sort around the slash. */
 static const char *const keys[] = { "/a", "/a-", "/a/", "/a/b", "/a/b/c", "/a/c", "/a0", "/b/x",
 	"/b/y", "/b/z/1", "/b/z/2", "/c" };
-#define KEYS ((int64_t)(sizeof keys / sizeof keys[0]))
+#define KEYS ((int64_t)countof(keys))
 
 struct draw {
 	struct sim_client *client;

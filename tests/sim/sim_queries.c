@@ -1,5 +1,6 @@
 #include "tests/sim/sim_queries.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "schema/errors_gen.h"
@@ -114,7 +115,7 @@ static int32_t draw_read(struct sim_client *c, struct rt_buf *body)
 		WIRE_OP_GET_DATA, WIRE_OP_GET_CHILDREN2, WIRE_OP_EXISTS };
 	static const char *const prefixes[] = { "/", "/e", "/k", "/k6/", "/k4/c", NULL };
 	char text[TEXT_BYTES];
-	int32_t op = ops[draw(c, sizeof ops / sizeof ops[0])];
+	int32_t op = ops[draw(c, countof(ops))];
 	struct rt_slice path = draw_path(c, text);
 	if (op == WIRE_OP_GET_ACL)
 		MAKE(body, wire_get_acl_request, { path });

@@ -1,6 +1,7 @@
 #include "tests/sim/sim_recipes.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "schema/runtime/rt_hash.h"
@@ -44,7 +45,7 @@ void recipes_begin(struct sim_client *c, struct pando *handle)
 	static const char *const choices[] = { "first", "second", "third" };
 	/* A read waits for its connection's writes, so over slow links recipes would hold each other up. */
 	size_t count = !recipes_are_used_by(c) ? 0 : progress_round_us(c->sim) > 0 ? 1 : 3;
-	const uint32_t all = sizeof recipes / sizeof recipes[0];
+	const uint32_t all = countof(recipes);
 	if (count > 0 && c->sim->part->scenario != NULL)
 		count = all;
 	for (size_t i = 0; i < count; i++) {

@@ -1,5 +1,6 @@
 #include "tests/sim/sim_scenarios.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "tests/lib/c/make.h"
@@ -822,7 +823,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "renewal-after-revocation", renewal_after_revocation, 3, 3, 2, SCENARIO_KEYS },
 	{ "stalled-links", stalled_links, 3, 3, 1, SCENARIO_PLAIN },
 };
-#define SCENARIOS (sizeof scenarios / sizeof scenarios[0])
+#define SCENARIOS countof(scenarios)
 
 const struct sim_scenario *scenario_find(const char *name)
 {

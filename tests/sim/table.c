@@ -9,6 +9,7 @@
 #include "tests/sim/table.h"
 
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #define TROUBLE_MS 2000
@@ -342,7 +343,7 @@ int main(int argc, char **argv)
 	rt_set_panic_hook(world_fail);
 	for (int plain = 0; plain < 2; plain++) {
 		for (const struct row *row = table_rows; row->name != NULL; row++) {
-			for (size_t i = 0; i < sizeof troubles / sizeof *troubles; i++) {
+			for (size_t i = 0; i < countof(troubles); i++) {
 				char name[100];
 				snprintf(name, sizeof name, "%s, %s", row->name, troubles[i].name);
 				if (strstr(name, only) != NULL)

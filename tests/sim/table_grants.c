@@ -2,6 +2,7 @@
  * <pando/grant.h> that a queue does not express. */
 #include <limits.h>
 #include <pando/grant.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "tests/sim/sim_leaks.h"
@@ -383,7 +384,7 @@ static void grants_follow_a_queue(unsigned seed)
 		{ SEMAPHORE, SEMAPHORE, SEMAPHORE },
 		{ COUNTED_SEMAPHORE, COUNTED_SEMAPHORE, COUNTED_SEMAPHORE }, { SLOT, SLOT, SLOT },
 		{ SLOT, COUNTED_SEMAPHORE, SLOT } };
-	const enum kind *mix = mixes[seed % (sizeof mixes / sizeof *mixes)];
+	const enum kind *mix = mixes[seed % countof(mixes)];
 	struct rt_rand r;
 	rt_rand_seed(&r, 2 * seed + world.plain);
 	model = (struct queue_model){ .leases = mix[0] >= SEMAPHORE ? 2 : 0 };
@@ -405,7 +406,7 @@ static void grants_follow_a_queue(unsigned seed)
 		struct contender *k = &model.contenders[rt_rand_below(&r, CONTENDERS)];
 		if (model.count > 0 && rt_rand_below(&r, 3) == 0)
 			k = model.queue[0];
-		steps[rt_rand_below(&r, sizeof steps / sizeof *steps)](k);
+		steps[rt_rand_below(&r, countof(steps))](k);
 		compare_with_model(&r);
 	}
 	for (unsigned i = 0; i < CONTENDERS; i++)
@@ -896,7 +897,7 @@ static void bad_arguments_are_refused(unsigned variant)
 		pando_grant_release(g[0], -2),
 		pando_fenced_set_async(g[0], PATH, "", 0, -2, keep_result, NULL),
 		pando_fenced_set(g[0], PATH, "", 0, -2), pando_grant_take(g[0], -2) };
-	for (size_t i = 0; i < sizeof results / sizeof *results; i++)
+	for (size_t i = 0; i < countof(results); i++)
 		EXPECT(results[i] == PANDO_INVALID);
 	EXPECT(RESULT_OF(fenced_set, g[0], PATH, "", 0, PANDO_FOREVER) == PANDO_NOT_HELD);
 	EXPECT(RESULT_OF(grant_release, g[0], PANDO_FOREVER) == PANDO_OK);

@@ -2,7 +2,7 @@
 use, and the exceptions, each with its reason."""
 
 # What any code may use: it touches nothing outside of memory.
-PURE_HEADERS = {"limits.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "string.h"}
+PURE_HEADERS = {"limits.h", "stdarg.h", "stdbool.h", "stdcountof.h", "stddef.h", "stdint.h", "string.h"}
 # The same and <stdlib.h>, for memory and qsort; the symbols are checked besides, so nothing else comes with it.
 PURE_HEADERS_AND_STDLIB = PURE_HEADERS | {"stdlib.h"}
 

@@ -1,6 +1,8 @@
 /* The port as a whole, and the routes that need no keyspace. */
 #include "daemon/front/consul/consul_int.h"
 
+#include <stdcountof.h>
+
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
@@ -62,7 +64,7 @@ static void add_gossip_fields(json_t *member)
 	} fields[] = { { "Port", 0 }, { "Status", 1 }, { "ProtocolMin", 1 }, { "ProtocolMax", 5 },
 		{ "ProtocolCur", 2 }, { "DelegateMin", 2 }, { "DelegateMax", 5 },
 		{ "DelegateCur", 4 } };
-	for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
+	for (size_t i = 0; i < countof(fields); i++)
 		os_json_set(member, fields[i].name, json_integer(fields[i].value));
 	os_json_set(member, "Tags", json_object());
 }
@@ -142,7 +144,7 @@ static void add_routes(struct consul *consul)
 		{ "/v1/agent/self", serve_self, HTTP_GET, true },
 		{ "/v1", serve_other, HTTP_GET | HTTP_POST | HTTP_PUT | HTTP_DELETE, false },
 	};
-	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++)
+	for (size_t i = 0; i < countof(routes); i++)
 		http_add_route(
 			consul->server, &(struct http_route){ .prefix = routes[i].prefix,
 						.methods = routes[i].methods,

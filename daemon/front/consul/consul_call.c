@@ -4,6 +4,7 @@
  * the status after which the Go client's locks try again instead of giving up. */
 #include "daemon/front/consul/consul_int.h"
 
+#include <stdcountof.h>
 #include <strings.h>
 
 #include "daemon/front/port/port_log.h"
@@ -216,7 +217,7 @@ static struct refusal refusal_of_status(uint8_t status)
 		[KEYS_STATUS_TOO_MANY_LEASES] = { 507,
 			"There may be at most 500000 sessions; destroy some" },
 	};
-	if (status < sizeof all / sizeof all[0] && all[status].text != NULL)
+	if (status < countof(all) && all[status].text != NULL)
 		return all[status];
 	return (struct refusal){ 500, "The request has failed for an unexpected reason" };
 }
@@ -374,7 +375,7 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 		return consul_fail(ret_error, 500,
 			"No path to datacenter; this one is %s, by consulDatacenter",
 			call->consul->options.datacenter);
-	for (size_t i = 0; i < sizeof scopes / sizeof scopes[0]; i++) {
+	for (size_t i = 0; i < countof(scopes); i++) {
 		if (!consul_is_default_scope(http_header(call->req, scopes[i].header)))
 			return consul_fail(ret_error, 400,
 				"Invalid header: \"%s\" - pando has no namespaces or partitions",

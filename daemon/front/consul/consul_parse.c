@@ -1,6 +1,7 @@
 #include "daemon/front/consul/consul_parse.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -229,7 +230,7 @@ static enum consul_verb verb_of(const char *text)
 static void check_scope(struct fields *f)
 {
 	static const char *const names[] = { "Namespace", "Partition" };
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+	for (size_t i = 0; i < countof(names); i++)
 		if (!consul_is_default_scope(take_text(f, names[i])))
 			note_wrong(
 				f, names[i], "empty, since pando has no namespaces or partitions");

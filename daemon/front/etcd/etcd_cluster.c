@@ -1,6 +1,8 @@
 /* What is served of the Cluster, Maintenance and Auth services. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include <stdcountof.h>
+
 #include "common/policy/accounts.h"
 #include "schema/runtime/rt_auto.h"
 
@@ -112,8 +114,8 @@ static void on_status(struct rpc *call, struct arena *arena, struct port_reply *
 	const char *errors[] = { !node.has_leader ? ETCD_NO_LEADER.text : node.not_serving,
 		node.fault, node.out_of_space ? "alarm:NOSPACE" : NULL,
 		node.diverged ? "alarm:CORRUPT" : NULL };
-	out->errors = arena_pointers(arena, sizeof errors / sizeof errors[0]);
-	for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
+	out->errors = arena_pointers(arena, countof(errors));
+	for (size_t i = 0; i < countof(errors); i++)
 		if (errors[i] != NULL)
 			out->errors[out->n_errors++] = arena_text(arena, rt_slice_str(errors[i]));
 	rpc_answer(call, &out->base);

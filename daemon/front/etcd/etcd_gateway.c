@@ -2,6 +2,8 @@
  * messages, and each reply is a line with a "result" or an "error". */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include <stdcountof.h>
+
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_auto.h"
 
@@ -288,7 +290,7 @@ void gateway_add_routes(struct etcd *etcd)
 			.monitoring = true,
 			.any_host = true },
 	};
-	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+	for (size_t i = 0; i < countof(routes); i++) {
 		struct http_route route = routes[i];
 		route.arg = etcd;
 		route.service = &etcd->service;

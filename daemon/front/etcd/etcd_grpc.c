@@ -1,6 +1,8 @@
 /* Connections with HTTP/2. */
 #include "daemon/front/etcd/etcd_grpc_int.h"
 
+#include <stdcountof.h>
+
 #define UNARY_STREAMS 4096u        /* that other calls leave free */
 #define LASTING_STREAM_BYTES 4096u /* more than an idle watch stream takes */
 #define BUDGET_FRACTION 8u         /* of the HTTP server's memory limit */
@@ -354,8 +356,8 @@ static void send_settings(struct session *session)
 		{ NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1 },
 	};
 	size_t window = session->budget < WINDOW_BYTES ? session->budget : WINDOW_BYTES;
-	MUST(nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, settings,
-		     sizeof settings / sizeof settings[0]) == 0);
+	MUST(nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, settings, countof(settings)) ==
+		0);
 	MUST(nghttp2_session_set_local_window_size(
 		     session->h2, NGHTTP2_FLAG_NONE, 0, (int32_t)window) == 0);
 }

@@ -5,6 +5,8 @@
  * may not read. Members of different releases are compared too, so the function must not change. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_hash.h"
 
 #define STEP_BYTES (1u << 20) /* that are hashed in one iteration of the event loop */
@@ -21,7 +23,7 @@ static uint64_t hash_pair(const struct keys_pair *pair, uint64_t hash)
 {
 	const int64_t numbers[] = { pair->create_revision, pair->mod_revision, pair->version,
 		pair->lease };
-	for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+	for (size_t i = 0; i < countof(numbers); i++)
 		hash = rt_hash_u64((uint64_t)numbers[i], hash);
 	return rt_hash(pair->value.p, pair->value.len, rt_hash(pair->key.p, pair->key.len, hash));
 }

@@ -1,6 +1,8 @@
 /* The values of gRPC's headers. */
 #include "daemon/front/etcd/etcd_codec.h"
 
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_hex.h"
 
 #define TIMEOUT_DIGITS_MAX 8u
@@ -20,7 +22,7 @@ bool etcd_parse_timeout(struct rt_slice text, int64_t *ret_ms)
 			return false;
 		amount = amount * 10 + (text.p[i] - '0');
 	}
-	for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+	for (size_t i = 0; i < countof(units); i++) {
 		if (units[i].letter == text.p[text.len - 1]) {
 			*ret_ms = (amount * units[i].ms + units[i].per - 1) / units[i].per;
 			return true;

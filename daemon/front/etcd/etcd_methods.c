@@ -1,6 +1,8 @@
 /* etcd's calls, by their paths. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_hash.h"
 
 #define SERVED(grpc, gateway, of_kind, type, fn, ...)                                              \
@@ -105,7 +107,7 @@ static const struct method methods[] = {
 		"and, for etcdRoot, `pando acl set -R ROOT world:anyone:cdrwa`"),
 };
 
-#define METHOD_COUNT (sizeof methods / sizeof methods[0])
+#define METHOD_COUNT countof(methods)
 
 static uint32_t hash_of(struct rt_slice path) { return (uint32_t)rt_hash(path.p, path.len, 0); }
 

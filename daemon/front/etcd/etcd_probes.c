@@ -2,6 +2,8 @@
  * grpc.health.v1. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include <stdcountof.h>
+
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_auto.h"
 
@@ -90,7 +92,7 @@ void probe_serve_readyz(struct http_request *req, void *etcd)
 		liveness(node),
 		{ "linearizable_read", why_unhealthy(node) },
 	};
-	serve_checks(req, checks, sizeof checks / sizeof checks[0]);
+	serve_checks(req, checks, countof(checks));
 }
 
 /* ---- grpc.health.v1. As in etcd, the only service is "", the server as a whole. ---- */

@@ -1,5 +1,7 @@
 #include "daemon/front/etcd/etcd_status.h"
 
+#include <stdcountof.h>
+
 #include "schema/keys_gen.h"
 
 struct etcd_status etcd_status_of_error(int32_t err)
@@ -70,7 +72,7 @@ static const struct etcd_status of_keys[] = {
 
 struct etcd_status etcd_status_of_keys(unsigned status)
 {
-	if (status < sizeof of_keys / sizeof of_keys[0] && of_keys[status].text != NULL)
+	if (status < countof(of_keys) && of_keys[status].text != NULL)
 		return of_keys[status];
 	return ETCD_STATUS(INTERNAL, "pando: the request has failed for an unexpected reason");
 }

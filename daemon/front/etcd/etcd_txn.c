@@ -1,9 +1,10 @@
 /* Translates etcd's transactions into those of keys.def, and their results back. */
 #include "daemon/front/etcd/etcd_codec.h"
 
+#include <stdcountof.h>
+
 #include "daemon/front/port/port_keys.h"
 
-#define COUNT_OF(array) (sizeof(array) / sizeof(array)[0])
 #define EMPTY_KEY etcd_status_of_keys(KEYS_STATUS_EMPTY_KEY)
 
 /* ---- Requests ---- */
@@ -28,7 +29,7 @@ static struct etcd_status translate_range(
 	const unsigned descend = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND;
 	if (range->key.len == 0)
 		return EMPTY_KEY;
-	if ((unsigned)range->sort_target >= COUNT_OF(targets) ||
+	if ((unsigned)range->sort_target >= countof(targets) ||
 		(unsigned)range->sort_order > descend)
 		return ETCD_STATUS(INVALID_ARGUMENT, "etcdserver: invalid sort option");
 	unsigned flags = ((unsigned)range->sort_order == descend ? KEYS_RANGE_FLAG_DESCENDING : 0) |
@@ -84,7 +85,7 @@ static struct etcd_status translate_compare(
 	if (compare->key.len == 0)
 		return EMPTY_KEY;
 	unsigned target = (unsigned)compare->target;
-	if ((unsigned)compare->result >= COUNT_OF(relations) || target >= COUNT_OF(targets))
+	if ((unsigned)compare->result >= countof(relations) || target >= countof(targets))
 		return ETCD_STATUS(
 			INVALID_ARGUMENT, "pando: a comparison has an unknown result or target");
 	*ret = (struct keys_compare){ .span = span_of(compare->key, compare->range_end),
@@ -125,7 +126,7 @@ static struct etcd_status translate_op(
 	/* by the number of RequestOp's field */
 	static const uint8_t kinds[] = { 0, KEYS_OP_KIND_RANGE, KEYS_OP_KIND_PUT,
 		KEYS_OP_KIND_DELETE, KEYS_OP_KIND_TXN };
-	ASSERT((unsigned)op->request_case < COUNT_OF(kinds));
+	ASSERT((unsigned)op->request_case < countof(kinds));
 	uint8_t kind = kinds[op->request_case];
 	bool stale = kind == KEYS_OP_KIND_RANGE && op->request_range->serializable;
 	t->stale_ranges += stale;

@@ -1,5 +1,6 @@
 #include "daemon/front/page/page.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #include "daemon/front/page/page_files.h"
@@ -22,7 +23,7 @@ static const char *type_of(const char *name)
 		{ ".svg", "image/svg+xml" },
 	};
 	const char *suffix = strrchr(name, '.');
-	for (size_t i = 0; suffix != NULL && i < sizeof types / sizeof types[0]; i++)
+	for (size_t i = 0; suffix != NULL && i < countof(types); i++)
 		if (strcmp(suffix, types[i].suffix) == 0)
 			return types[i].type;
 	return "application/octet-stream";
@@ -30,7 +31,7 @@ static const char *type_of(const char *name)
 
 static void reply_with(struct http_request *req, const char *name)
 {
-	for (size_t i = 0; i < sizeof page_files / sizeof page_files[0]; i++) {
+	for (size_t i = 0; i < countof(page_files); i++) {
 		if (strcmp(page_files[i].name, name) == 0) {
 			http_reply(req, 200, type_of(name),
 				rt_slice_of(page_files[i].bytes, page_files[i].size));
@@ -62,6 +63,6 @@ void page_add_routes(struct http_server *server)
 		{ .prefix = "/", .methods = HTTP_GET, .handler = serve_index, .exact = true },
 		{ .prefix = "/page", .methods = HTTP_GET, .handler = serve_file },
 	};
-	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++)
+	for (size_t i = 0; i < countof(routes); i++)
 		http_add_route(server, &routes[i]);
 }

@@ -1,6 +1,8 @@
 /* The API's routes, and its place in the HTTP thread's event loop. */
 #include "daemon/front/v1/api_int.h"
 
+#include <stdcountof.h>
+
 #include "common/policy/policy.h"
 #include "daemon/front/v1/openapi_text.h"
 
@@ -162,7 +164,7 @@ struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t
 		.requires_login = requires_login,
 		.level = level };
 	rt_list_init(&api->calls);
-	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+	for (size_t i = 0; i < countof(routes); i++) {
 		struct http_route route = routes[i];
 		route.arg = api;
 		http_add_route(server, &route);

@@ -1,6 +1,8 @@
 /* What callers are told: errors, headers and the JSON of nodes. */
 #include "daemon/front/v1/api_int.h"
 
+#include <stdcountof.h>
+
 #include "common/history/past.h"
 #include "common/lock_guard/node_use.h"
 #include "common/text/base64.h"
@@ -79,7 +81,7 @@ struct http_error call_error_of(const struct call *call, int32_t err)
 		.code = "internal",
 		.message = "the server has answered with an unexpected error",
 		.remedy = "see the server's log" };
-	for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
+	for (size_t i = 0; i < countof(errors); i++)
 		if (errors[i].err == err)
 			error = (struct http_error){ .status = errors[i].status,
 				.code = errors[i].code,

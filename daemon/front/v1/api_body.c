@@ -3,6 +3,7 @@
 #include "daemon/front/v1/api_parse.h"
 
 #include <jansson.h>
+#include <stdcountof.h>
 
 #include "common/text/base64.h"
 #include "common/text/duration.h"
@@ -319,7 +320,7 @@ static const struct operation {
 
 static const struct operation *operation_named(const char *name)
 {
-	for (size_t i = 0; name != NULL && i < sizeof operations / sizeof operations[0]; i++)
+	for (size_t i = 0; name != NULL && i < countof(operations); i++)
 		if (strcmp(name, operations[i].name) == 0)
 			return &operations[i];
 	return NULL;
@@ -451,7 +452,7 @@ static bool take_relation(const json_t *object, uint8_t *ret, struct rt_err *ret
 {
 	const json_t *value = json_object_get(object, "is");
 	const char *text = value != NULL ? text_of(value) : "=";
-	for (size_t i = 1; text != NULL && i < sizeof relations / sizeof relations[0]; i++)
+	for (size_t i = 1; text != NULL && i < countof(relations); i++)
 		if (strcmp(text, relations[i]) == 0) {
 			*ret = (uint8_t)i;
 			return true;
@@ -465,7 +466,7 @@ static bool take_operand(
 {
 	size_t found = json_object_get(object, "data64") != NULL;
 	q->target = WIRE_COMPARE_TARGET_DATA;
-	for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++)
+	for (size_t i = 0; i < countof(targets); i++)
 		if (targets[i] != NULL && json_object_get(object, targets[i]) != NULL) {
 			q->target = (uint8_t)i;
 			found++;

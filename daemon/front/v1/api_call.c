@@ -1,5 +1,6 @@
 /* A call's life cycle, and its connection: requests out, replies and events in. */
 #include <openssl/rand.h>
+#include <stdcountof.h>
 
 #include "common/text/command_record.h"
 #include "daemon/front/v1/api_use.h"
@@ -403,7 +404,7 @@ static bool take_outcome(struct call *call, struct reply *reply)
 		call_fail_with(call, ZK_SESSION_EXPIRED);
 		return false;
 	default:
-		ASSERT(response.outcome < sizeof key_errors / sizeof key_errors[0]);
+		ASSERT(response.outcome < countof(key_errors));
 		call_fail(call, key_errors[response.outcome]);
 		return false;
 	}

@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #include "schema/errors_gen.h"
@@ -48,7 +49,7 @@ bool digest_is_nameless(struct rt_slice id)
 	struct rt_slice name = rt_slice_of(id.p, (size_t)(colon - id.p));
 	AUTO(rt_buf_done) struct rt_buf bare = { .max = SIZE_MAX };
 	bool matches = false;
-	for (size_t i = 0; !matches && i < sizeof algorithms / sizeof *algorithms; i++) {
+	for (size_t i = 0; !matches && i < countof(algorithms); i++) {
 		rt_buf_clear(&bare);
 		matches = id.len == name.len + 1 + algorithms[i].base64_len &&
 			  digest_identity(algorithms[i].name, name, &bare, NULL) == 0 &&

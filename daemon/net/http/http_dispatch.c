@@ -2,6 +2,7 @@
  * and the credentials. Each check finishes the request if it returns false. */
 #include "daemon/net/http/http_int.h"
 
+#include <stdcountof.h>
 #include <strings.h>
 
 #include "daemon/base/minmax.h"
@@ -218,7 +219,7 @@ static void list_methods(struct http_request *req, const char *header, unsigned 
 {
 	static const char *const names[] = { "GET, HEAD", "POST", "PUT", "DELETE" };
 	AUTO(rt_buf_done) struct rt_buf list = { .max = 64 };
-	for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++)
+	for (unsigned i = 0; i < countof(names); i++)
 		if (methods & 1u << i)
 			rt_buf_fmt(&list, "%s%s", list.len > 0 ? ", " : "", names[i]);
 	rt_buf_char(&list, '\0');

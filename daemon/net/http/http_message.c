@@ -1,5 +1,6 @@
 #include "daemon/net/http/http_message.h"
 
+#include <stdcountof.h>
 #include <strings.h>
 
 #include "daemon/base/minmax.h"
@@ -155,10 +156,10 @@ static const char *end_head(struct http_message *m)
 {
 	static const char *const single[] = { "Content-Length", "Transfer-Encoding", "Host",
 		"Origin", "Authorization" };
-	const char *values[sizeof single / sizeof single[0]];
+	const char *values[countof(single)];
 	m->method = (const char *)m->head.p;
 	m->target = after(m->method);
-	for (size_t i = 0; i < sizeof single / sizeof single[0]; i++) {
+	for (size_t i = 0; i < countof(single); i++) {
 		size_t at = m->fields_at;
 		values[i] = next_header(m, single[i], &at);
 		if (next_header(m, single[i], &at) != NULL)

@@ -1,6 +1,7 @@
 /* The calls of handlers: reading a request, and finishing it. */
 #include "daemon/net/http/http_int.h"
 
+#include <stdcountof.h>
 #include <strings.h>
 #include <time.h>
 
@@ -173,7 +174,7 @@ static const char *reason_of(int status)
 		{ 500, "Internal Server Error" }, { 501, "Not Implemented" },
 		{ 503, "Service Unavailable" }, { 504, "Gateway Timeout" },
 		{ 507, "Insufficient Storage" } };
-	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
+	for (size_t i = 0; i < countof(all); i++)
 		if (all[i].status == status)
 			return all[i].text;
 	return "";
@@ -209,7 +210,7 @@ static void send_head(
 	rt_buf_put(out, req->headers.p, req->headers.len);
 	if (content_type != NULL)
 		put_header(out, "Content-Type", content_type);
-	for (size_t i = 0; i < sizeof default_headers / sizeof default_headers[0]; i++)
+	for (size_t i = 0; i < countof(default_headers); i++)
 		if (find_line(&req->headers, default_headers[i]).len == 0)
 			rt_buf_str(out, default_headers[i]);
 	put_header(out, "Date", date_now(req->server));

@@ -1,6 +1,7 @@
 /* Servers and their routes, and connections on their way from one to another. */
 #include "daemon/net/http/http_int.h"
 
+#include <stdcountof.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -158,7 +159,7 @@ struct http_stats http_server_stats(const struct http_server *server)
 		.timeouts = shared->timeouts,
 		.shed = shared->shed,
 		.foreign_refused = shared->foreign_refused };
-	for (size_t i = 0; i < sizeof stats.replies / sizeof stats.replies[0]; i++)
+	for (size_t i = 0; i < countof(stats.replies); i++)
 		stats.replies[i] = shared->replies[i];
 	for (unsigned i = 0; i < shared->worker_count; i++)
 		stats.buffer_bytes += pool_branch_bytes(shared->workers[i]->branch);

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdcountof.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -50,7 +51,7 @@ static uint64_t stamp_of(const struct tls_settings *settings)
 		settings->trust_store.path, settings->trust_store.password_path, settings->key_file,
 		settings->crl_file, settings->secret_file };
 	uint64_t stamp = 0;
-	for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+	for (size_t i = 0; i < countof(paths); i++) {
 		struct stat st;
 		if (paths[i] == NULL || stat(paths[i], &st) != 0 || !S_ISREG(st.st_mode))
 			continue;

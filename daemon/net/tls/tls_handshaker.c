@@ -10,6 +10,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdcountof.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -397,7 +398,7 @@ void tls_handshaker_stop(struct tls_handshaker *h)
 	struct rt_list *lists[] = { &h->submitted, &h->silent, &h->started };
 	for (struct tls_handshake *job; (job = next_queued(h)) != NULL;)
 		finish(h, job, TLS_ABANDONED);
-	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+	for (size_t i = 0; i < countof(lists); i++)
 		while (!rt_list_empty(lists[i]))
 			finish(h, job_of(lists[i]->next), TLS_ABANDONED);
 }

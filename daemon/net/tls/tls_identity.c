@@ -1,5 +1,7 @@
 #include "daemon/net/tls/tls_identity.h"
 
+#include <stdcountof.h>
+
 #include "daemon/base/limits.h"
 #include "daemon/net/tls/tls_int.h"
 #include "schema/runtime/rt_auto.h"
@@ -18,7 +20,7 @@ static const char *keyword_of(int nid)
 		{ NID_organizationalUnitName, "OU" }, { NID_countryName, "C" },
 		{ NID_streetAddress, "STREET" }, { NID_domainComponent, "DC" },
 		{ NID_userId, "UID" } };
-	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++)
+	for (size_t i = 0; i < countof(keywords); i++)
 		if (keywords[i].nid == nid)
 			return keywords[i].keyword;
 	return NULL;

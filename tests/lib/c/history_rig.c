@@ -1,5 +1,6 @@
 #include "tests/lib/c/history_rig.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -8,7 +9,7 @@
 #define START_MS INT64_C(1700000000000)
 
 static const char *const suffixes[] = { "", "-wal", HISTORY_VALUES_SUFFIX };
-#define FILES (sizeof suffixes / sizeof *suffixes)
+#define FILES countof(suffixes)
 
 static const char *file_name(const struct rig *r, const char *suffix)
 {

@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -258,7 +259,7 @@ static void run_program(void)
 	REQUIRE((draw(2) ? pando_connect(server, PATIENCE_MS, &rival)
 			 : pando_connect_as(server, NULL, PATIENCE_MS, &rival)) == PANDO_OK);
 	const char *const dirs[] = { "", "/node", "/value" };
-	for (size_t i = 0; i < sizeof dirs / sizeof *dirs; i++) {
+	for (size_t i = 0; i < countof(dirs); i++) {
 		char path[32];
 		snprintf(path, sizeof path, "/%u%s", seed, dirs[i]);
 		pando_create(rival, path, NULL, 0, NULL);

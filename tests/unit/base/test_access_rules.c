@@ -1,4 +1,6 @@
 /* The decisions of common/policy/access.h, without a server. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "common/policy/access.h"
@@ -7,7 +9,6 @@
 #include "tests/lib/c/make.h"
 
 #define S rt_slice_str
-#define COUNT(array) (sizeof(array) / sizeof *(array))
 
 enum {
 	ANN = 1,
@@ -37,7 +38,7 @@ static struct rt_vec identities_of(unsigned set)
 {
 	rt_buf_done(&list.bytes);
 	make_list_init(&list);
-	for (size_t i = 0; i < COUNT(identities); i++)
+	for (size_t i = 0; i < countof(identities); i++)
 		if (set >> i & 1)
 			make_identity(&list, S(identities[i][0]), S(identities[i][1]));
 	return make_vec(&list);
@@ -57,11 +58,11 @@ static const struct {
 /* Each ACL gives READ by one entry and WRITE by the next. A memo changes no verdict, and is charged once for each. */
 TEST(test_every_caller_meets_every_kind_of_entry)
 {
-	struct make_list acls[COUNT(entries)];
+	struct make_list acls[countof(entries)];
 	struct acl_memo memo = { 0 };
 	uint64_t work_bytes = 0, expected_bytes = 0;
-	for (size_t i = 0; i < COUNT(entries); i++) {
-		size_t next = (i + 1) % COUNT(entries);
+	for (size_t i = 0; i < countof(entries); i++) {
+		size_t next = (i + 1) % countof(entries);
 		make_list_init(&acls[i]);
 		make_acl(&acls[i], WIRE_PERM_READ, S(entries[i].scheme), S(entries[i].id));
 		make_acl(&acls[i], WIRE_PERM_WRITE, S(entries[next].scheme), S(entries[next].id));
@@ -77,11 +78,11 @@ TEST(test_every_caller_meets_every_kind_of_entry)
 		plain.roles = POLICY_ALLOWED;
 		struct access remembered = plain;
 		remembered.memo = &memo;
-		for (size_t i = 0; i < 2 * COUNT(entries); i++) {
+		for (size_t i = 0; i < 2 * countof(entries); i++) {
 			const struct access_acl acl = { .entries = make_slice(&acls[i / 2].bytes) };
 			uint32_t right = i % 2 ? WIRE_PERM_WRITE : WIRE_PERM_READ;
 			bool admitted = (set | 2 * ROLE) &
-					(entries[(i + 1) / 2 % COUNT(entries)].admits | SUPER);
+					(entries[(i + 1) / 2 % countof(entries)].admits | SUPER);
 			ASSERT(access_decide(&plain, right, acl) == admitted &&
 				access_decide(&remembered, right, acl) == admitted);
 			expected_bytes += acl.entries.len + who.identities.bytes;
@@ -93,7 +94,7 @@ TEST(test_every_caller_meets_every_kind_of_entry)
 	}
 	ck_assert(work_bytes == expected_bytes && memo.checked_bytes == expected_bytes / 2);
 	acl_memo_clear(&memo);
-	for (size_t i = 0; i < COUNT(entries); i++)
+	for (size_t i = 0; i < countof(entries); i++)
 		rt_buf_done(&acls[i].bytes);
 }
 

@@ -1,5 +1,6 @@
 /* Key rings, encrypted values, and who /v1/config decrypts for. */
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include "common/settings/settings_layers.h"
@@ -60,9 +61,9 @@ TEST(test_places_do_not_run_together)
 {
 	static const struct cipher_place places[] = { { "/a", "bc" }, { "/ab", "c" },
 		{ "/abc", NULL }, { "/a", NULL }, { "/a/bc", NULL } };
-	for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+	for (size_t i = 0; i < countof(places); i++) {
 		char *text = encrypted(places[i], 5);
-		for (size_t k = 0; k < sizeof places / sizeof *places; k++)
+		for (size_t k = 0; k < countof(places); k++)
 			ck_assert(decrypts(places[k], text, strlen(text)) == (i == k));
 		free(text);
 	}
@@ -114,7 +115,7 @@ static const struct {
 	{ "encrypt c\nkey a " DIGITS, "ring: has no key c" },
 };
 
-TEST(test_rings, .to = sizeof rings / sizeof *rings)
+TEST(test_rings, .to = countof(rings))
 {
 	struct keyring other;
 	bool good = keyring_parse("ring", rings[_i].text, strlen(rings[_i].text), &other, &error);

@@ -1,6 +1,7 @@
 /* Who holds a lock, judged by the names of its contenders. */
 #include "tests/unit/unit.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #include "common/locks/lock_queue.h"
@@ -33,7 +34,7 @@ static const struct {
 	{ { "a locks/" UUID(1) "lock-0000000000", "b leases/" UUID(2) "lease-0000000001" }, "1 0" },
 };
 
-TEST(test_the_order_does_not_depend_on_the_listing, .to = sizeof queues / sizeof *queues)
+TEST(test_the_order_does_not_depend_on_the_listing, .to = countof(queues))
 {
 	size_t count = 0;
 	while (count < 4 && queues[_i].names[count] != NULL)

@@ -3,6 +3,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sched.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -51,7 +52,7 @@ static void put_file(const char *root, const char *name, const char *text)
 	ck_assert_int_eq(fclose(file), 0);
 }
 
-TEST(test_the_cpu_quota_is_the_tightest_of_all_cgroups, .to = sizeof machines / sizeof machines[0])
+TEST(test_the_cpu_quota_is_the_tightest_of_all_cgroups, .to = countof(machines))
 {
 	char root[] = "test-os-XXXXXX", command[64];
 	ck_assert_ptr_nonnull(mkdtemp(root));
@@ -79,8 +80,7 @@ static const struct {
 	{ { { "proc/self/cgroup", "0::/\n" } }, 0 },
 };
 
-TEST(test_the_nearest_cgroup_counts_the_sockets,
-	.to = sizeof socket_counters / sizeof socket_counters[0])
+TEST(test_the_nearest_cgroup_counts_the_sockets, .to = countof(socket_counters))
 {
 	char root[] = "test-os-XXXXXX", command[64];
 	ck_assert_ptr_nonnull(mkdtemp(root));

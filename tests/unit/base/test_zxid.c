@@ -1,4 +1,6 @@
 /* Where the zxids of a new ensemble start. */
+#include <stdcountof.h>
+
 #include "daemon/base/zxid.h"
 #include "tests/unit/unit.h"
 
@@ -10,7 +12,7 @@
 static const uint64_t starts[] = { 1, UINT64_C(500) << 32, (uint64_t)NOON_MS * 1000 - 7,
 	UINT64_C(2000000) << 32, UINT64_C(0x3fffffffffffffff) };
 
-TEST(test_no_restore_repeats_a_zxid, .to = sizeof starts / sizeof starts[0])
+TEST(test_no_restore_repeats_a_zxid, .to = countof(starts))
 {
 	/* Each ensemble writes for a minute as fast as it may. Then its own backup is restored, or the first again. */
 	uint64_t issued = starts[_i], backup = issued;
@@ -27,7 +29,7 @@ TEST(test_no_restore_repeats_a_zxid, .to = sizeof starts / sizeof starts[0])
 	}
 }
 
-TEST(test_a_rollback_repeats_no_zxid, .to = sizeof starts / sizeof starts[0])
+TEST(test_a_rollback_repeats_no_zxid, .to = countof(starts))
 {
 	/* A restore, perhaps a forced ensemble, and then a fresh backup of the original data is restored. */
 	int64_t now_ms = NOON_MS + 60 * MINUTE_MS;

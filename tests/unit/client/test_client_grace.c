@@ -1,4 +1,6 @@
 /* The client's lease and pings when it has a grace period, against servers with and without the feature. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "libclient/core/cl_history.h"
@@ -120,7 +122,7 @@ TEST(test_longer_lease_of_an_older_server_runs_down_first)
 TEST(test_patience_with_a_silent_server_doubles_until_one_is_prompt)
 {
 	static const int64_t waits_ms[] = { 300, 600, 1200, 2400, TIMEOUT / 3, TIMEOUT / 3 };
-	for (size_t i = 0; i < sizeof waits_ms / sizeof *waits_ms; i++) {
+	for (size_t i = 0; i < countof(waits_ms); i++) {
 		accept_with(WIRE_FEATURE_GRACE);
 		ck_assert_int_eq(next_ping(), GRACE); /* on every connection */
 		ck_assert_int_eq(wait_for_move(), waits_ms[i]);

@@ -4,6 +4,7 @@
  * outcome is printed, to compare two versions. */
 #include "tests/unit/unit.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -391,7 +392,7 @@ static const struct situation known[] = {
 			{ READY, 2, 0 }, { READY, 2, 0 } } },
 };
 
-TEST(test_slow_links_and_members_without_a_quorum_cost_no_lock, .to = sizeof known / sizeof *known)
+TEST(test_slow_links_and_members_without_a_quorum_cost_no_lock, .to = countof(known))
 {
 	struct situation s = known[_i];
 	unsigned lost = 0;
@@ -417,7 +418,7 @@ static const struct situation tight[] = {
 	{ .timeout_ms = 10000, .count = 1, .members = { { READY, 2800, 0 } }, .is_proxied = true },
 };
 
-TEST(test_a_client_does_not_keep_stealing_its_own_session, .to = sizeof tight / sizeof *tight)
+TEST(test_a_client_does_not_keep_stealing_its_own_session, .to = countof(tight))
 {
 	struct situation s = tight[_i];
 	/* Only a distant member's earlier handshake cannot be foreseen. */

@@ -1,6 +1,7 @@
 /* libpando's pages of children: the watch on the first child, a move to a server without pages, and bad answers. */
 #include "tests/unit/unit.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "tests/lib/c/client_peer.h"
@@ -171,7 +172,7 @@ TEST(test_bad_arguments_are_refused)
 		{ .flags = PANDO_PAGE_WATCH_FIRST } };
 	struct cl_request *r;
 	begin();
-	for (size_t i = 0; i < sizeof bad / sizeof *bad; i++)
+	for (size_t i = 0; i < countof(bad); i++)
 		ck_assert_int_eq(
 			cl_make_page(cl_config(p->cl), "/d", &bad[i], NULL, &r), PANDO_INVALID);
 	end();

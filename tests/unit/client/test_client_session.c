@@ -1,4 +1,6 @@
 /* The client's attempts to connect, what it makes of a handshake, and the end of a session. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "schema/errors_gen.h"
@@ -6,7 +8,6 @@
 
 #define TIMEOUT 9000 /* of client_peer */
 #define PENDING 1
-#define COUNT(array) (sizeof(array) / sizeof *(array))
 
 static struct peer *p;
 static struct cl_config wanted;
@@ -89,7 +90,7 @@ static const struct {
 	{ 5, 40000, 0, true, { 2500, 2343, 2197, 2060 } },
 };
 
-TEST(test_silent_servers_leave_time_for_the_others, .to = COUNT(patiences))
+TEST(test_silent_servers_leave_time_for_the_others, .to = countof(patiences))
 {
 	wanted.servers = patiences[_i].servers;
 	wanted.session_timeout_ms = patiences[_i].timeout_ms;
@@ -263,7 +264,7 @@ TEST(test_each_announced_feature_is_passed_on_alone)
 		FEATURE(COMMANDS), FEATURE(KEYSPACES), FEATURE(MIXED_PIPELINES),
 		FEATURE(ALL_EPHEMERALS), { 1u << 31, 0 }, { 0, 0 } };
 	p = peer_new(configure);
-	for (size_t i = 0; i < COUNT(features); i++) {
+	for (size_t i = 0; i < countof(features); i++) {
 		p->features = features[i][0];
 		peer_accept(p, 7, 0);
 		ck_assert_uint_eq(

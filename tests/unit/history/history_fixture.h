@@ -2,6 +2,7 @@
 #ifndef PANDO_TESTS_UNIT_HISTORY_FIXTURE_H
 #define PANDO_TESTS_UNIT_HISTORY_FIXTURE_H
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "schema/runtime/rt_rand.h"
@@ -46,7 +47,7 @@ static inline int64_t create(const char *path, const char *data)
 
 static inline struct make_list *new_list(void)
 {
-	ASSERT(list_count < sizeof lists / sizeof *lists);
+	ASSERT(list_count < countof(lists));
 	make_list_init(&lists[list_count]);
 	return &lists[list_count++];
 }

@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -506,7 +507,7 @@ static void put_line(struct rt_buf *out, const char *log, int number)
 	rt_buf_put(out, log, strcspn(log, "\n") + 1);
 }
 
-TEST(test_tampering_is_named, .to = sizeof edits / sizeof edits[0])
+TEST(test_tampering_is_named, .to = countof(edits))
 {
 	char *other = nine_lines(), *log = nine_lines(), *forged = strdup(log);
 	strstr(forged, "/2.0")[1] = '7';

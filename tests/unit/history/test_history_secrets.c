@@ -1,5 +1,6 @@
 /* The history's access rule against a model that knows nothing of tombstones, folds or gaps: it has a copy of every
  * state. Each value has a marker of its own, and no reply may contain one that the rule keeps from its caller. */
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,7 +19,7 @@ enum { ANONYMOUS = 1, AL = 2, BO = 4, EVERYBODY = 7, SUPER = 8 }; /* callers, an
 static const char *const paths[] = { "/", "/a", "/a/a", "/a/a/a", "/a/a/b", "/a/b", "/a/b/a", "/b",
 	"/b/a", "/b/b" };
 static const int parents[] = { -1, 0, 1, 2, 2, 1, 5, 0, 7, 7 };
-enum { PATHS = sizeof paths / sizeof *paths, PATH_B = 7 };
+enum { PATHS = countof(paths), PATH_B = 7 };
 
 struct world {
 	struct {
@@ -560,7 +561,7 @@ TEST(test_no_reply_has_a_marker_or_a_name_that_the_rule_excludes, .to = unit_see
 {
 	static void (*const rare[])(void) = { flood, flood, overload, run_without_history, restore,
 		restore, restore, heartbeats, heartbeats, change_roles };
-	const unsigned rare_count = sizeof rare / sizeof *rare;
+	const unsigned rare_count = countof(rare);
 	begin(_i);
 	for (int round = 0; round < 150; round++) {
 		unsigned choice = below(3 * rare_count);

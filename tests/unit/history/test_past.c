@@ -1,9 +1,9 @@
 /* What is derived from a history: points in time, tenures, differences and restore plans. */
+#include <stdcountof.h>
+
 #include "common/history/past.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/unit/unit.h"
-
-#define COUNT(array) (sizeof(array) / sizeof *(array))
 
 static const struct {
 	const char *text;
@@ -30,7 +30,7 @@ static const struct {
 	{ "23:59:59.9", PAST_CLOCK, 86399900 },
 };
 
-TEST(test_points, .to = COUNT(points))
+TEST(test_points, .to = countof(points))
 {
 	struct past_point point;
 	ck_assert_msg(past_parse_point(points[_i].text, &point), "%s", points[_i].text);
@@ -46,7 +46,7 @@ TEST(test_bad_points)
 		"2026-12-26T", "2026-12-26Z", "2026-12-26 14", "2026-12-26 14:31 CET",
 		"2026-12-26 14:31+1", "1970-01-01T00:00+01:00" };
 	struct past_point point;
-	for (size_t i = 0; i < COUNT(bad); i++)
+	for (size_t i = 0; i < countof(bad); i++)
 		ck_assert_msg(!past_parse_point(bad[i], &point), "%s", bad[i]);
 }
 
@@ -66,7 +66,7 @@ static size_t used;
 
 static struct made *node(const char *path, const char *data)
 {
-	struct made *m = &pool[used++ % COUNT(pool)];
+	struct made *m = &pool[used++ % countof(pool)];
 	*m = (struct made){ .node = { .path = path,
 				    .stat = &m->stat,
 				    .data = data,
@@ -134,7 +134,7 @@ TEST(test_a_lock_goes_by_sequence_number_not_by_name)
 	const struct pando_change *changes[] = { change(11, c), change(12, other),
 		change(13, deeper), change(14, a), change(15, b) };
 	const struct pando_past_node *nodes[] = { c, other };
-	expect_tenures(changes, COUNT(changes), nodes, COUNT(nodes), "1:?-14 2:14-15 11:15-0 ");
+	expect_tenures(changes, countof(changes), nodes, countof(nodes), "1:?-14 2:14-15 11:15-0 ");
 }
 
 TEST(test_readers_share_until_a_writer_waits)
@@ -145,7 +145,7 @@ TEST(test_readers_share_until_a_writer_waits)
 				     *r3 = contender("/l/_c_d-__READ__0000000003", 4);
 	const struct pando_change *changes[] = { change(1, r1), change(2, r2), change(3, w),
 		change(4, r3), change(5, r2), change(6, r1), change(7, w) };
-	expect_tenures(changes, COUNT(changes), &r3, 1, "1:1-6 2:2-5 3:6-7 4:7-0 ");
+	expect_tenures(changes, countof(changes), &r3, 1, "1:1-6 2:2-5 3:6-7 4:7-0 ");
 }
 
 TEST(test_a_waiter_deleted_with_the_holder_never_held)
@@ -155,7 +155,7 @@ TEST(test_a_waiter_deleted_with_the_holder_never_held)
 				     *again = contender("/l/lock-0000000000", 4);
 	const struct pando_change *changes[] = { change(1, a), change(2, b), change(3, a),
 		change(3, b), change(4, again) };
-	expect_tenures(changes, COUNT(changes), &again, 1, "1:1-3 2:x-3 4:4-0 ");
+	expect_tenures(changes, countof(changes), &again, 1, "1:1-3 2:x-3 4:4-0 ");
 }
 
 TEST(test_a_writer_takes_the_read_lock_with_its_own_number)
@@ -165,7 +165,7 @@ TEST(test_a_writer_takes_the_read_lock_with_its_own_number)
 				     *r = contender("/l/_c_c-__READ__0000000000", 3);
 	const struct pando_change *changes[] = { change(1, w), change(2, next), change(3, r),
 		change(4, w), change(5, r) };
-	expect_tenures(changes, COUNT(changes), &next, 1, "1:1-4 2:5-0 3:3-5 ");
+	expect_tenures(changes, countof(changes), &next, 1, "1:1-4 2:5-0 3:3-5 ");
 }
 
 /* ---- Plans ---- */
@@ -353,7 +353,7 @@ TEST(test_a_key_is_held_by_one_lease_after_another)
 	const struct pando_change *changes[] = { put(10, 1, 1), put(11, 1, 0), put(12, 0, 0),
 		put(13, 0, 2), put(14, 2, 2), put(15, 2, 3) };
 	size_t count;
-	struct past_tenure *t = past_tenures("/l=", changes, COUNT(changes), NULL, 0, &count);
+	struct past_tenure *t = past_tenures("/l=", changes, countof(changes), NULL, 0, &count);
 	ck_assert_uint_eq(count, 3);
 	ck_assert(t[0].acquired == NULL && t[0].ended == changes[1]);
 	ck_assert(t[1].acquired == changes[3] && t[1].ended == changes[5]);

@@ -1,4 +1,6 @@
 /* How the memory budget is derived and divided, and what it admits. */
+#include <stdcountof.h>
+
 #include "daemon/base/limits.h"
 #include "daemon/core/node/node_budget.h"
 #include "tests/unit/unit.h"
@@ -98,7 +100,7 @@ TEST(test_a_process_above_its_ceiling_caps_the_tree)
 	} steps[] = { { 2560, 900, 0 }, { 2561, 800, 800 }, { 2565, 400, 800 }, { 2580, 500, 500 },
 		{ 2600, 510, 500 }, { 2550, 500, 500 }, { 2500, 500, 0 } };
 	struct budget_cap cap = { 0 };
-	for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+	for (size_t i = 0; i < countof(steps); i++) {
 		bool changes = steps[i].cap != cap.tree_bytes;
 		ck_assert(
 			budget_cap_update(&cap, 2560, steps[i].resident, steps[i].tree) == changes);
@@ -115,7 +117,7 @@ TEST(test_the_verdict_does_not_flap)
 		{ 6400, true, true }, { 9000, true, true }, { 6300, true, true },
 		{ 6299, true, false }, { 5020, true, false }, { 5019, false, false } };
 	struct budget_verdict v = { 0 };
-	for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+	for (size_t i = 0; i < countof(steps); i++) {
 		v = budget_evaluate(steps[i].tree_bytes, 6400, &v);
 		ck_assert_msg(v.low == steps[i].low && v.full == steps[i].full, "step %zu", i);
 		if (!v.full)

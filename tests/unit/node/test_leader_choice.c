@@ -1,4 +1,6 @@
 /* Leadership transfer on request, by priority, and from a slow leader. Server 2 is under test, among 0, 1 and 2. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "daemon/base/limits.h"
@@ -172,7 +174,7 @@ TEST(test_bad_and_forbidden_requests_transfer_nothing)
 	ask("leader=1", SRV_RECONFIG_DENIED);
 	ck_assert_int_eq(reply(), ZK_NO_AUTH);
 	const char *bad[] = { "leader=3", "leader=", "leader=-1", "leader=1,leader=0" };
-	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+	for (size_t i = 0; i < countof(bad); i++) {
 		ask(bad[i], 0);
 		ck_assert_int_eq(reply(), ZK_BAD_ARGUMENTS);
 	}

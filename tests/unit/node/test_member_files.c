@@ -1,5 +1,7 @@
 /* What a member's files say about the ensemble: whether its log is a standalone server's, and the
  * lines that it writes to dynamicConfigFile. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "daemon/disk/data/data.h"
@@ -71,8 +73,7 @@ static void write_log(const struct store_fs *fs, const char *letters)
 	rt_buf_done(&entry);
 }
 
-TEST(test_only_a_standalone_server_becomes_the_sole_voter,
-	.to = (int)(sizeof logs / sizeof logs[0]))
+TEST(test_only_a_standalone_server_becomes_the_sole_voter, .to = (int)countof(logs))
 {
 	struct sim_disk disk;
 	struct sim_vfs vfs;
@@ -131,7 +132,7 @@ static void assert_rewritten(const char *text, uint32_t id, const char *listed, 
 	run_conf_done(&conf);
 }
 
-TEST(test_rewritten_line_lets_the_server_start_again, .to = (int)(sizeof lines / sizeof lines[0]))
+TEST(test_rewritten_line_lets_the_server_start_again, .to = (int)countof(lines))
 {
 	assert_rewritten(lines[_i].conf, lines[_i].id, "b:4:5:observer;6", lines[_i].written);
 }

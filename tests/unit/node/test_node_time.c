@@ -1,4 +1,6 @@
 /* Elapsed time: what a node makes of a wall clock that jumps, and what the state makes of the timestamps. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "tests/lib/c/make.h"
@@ -100,8 +102,7 @@ static const int64_t jumps_ms[] = { YEAR_MS, -YEAR_MS, 1500, -1500 };
 
 TEST_CASE("node", .setup = begin_node, .teardown = end);
 
-TEST(test_nodes_expire_on_time_whatever_the_wall_clock_does,
-	.to = sizeof jumps_ms / sizeof jumps_ms[0])
+TEST(test_nodes_expire_on_time_whatever_the_wall_clock_does, .to = countof(jumps_ms))
 {
 	create("/ttl", 2000);
 	create("/unused", 0);
@@ -113,7 +114,7 @@ TEST(test_nodes_expire_on_time_whatever_the_wall_clock_does,
 	ck_assert(!exists("/ttl") && !exists("/unused"));
 }
 
-TEST(test_stats_take_the_corrected_clock, .to = sizeof jumps_ms / sizeof jumps_ms[0])
+TEST(test_stats_take_the_corrected_clock, .to = countof(jumps_ms))
 {
 	wall_ms += jumps_ms[_i];
 	ck_assert_int_eq(create("/wrong", 500), wall_ms);
@@ -255,8 +256,7 @@ TEST(test_correct_timestamps_of_the_old_level_keep_their_age)
 	ck_assert(is_due(YEAR_MS + 5000));
 }
 
-TEST(test_results_are_kept_for_a_timeout_of_elapsed_time,
-	.to = sizeof jumps_ms / sizeof jumps_ms[0])
+TEST(test_results_are_kept_for_a_timeout_of_elapsed_time, .to = countof(jumps_ms))
 {
 	int64_t after_ms = 2 * YEAR_MS + jumps_ms[_i];
 	apply_noop(3, true, 2 * YEAR_MS);

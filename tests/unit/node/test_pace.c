@@ -1,4 +1,6 @@
 /* Pacing, against a model of a disk that grants so many syncs in each tenth of a second. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "daemon/core/node/node_pace.h"
@@ -205,7 +207,7 @@ static bool answer(void *arg, enum slice_question question)
 	return c->yes >> question & 1;
 }
 
-TEST(test_what_follows_a_slice, .to = sizeof slice_cases / sizeof *slice_cases)
+TEST(test_what_follows_a_slice, .to = countof(slice_cases))
 {
 	struct slice_case c = slice_cases[_i];
 	struct flush_pacer learnt = { .speed = c.speed };

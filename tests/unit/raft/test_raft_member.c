@@ -1,5 +1,7 @@
 /* The rules that one member follows. Whole ensembles get over a wrong timer, a needless message or a lax check by
  * retrying, so each is checked here on both sides of its limit. */
+#include <stdcountof.h>
+
 #include "tests/unit/raft/one_member.h"
 
 TEST_CASE("member", .teardown = teardown);
@@ -16,7 +18,7 @@ TEST(test_a_message_of_the_wrong_length_changes_nothing)
 		KIND(CAMPAIGN), KIND(READ), KIND(READ_INDEX), KIND(DURABLE), KIND(FAST_READ),
 		KIND(MEND), KIND(STATE_RECEIVED) };
 	start_following(1);
-	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+	for (size_t i = 0; i < countof(kinds); i++) {
 		size_t whole = PEER_HEADER_BYTES + kinds[i][1];
 		compose(2, kinds[i][0]);
 		rt_buf_put(&message, payload + 1, kinds[i][1] + 1u);
@@ -243,7 +245,7 @@ TEST(test_failed_terms_double_the_timeout_and_a_lasting_leader_halves_it)
 {
 	static const int64_t factors[] = { 1, 1, 1, 2, 4, 8, 16, 16 };
 	start(1, false);
-	for (size_t i = 0; i < sizeof factors / sizeof *factors; i++) {
+	for (size_t i = 0; i < countof(factors); i++) {
 		become_candidate();
 		sync_log();
 		ck_assert_int_eq(st.election_ms, ELECTION * factors[i]);
@@ -320,7 +322,7 @@ TEST(test_the_disks_speed_is_the_median_of_the_last_syncs)
 	static const int64_t times[] = { 50, 10, 70, 30, 60, 20, 40, 5, 90, 1 };
 	static const int64_t medians[] = { 0, 0, 0, 10, 30, 30, 40, 30, 40, 30 };
 	start_following(1);
-	for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
+	for (size_t i = 0; i < countof(times); i++) {
 		append(100);
 		pass(times[i]);
 		append(100); /* one write is timed at a time */
@@ -808,7 +810,7 @@ TEST(test_the_snapshots_window_follows_the_queueing_delay)
 	static const uint32_t trips[][2] = { { 25, 64 }, { 25, 128 }, { 75, 256 }, { 100, 320 },
 		{ 125, 320 }, { 250, 160 }, { 25, 320 } };
 	start_snapshot(2 * LARGE);
-	for (size_t i = 0; i < sizeof trips / sizeof *trips; i++) {
+	for (size_t i = 0; i < countof(trips); i++) {
 		give_chunk(7, UINT32_MAX);
 		lead_for(trips[i][0]);
 		DELIVER(2, STATE_RECEIVED, state_received, 7, want.offset + want.bytes, UINT32_MAX);

@@ -1,4 +1,6 @@
 /* Catching up over a link with a bandwidth and a delay, in virtual time. Server 1 leads, and server 3 is behind. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "daemon/base/limits.h"
@@ -164,8 +166,7 @@ static const struct {
 
 TEST_CASE("raft snapshot", .teardown = teardown);
 
-TEST(test_a_transfer_fills_the_link_and_leaves_space_for_heartbeats,
-	.to = sizeof links / sizeof links[0])
+TEST(test_a_transfer_fills_the_link_and_leaves_space_for_heartbeats, .to = countof(links))
 {
 	begin_transfer(links[_i].mib * MIB, links[_i].bytes_per_ms, links[_i].round_trip_ms);
 	int64_t needed_ms = w.state_bytes / link.bytes_per_ms;

@@ -2,6 +2,7 @@
  * and other encodings. */
 #include "tests/unit/unit.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,7 +10,6 @@
 #include "daemon/conf/conf.h"
 #include "schema/errors_gen.h"
 
-#define COUNT(rows) (int)(sizeof(rows) / sizeof((rows)[0]))
 #define BYTES(literal) literal, sizeof(literal) - 1
 
 static struct run_conf conf;
@@ -147,7 +147,7 @@ static const struct row {
 
 TEST_CASE("input", .setup = setup, .teardown = teardown);
 
-TEST(test_warning, .to = COUNT(warnings))
+TEST(test_warning, .to = (int)countof(warnings))
 {
 	ck_assert_msg(check(warnings[_i].text) == 0, "%s", err.text);
 	assert_contains(reported(RUN_CONF_WARN), warnings[_i].message);
@@ -162,7 +162,7 @@ TEST(test_an_excluded_key_needs_its_own_path)
 	ck_assert_ptr_null(strstr(reported(RUN_CONF_INFO), "/etcd/k="));
 }
 
-TEST(test_error, .to = COUNT(errors))
+TEST(test_error, .to = (int)countof(errors))
 {
 	ck_assert_msg(check(errors[_i].text) == PANDO_EINVAL, "%s", errors[_i].text);
 	assert_contains(err.text, errors[_i].message);
@@ -209,8 +209,8 @@ TEST(test_all_problems_are_listed_in_order)
 	static const char *const parts[] = { "zoo.cfg:1: ", "zoo.cfg:3: ", "zoo.cfg:4: ",
 		"no server.3 line", "zoo.cfg:6: ", "exceeds maxSessionTimeout", "zoo.cfg:9: " };
 	const char *rest = reported(RUN_CONF_ERROR);
-	ck_assert_int_eq(count_lines(rest), COUNT(parts));
-	for (int i = 0; i < COUNT(parts); i++) {
+	ck_assert_int_eq(count_lines(rest), (int)countof(parts));
+	for (int i = 0; i < (int)countof(parts); i++) {
 		assert_contains(rest, parts[i]);
 		rest = strstr(rest, parts[i]);
 	}
@@ -295,7 +295,7 @@ static void write_encoded(const char *name, const struct encoding *e, const char
 	rt_buf_done(&out);
 }
 
-TEST(test_every_file_reads_the_same_in_every_encoding, .to = COUNT(encodings))
+TEST(test_every_file_reads_the_same_in_every_encoding, .to = (int)countof(encodings))
 {
 	write_encoded("zoo.cfg", &encodings[_i], "dataDir=.\n# note\ndynamicConfigFile=zoo.dyn\n");
 	write_encoded("zoo.dyn", &encodings[_i], "server.1=a:1:2;3\nserver.12=b:4:5;6\n");
@@ -329,7 +329,7 @@ static const struct {
 	{ BYTES("\xff\xfe\0\0a\0\0\0") },
 };
 
-TEST(test_undecodable_file_is_named_as_such, .to = COUNT(undecodable))
+TEST(test_undecodable_file_is_named_as_such, .to = (int)countof(undecodable))
 {
 	write_file("zoo.cfg", undecodable[_i].bytes, undecodable[_i].len);
 	ck_assert_int_eq(check_file(), PANDO_EINVAL);
@@ -344,7 +344,7 @@ static const struct row placeholders[] = {
 	{ "server.1=a:2881:7", "a:2881:7:participant" },
 };
 
-TEST(test_election_port_differs_from_the_peer_port, .to = COUNT(placeholders))
+TEST(test_election_port_differs_from_the_peer_port, .to = (int)countof(placeholders))
 {
 	ck_assert_int_eq(check(placeholders[_i].text), 0);
 	ck_assert_str_eq(conf.members[0].text, placeholders[_i].message);

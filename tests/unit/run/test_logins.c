@@ -1,6 +1,7 @@
 /* The parts of logins that need no library: JAAS files, principals' names, throttling, and the keys. */
 #include "tests/unit/unit.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -8,8 +9,6 @@
 #include "daemon/net/auth/auth_jaas.h"
 #include "daemon/net/auth/auth_principal.h"
 #include "daemon/net/auth/srv_throttle.h"
-
-#define COUNT(table) ((int)(sizeof(table) / sizeof(table)[0]))
 
 static struct rt_err err;
 
@@ -73,7 +72,7 @@ static const char *const bad_jaas[][2] = {
 	{ "Server {\n a.Krb5LoginModule required\n principal=\"p\"; };", ":2: a server's Krb5" },
 };
 
-TEST(test_a_bad_jaas_file_is_explained_without_quoting_it, .to = COUNT(bad_jaas))
+TEST(test_a_bad_jaas_file_is_explained_without_quoting_it, .to = (int)countof(bad_jaas))
 {
 	struct jaas jaas;
 	ck_assert_int_lt(parse_jaas(bad_jaas[_i][0], &jaas), 0);
@@ -106,7 +105,7 @@ static const struct {
 	{ "RULE:[1:$1]s/x*/-/g", false, true, "ab@X", "-a-b-" },
 };
 
-TEST(test_a_principal_becomes_an_id, .to = COUNT(names))
+TEST(test_a_principal_becomes_an_id, .to = (int)countof(names))
 {
 	struct principal_rules *rules;
 	ck_assert_msg(principal_rules_parse(names[_i].rules, &rules, &err) == 0, "%s", err.text);
@@ -125,7 +124,7 @@ static const char *const bad_rules[] = { "DEFAULTS", "RULE:[3:$1]", "RULE:[1:$2]
 	"RULE:[1:$1](a", "RULE:[1:$1](\\d+)", "RULE:[1:$1]([\\w])", "RULE:[1:$1](.*?)",
 	"RULE:[1:$1]s/a/$1/", "RULE:[1:$1]s/a/b", "RULE:[1:$1]s/a/b//L", "RULE:[1:$1]s/(/b/" };
 
-TEST(test_a_rule_that_would_be_misread_is_refused, .to = COUNT(bad_rules))
+TEST(test_a_rule_that_would_be_misread_is_refused, .to = (int)countof(bad_rules))
 {
 	struct principal_rules *rules;
 	ck_assert_int_lt(principal_rules_parse(bad_rules[_i], &rules, &err), 0);
@@ -156,7 +155,7 @@ TEST(test_pauses_double_up_to_the_limit_and_are_forgotten)
 	struct throttle t;
 	throttle_init(&t, 1600, 1);
 	int64_t now_ms = 0;
-	for (int i = 0; i < COUNT(times_ms); i++) {
+	for (int i = 0; i < (int)countof(times_ms); i++) {
 		now_ms = guess(&t, "a", now_ms);
 		ck_assert_int_eq(now_ms, times_ms[i]);
 	}
@@ -174,7 +173,7 @@ TEST(test_a_pause_holds_all_attempts_of_one_address_and_no_others)
 	for (int i = 0; i < THROTTLE_FREE_FAILURES; i++)
 		guess(&t, "a", 0);
 	struct throttle_attempt *queue[] = { &right[0], &gone, &right[1], &wrong[0], &wrong[1] };
-	for (int i = 0; i < COUNT(queue); i++)
+	for (int i = 0; i < (int)countof(queue); i++)
 		throttle_submit(&t, queue[i], "a", 0);
 	throttle_submit(&t, &other, "b", 0);
 	ck_assert_ptr_eq(throttle_next(&t, 0), &other);
@@ -196,7 +195,7 @@ TEST(test_addresses_take_turns_at_slow_hashes_and_their_pauses_add_up)
 	struct throttle t;
 	struct throttle_attempt many[3] = { 0 }, other = { 0 }, quick = { 0 };
 	throttle_init(&t, 1600, 1);
-	for (int i = 0; i < COUNT(many); i++)
+	for (int i = 0; i < (int)countof(many); i++)
 		throttle_submit_slow(&t, &many[i], "a", 0);
 	throttle_submit_slow(&t, &other, "b", 0);
 	throttle_submit(&t, &quick, "a", 0);
@@ -254,7 +253,7 @@ static const char *const bad_keys[][2] = {
 	{ PEER_TLS "portUnification=true\nquorum.auth.enableSasl=true", "without portUnification" },
 };
 
-TEST(test_keys_that_would_not_be_enforced_are_refused, .to = COUNT(bad_keys))
+TEST(test_keys_that_would_not_be_enforced_are_refused, .to = (int)countof(bad_keys))
 {
 	struct run_conf conf;
 	ck_assert_int_lt(configure(&conf, bad_keys[_i][0]), 0);

@@ -1,4 +1,6 @@
 /* Histograms, stages and health checks, with times that the test makes up. */
+#include <stdcountof.h>
+
 #include "daemon/admin/admin_health.h"
 #include "daemon/core/server/srv.h"
 #include "daemon/run/run_stages.h"
@@ -88,7 +90,7 @@ static const struct {
 	{ { .started = true, .io_wait_ms = HEALTH_STUCK_MS }, false, "io_threads" },
 };
 
-TEST(test_health, .to = sizeof health_cases / sizeof health_cases[0])
+TEST(test_health, .to = countof(health_cases))
 {
 	static const struct node_status serving = { .role = NODE_ALONE };
 	struct health health = health_cases[_i].health;

@@ -2,6 +2,8 @@
 #ifndef PANDO_TESTS_KEYS_FIXTURE_H
 #define PANDO_TESTS_KEYS_FIXTURE_H
 
+#include <stdcountof.h>
+
 #include "daemon/core/state/keys/keyspace.h"
 #include "schema/errors_gen.h"
 #include "tests/lib/c/keys_client.h"
@@ -18,7 +20,7 @@ static struct zk_client *super_user; /* or NULL */
 
 static inline struct keys_client *caller(const char *name, const char *digest_id)
 {
-	ck_assert_uint_lt(caller_count, sizeof callers / sizeof callers[0]);
+	ck_assert_uint_lt(caller_count, countof(callers));
 	callers[caller_count] = keys_client_new(p, 0, name, digest_id);
 	return callers[caller_count++];
 }

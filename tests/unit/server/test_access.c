@@ -1,4 +1,6 @@
 /* Access by prefix through whole shards and apply: one rule a test, then random policies against a naive model. */
+#include <stdcountof.h>
+
 #include "tests/unit/server/one_server.h"
 
 #define HASH ":AAAAAAAAAAAAAAAAAAAAAAAAAAA="
@@ -172,7 +174,7 @@ static void set_up_with(struct inproc_config wanted)
 	root = client(SUPER);
 	ann = client(ANN);
 	static const char *const nodes[] = { "/t", "/t/app", "/t/app/x", "/t/apple", "/other" };
-	for (size_t i = 0; i < sizeof nodes / sizeof nodes[0]; i++)
+	for (size_t i = 0; i < countof(nodes); i++)
 		ck_ok(ask(root, WIRE_OP_CREATE, nodes[i]));
 }
 
@@ -223,7 +225,7 @@ TEST_CASE("access", .setup = set_up, .teardown = tear_down);
 
 TEST(test_bad_text_is_refused_with_its_line)
 {
-	for (size_t i = 0; i < sizeof bad_texts / sizeof bad_texts[0]; i++) {
+	for (size_t i = 0; i < countof(bad_texts); i++) {
 		struct policy_error error;
 		ck_assert_ptr_null(policy_parse(rt_slice_str(bad_texts[i].text), &error));
 		ck_assert_msg(
@@ -322,7 +324,7 @@ TEST(test_only_the_super_user_reaches_the_policy, .to = 2)
 		WIRE_OP_SET_ACL, WIRE_OP_DELETE, WIRE_OP_CREATE };
 	for (size_t i = 0; i < 3; i++) {
 		ck_ok(write_policy(root, texts[i]));
-		for (size_t k = 0; k < sizeof ops / sizeof ops[0]; k++)
+		for (size_t k = 0; k < countof(ops); k++)
 			ck_refused(ask(ann, ops[k], POLICY_PATH));
 		ck_refused(ask(ann, WIRE_OP_CREATE, POLICY_PATH "/child"));
 		add_part(WIRE_OP_DELETE, POLICY_PATH);
@@ -738,7 +740,7 @@ TEST(test_random_policies_agree_with_the_model, .to = 4)
 		draw_policy(&r);
 		for (int i = 0; i < REQUESTS; i++) {
 			size_t user = rt_rand_below(&r, USERS), path = rt_rand_below(&r, PATHS);
-			size_t request = rt_rand_below(&r, sizeof requests / sizeof requests[0]);
+			size_t request = rt_rand_below(&r, countof(requests));
 			refused += try_request(users, user, &requests[request], model_paths[path]);
 		}
 	}

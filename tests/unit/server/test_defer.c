@@ -1,4 +1,6 @@
 /* Reads between the writes of one connection, which the later writes pass (srv_defer.c). */
+#include <stdcountof.h>
+
 #include "tests/unit/server/one_server.h"
 
 #include "daemon/core/state/state_capture.h"
@@ -299,7 +301,7 @@ TEST(test_a_captured_page_is_the_same_as_any_other, .to = 2)
 	grow(_i == 0 ? STATE_SCAN_CHILDREN : STATE_SORT_CHILDREN + 1, 1);
 	inproc_settle(p);
 	for (uint32_t flags = 0; flags < 2 * WIRE_PAGE_FLAG_WATCH_FIRST; flags++)
-		for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+		for (size_t i = 0; i < countof(parts); i++)
 			for (int32_t limit = 1; limit <= 3; limit++)
 				expect_the_same_page_between_writes(
 					(struct wire_children_page_request){

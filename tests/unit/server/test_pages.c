@@ -2,6 +2,7 @@
  * and indexes are half built. And what a page costs, in children examined. */
 #include "tests/unit/unit.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 #include "daemon/core/state/state.h"
@@ -324,7 +325,7 @@ TEST(test_pages_match_the_model, .to = PANDO_CHECKS ? 1 : 6)
 	static const uint32_t sizes[] = { 1400, 300, 0, 12, 20, 1500, 40, 800 };
 	begin((uint64_t)_i);
 	make_names();
-	for (size_t round = 0; round < sizeof sizes / sizeof *sizes; round++) {
+	for (size_t round = 0; round < countof(sizes); round++) {
 		resize(sizes[round]);
 		if (below(4) == 0) {
 			disconnect_all();

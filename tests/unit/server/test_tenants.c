@@ -1,4 +1,6 @@
 /* The limits of roles, through two whole shards and apply. One rule a test. */
+#include <stdcountof.h>
+
 #include "tests/unit/server/one_server.h"
 
 #define HASH ":AAAAAAAAAAAAAAAAAAAAAAAAAAA="
@@ -128,7 +130,7 @@ TEST(test_bad_limits_are_no_policy)
 		"limit app nodes 1", "limit a/b sessions 1", "limit",
 		"limit app watches 1\nlimit app watches 1" };
 	char text[200];
-	for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+	for (size_t i = 0; i < countof(lines); i++) {
 		snprintf(text, sizeof text, "mode off\n%s\n", lines[i]);
 		ck_assert_msg(write_policy(text) == ZK_BAD_ARGUMENTS, "%s", lines[i]);
 	}

@@ -1,4 +1,6 @@
 /* The table of ACLs: what it takes from a state file, and the limits on what a request may add. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "daemon/core/state/state_txn.h"
@@ -54,7 +56,7 @@ TEST(test_marked_nodes_must_parse_when_they_are_loaded, .to = 8)
 	for (uint32_t number = 1; number <= 3; number++)
 		ck_assert(
 			load_list(number, 1, number < 3 ? make_open_acl() : access_marking_acl()));
-	for (size_t i = 0; i < sizeof nodes / sizeof *nodes; i++)
+	for (size_t i = 0; i < countof(nodes); i++)
 		ck_assert(state_load_node(s, &nodes[i]));
 	ck_assert(state_loaded(s, 50, 100, state_digest(s)) == (is_valid || !is_marked));
 	ck_assert((is_policy ? s->policy != NULL : s->accounts != NULL) == (is_valid && is_marked));

@@ -1,12 +1,13 @@
 /* The rules of keyspaces that a random history does not reach: paths, access, limits, other protocols, deadlines, and
  * what a restore or a corrupt row does. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "schema/runtime/rt_rand.h"
 #include "tests/lib/c/keyspace_rig.h"
 
 #define S rt_slice_str
-#define COUNT(array) (sizeof(array) / sizeof(array)[0])
 #define PUT(k, ...) rig_put((struct keys_put){ .key = S(k), __VA_ARGS__ })
 #define SPAN(k, e) ((struct keys_span){ S(k), S(e) })
 #define RANGE(k, e, ...) rig_range((struct keys_range){ .span = SPAN(k, e), __VA_ARGS__ })
@@ -82,7 +83,7 @@ TEST(test_keys_have_readable_paths)
 		{ false, "/a", "/r/%/a=" }, { false, "~/a", "/r/~/a=" } };
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
-	for (size_t i = 0; i < COUNT(cases); i++, rt_buf_clear(&path)) {
+	for (size_t i = 0; i < countof(cases); i++, rt_buf_clear(&path)) {
 		key_path((struct key_root){ S("/r"), cases[i].is_slashed }, S(cases[i].key), &path);
 		ck_assert_msg(rt_slice_is(make_slice(&path), cases[i].path), "%s", cases[i].path);
 	}
@@ -95,7 +96,7 @@ static void put_random(struct rt_rand *rnd, struct rt_buf *out)
 		"%2F", "%7E", "%3D", "%61", "%C3", "%A9", "%e9", "\xc3", "\xa9", "\x01", "%01",
 		"\xef\xbf\xbd" };
 	for (uint64_t left = 1 + rt_rand_below(rnd, 5); left > 0; left--)
-		rt_buf_str(out, pieces[rt_rand_below(rnd, COUNT(pieces))]);
+		rt_buf_str(out, pieces[rt_rand_below(rnd, countof(pieces))]);
 }
 
 /* Every key has a valid path that leads back to it, and no other path does. */
@@ -143,7 +144,7 @@ TEST(test_roles_check_a_span_by_its_directory)
 		{ ".", "a", "/etcd" }, { "/a", "a", "/etcd" }, { "/a", ".", "/etcd" } };
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
-	for (size_t i = 0; i < COUNT(cases); i++, rt_buf_clear(&path)) {
+	for (size_t i = 0; i < countof(cases); i++, rt_buf_clear(&path)) {
 		keyspace_span_path(&rig.space, SPAN(cases[i][0], cases[i][1]), &path);
 		ck_assert_msg(rt_slice_is(make_slice(&path), cases[i][2]), "case %zu", i);
 	}
@@ -174,7 +175,7 @@ TEST(test_a_root_takes_nothing_over)
 	OK(rig_create(&rig, "/plain", "", 0).err);
 	OK(rig_create(&rig, "/ephemeral", "", WIRE_CREATE_MODE_EPHEMERAL).err);
 	rig.space.dialect = KEYS_DIALECT_CONSUL;
-	for (size_t i = 0; i < COUNT(taken); i++) {
+	for (size_t i = 0; i < countof(taken); i++) {
 		rig.space.root = S(taken[i]);
 		IS(RUN(PUT("a")), KEYS_STATUS_ROOT_TAKEN);
 	}
@@ -297,11 +298,11 @@ TEST(test_what_one_entry_does_is_bounded)
 	struct keys_op puts[100];
 	rig_go_alone(&rig);
 	OK(GRANT(.id = 1));
-	for (uint32_t i = 0; i < KEYS_LEASE_KEYS; i += COUNT(puts), rig_forget()) {
-		for (uint32_t j = 0; j < COUNT(puts); j++)
+	for (uint32_t i = 0; i < KEYS_LEASE_KEYS; i += countof(puts), rig_forget()) {
+		for (uint32_t j = 0; j < countof(puts); j++)
 			puts[j] = PUT(text(rig_text("/k/%06u", i + j)), .lease = 1);
-		OK(outcome(
-			rig_txn(&rig, (struct keys_txn){ .success = rig_ops(puts, COUNT(puts)) })));
+		OK(outcome(rig_txn(
+			&rig, (struct keys_txn){ .success = rig_ops(puts, countof(puts)) })));
 	}
 	IS(RUN(PUT("/k/more", .lease = 1)), KEYS_STATUS_LEASE_FULL);
 	OK(RUN(PUT("/k/000000", .lease = 1), PUT("/k/more")));

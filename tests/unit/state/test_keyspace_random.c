@@ -1,12 +1,13 @@
 /* Random histories of a keyspace, against a model that has an array of keys and nothing else. Every answer must equal
  * the model's byte for byte, the feed must tell exactly what changed, and a state that is loaded from its rows now and
  * then must agree with one that never is. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "schema/runtime/rt_rand.h"
 #include "tests/lib/c/keyspace_rig.h"
 
-#define COUNT(array) (sizeof(array) / sizeof(array)[0])
 #define KEY(text) { (const uint8_t *)(text), sizeof(text) - 1 }
 #define LEASES 4 /* ids 1 to 3; 0 is none */
 #define STEPS 500
@@ -18,7 +19,7 @@ static const struct rt_slice keys[] = { KEY("\0"), KEY("%"), KEY("."), KEY("./a"
 	KEY("/a/b"), KEY("/a/b/c"), KEY("/a/b/c/d"), KEY("/a/b0"), KEY("/a/c"), KEY("/a0"),
 	KEY("/a="), KEY("/a=/b"), KEY("/b/a"), KEY("/~/a"), KEY("0"), KEY("a"), KEY("a/"),
 	KEY("a/b"), KEY("a/b/c"), KEY("a0"), KEY("~/a"), KEY("\xff/\xc3\xa9") };
-#define KEYS COUNT(keys)
+#define KEYS countof(keys)
 static const char *const values[] = { "", "a", "ab", "b", "z" };
 
 struct model {
@@ -107,7 +108,7 @@ static void model_store(struct model *m, size_t i, struct keys_pair pair)
 {
 	m->changed[i] = m->revision = rig.zxid + 1;
 	pair.key = keys[i];
-	for (size_t v = 0; v < COUNT(values); v++) /* its request will be freed */
+	for (size_t v = 0; v < countof(values); v++) /* its request will be freed */
 		pair.value = rt_slice_is(pair.value, values[v]) ? rt_slice_str(values[v])
 								: pair.value;
 	pair.mod_revision = m->revision;
@@ -380,7 +381,7 @@ static struct rt_vec any_compares(uint32_t count)
 		v[i].target = (uint8_t)(1 + pick(KEYS_TARGET_LEASE));
 		v[i].relation = (uint8_t)(1 + pick(WIRE_COMPARE_RELATION_GREATER_EQUAL));
 		v[i].number = pick(2) == 0 ? pick(3) : any_revision();
-		v[i].value = rt_slice_str(values[pick(COUNT(values))]);
+		v[i].value = rt_slice_str(values[pick(countof(values))]);
 	}
 	return rig_compares(v, count);
 }
@@ -393,7 +394,7 @@ static struct keys_op any_range(void)
 	q.limit = pick(4);
 	q.sort = (uint8_t)pick(KEYS_TARGET_VALUE + 1);
 	q.flags = (uint8_t)pick(pick(4) == 0 ? 8 : 4);
-	for (size_t i = 0; i < COUNT(bounds); i++)
+	for (size_t i = 0; i < countof(bounds); i++)
 		*bounds[i] = pick(6) == 0 ? any_revision() : 0;
 	return rig_range(q);
 }
@@ -401,7 +402,7 @@ static struct keys_op any_range(void)
 static struct keys_op any_put(void)
 {
 	struct keys_put q = { .key = keys[pick(KEYS)] };
-	q.value = rt_slice_str(values[pick(COUNT(values))]);
+	q.value = rt_slice_str(values[pick(countof(values))]);
 	q.lease = pick(2) == 0 ? pick(LEASES) : 0;
 	q.flags = (uint8_t)pick(!is_consul() && pick(5) == 0 ? 8 : 2);
 	if (is_consul() && q.lease != 0)

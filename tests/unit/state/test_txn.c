@@ -1,6 +1,8 @@
 /* What clients cannot see of transactions: the level that gates them, their provenance, and what they count for in
  * the server's limits. Their rules are in tests/proc/zookeeper/behaviour/transactions.py and in the model of
  * test_state.c. */
+#include <stdcountof.h>
+
 #include "tests/unit/unit.h"
 
 #include "daemon/core/state/state.h"
@@ -101,7 +103,7 @@ TEST(test_an_entry_of_an_older_level_is_undecodable)
 {
 	static const int32_t ops[] = { WIRE_OP_PANDO_CREATE_PARENTS, WIRE_OP_REMOVE_RECURSIVE,
 		WIRE_OP_CHECK_NOT_EXISTS, WIRE_OP_PANDO_IF };
-	for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
+	for (size_t i = 0; i < countof(ops); i++) {
 		put(ops[i], "/a/b");
 		ck_assert_int_eq(request(ops[i], DISK_TXN_LEVEL - 1), ZK_MARSHALLING_ERROR);
 		put_part(ops[i], "/a/b");
@@ -142,7 +144,7 @@ TEST(test_provenance_shows_failures_but_not_probes)
 TEST(test_a_recursive_delete_takes_the_newest_node_first)
 {
 	static const char *const paths[] = { "/a", "/a/b", "/a/b/c", "/a/d", "/a/b/e", "/a/f" };
-	const size_t count = sizeof paths / sizeof *paths;
+	const size_t count = countof(paths);
 	for (size_t i = 0; i < count; i++)
 		put_part(WIRE_OP_PANDO_CREATE_PARENTS, paths[i]);
 	request(WIRE_OP_MULTI, DISK_LEVEL);
@@ -219,7 +221,7 @@ TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
 		{ WIRE_OP_REMOVE_RECURSIVE, false, 0, deletes / LIMIT_TXN_DISCOUNT },
 		{ WIRE_OP_CHECK_NOT_EXISTS, false, 0, 0 },
 	};
-	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+	for (size_t i = 0; i < countof(cases); i++) {
 		rt_buf_clear(&body);
 		put_then(0); /* so the operation is in the else branch */
 		put_part(cases[i].op, "/a/b/c");
@@ -262,7 +264,7 @@ TEST(test_nothing_weighs_more_than_apply_allows)
 TEST(test_only_a_path_names_a_quota)
 {
 	static const char *const paths[] = { QUOTA_ROOT "/a", "/a" QUOTA_ROOT, QUOTA_ROOT "s" };
-	for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+	for (size_t i = 0; i < countof(paths); i++) {
 		rt_buf_clear(&body);
 		put_then(0);
 		put_part(WIRE_OP_REMOVE_RECURSIVE, paths[i]);

@@ -1,5 +1,6 @@
 /* Makes statically linked programs independent of the host's distribution. The linker's --wrap sends the libraries'
  * calls here. */
+#include <stdcountof.h>
 #include <stddef.h>
 #include <unistd.h>
 
@@ -20,7 +21,7 @@ const char *host_ca_file(void)
 		"/etc/pki/tls/certs/ca-bundle.crt",   /* RHEL */
 		"/etc/ssl/ca-bundle.pem",             /* SUSE */
 	};
-	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
+	for (size_t i = 0; i < countof(files); i++)
 		if (access(files[i], R_OK) == 0)
 			return files[i];
 	return files[0];

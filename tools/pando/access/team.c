@@ -1,5 +1,7 @@
 #include "tools/pando/access/team.h"
 
+#include <stdcountof.h>
+
 #include "common/policy/acl_list.h"
 #include "common/text/path.h"
 #include "schema/runtime/rt_auto.h"
@@ -53,7 +55,7 @@ static int find_paths(struct app *a, struct team *team, const char *prefix)
 	rt_buf_put(&team->paths, prefix, strlen(prefix) + 1);
 	struct four *servers;
 	int count, r = four_ask(a, "conf", NULL, &servers, &count) ?: keyspaces_load(a, &a->main);
-	for (size_t i = 0; r == OK && i < sizeof dialects / sizeof dialects[0]; i++) {
+	for (size_t i = 0; r == OK && i < countof(dialects); i++) {
 		struct keyspace ks = port_keyspace(a, servers, count, dialects[i]);
 		r = add_keyspace(a, team, &ks, prefix);
 	}
@@ -192,7 +194,7 @@ void team_create_keyspaces(struct app *a)
 {
 	struct four *servers;
 	int count, r = four_ask(a, "conf", NULL, &servers, &count) ?: keyspaces_load(a, &a->main);
-	for (size_t i = 0; r == OK && i < sizeof dialects / sizeof dialects[0]; i++) {
+	for (size_t i = 0; r == OK && i < countof(dialects); i++) {
 		struct keyspace ks = port_keyspace(a, servers, count, dialects[i]);
 		if (port_is_open(servers, count, ks.dialect) &&
 			keyspace_of(&a->main, ks.root) == NULL)

@@ -1,5 +1,6 @@
 #include "tools/pando/admin/doctor.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -156,7 +157,7 @@ static int examine(struct app *a, const struct call *c, struct doctor *d)
 		has_zookeeper |= doctor_is_zookeeper(d, i);
 		has_pandod |= d->health.servers[i].serves && !doctor_is_zookeeper(d, i);
 	}
-	for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
+	for (size_t i = 0; i < countof(checks); i++) {
 		d->check = checks[i].name;
 		if (checks[i].needs_pandod && has_zookeeper && !has_pandod)
 			continue;

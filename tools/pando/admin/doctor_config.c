@@ -2,6 +2,7 @@
 #include "tools/pando/admin/doctor.h"
 
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -131,7 +132,7 @@ static bool may_differ(const char *key)
 		"memoryBudgetBytes", "initialZxid", "diskReserveBytes", "bootstrapWaitMs",
 		"ignoreZooKeeperData", "logLevel", "backup*", "httpKeyring", "etcdAdvertise",
 		"maxWatchBytesPerConnection" };
-	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+	for (size_t i = 0; i < countof(patterns); i++)
 		if (fnmatch(patterns[i], key, 0) == 0)
 			return true;
 	return false;
@@ -209,7 +210,7 @@ static const struct keys_port {
 	{ "etcd", "etcdAddress", "etcdTls", "etcdClientAuth", "set etcdTls" },
 	{ "Consul", "consulAddress", "consulTls", "consulClientAuth", "set consulTls" },
 };
-enum { KEYS_PORTS = sizeof keys_ports / sizeof keys_ports[0] };
+enum { KEYS_PORTS = countof(keys_ports) };
 
 static void check_encryption(struct doctor *d, int i)
 {
@@ -276,7 +277,7 @@ static void check_passwords(struct doctor *d, int i)
 		is(d, i, "DigestAuthenticationProvider.enabled", "no"))
 		return;
 	AUTO(rt_buf_done) struct rt_buf list = { .max = LIST_BYTES };
-	for (size_t k = 0; k < sizeof ports / sizeof ports[0]; k++)
+	for (size_t k = 0; k < countof(ports); k++)
 		if (value_of(d, i, ports[k]).set && !is(d, i, ports[k], "0"))
 			rt_buf_fmt(&list, "%s%s", list.len > 0 ? ", " : "", ports[k]);
 	if (list.len > 0)

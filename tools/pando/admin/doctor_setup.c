@@ -3,6 +3,7 @@
 
 #include <fnmatch.h>
 #include <libgen.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
@@ -139,7 +140,7 @@ static void compare_revocations(struct doctor *d, int server, const struct setup
 	double running,
 		wanted = (double)crl_file_count_own(setup_path_of(dir, NULL, "crl.pem").text);
 	bool lacks = false, is_exposed = false;
-	for (size_t i = 0; wanted > 0 && i < sizeof ports / sizeof ports[0]; i++) {
+	for (size_t i = 0; wanted > 0 && i < countof(ports); i++) {
 		char store[FIELD_BYTES];
 		four_field(&d->conf[server], ports[i][0], store, sizeof store);
 		bool in_ca = strcmp(store, SETUP_ETC "ca.crt") == 0;
@@ -163,7 +164,7 @@ static bool lacks_crl(struct doctor *d, int server, const char *path)
 	AUTO(tls_file_done) struct tls_file file = { 0 };
 	struct tls_error error;
 	bool lacks = false, readable = tls_file_read(path, path, &file, &error);
-	for (size_t i = 0; readable && i < sizeof keys / sizeof keys[0]; i++) {
+	for (size_t i = 0; readable && i < countof(keys); i++) {
 		char wanted[FIELD_BYTES] = "", running[FIELD_BYTES];
 		find_value(rt_slice_of(file.bytes, file.len), keys[i], wanted);
 		four_field(&d->conf[server], keys[i], running, sizeof running);

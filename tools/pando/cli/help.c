@@ -1,5 +1,6 @@
 /* Help, from the tables of commands. A group is asked for by the first word of its title. */
 #include <ctype.h>
+#include <stdcountof.h>
 #include <strings.h>
 
 #include "tools/pando/cli/cmd.h"
@@ -74,7 +75,7 @@ void cmd_help_overview(struct out *o, bool shell)
 	if (!shell)
 		out_str(o,
 			"usage: pando [-s HOST:PORT[,...][/chroot]] [-o text|json] COMMAND ...\n");
-	for (size_t i = 0; i < sizeof everyday / sizeof *everyday; i++)
+	for (size_t i = 0; i < countof(everyday); i++)
 		for (const struct group *const *g = cmd_groups; *g != NULL; g++)
 			for (const struct cmd *c = (*g)->cmds; c->name != NULL; c++)
 				if (strcmp(c->name, everyday[i]) == 0 && is_listed(c, shell))

@@ -1,6 +1,7 @@
 #include "tools/pando/cli/other_tools.h"
 
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -87,7 +88,7 @@ static bool is_listed(const char *name, const char *list)
 
 static const char *find(const char *name)
 {
-	for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++)
+	for (size_t i = 0; i < countof(hints); i++)
 		if (is_listed(name, hints[i].names))
 			return hints[i].advice;
 	return NULL;
@@ -104,7 +105,7 @@ const char *other_tools_command(char *const *words, int n)
 
 const char *other_tools_option(const char *command, const char *option)
 {
-	for (size_t i = 0; i < sizeof option_hints / sizeof option_hints[0]; i++)
+	for (size_t i = 0; i < countof(option_hints); i++)
 		if (is_listed(command, option_hints[i].commands) &&
 			is_listed(option, option_hints[i].options))
 			return option_hints[i].advice;

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -33,7 +34,7 @@ static bool is_secret(const char *line)
 	}
 	*to = 0;
 	bool secret = false;
-	for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+	for (size_t i = 0; i < countof(marks); i++) {
 		const char *at = strstr(bare, marks[i]);
 		/* a node may well be called digest */
 		secret = secret || (at != NULL && (strcmp(marks[i], "digest") != 0 ||

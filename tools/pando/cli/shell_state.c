@@ -1,6 +1,7 @@
 /* What any command may ask of the shell that it runs in. */
 #include "tools/pando/cli/shell_state.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #include "tools/pando/cli/script_line.h"
@@ -33,8 +34,8 @@ void shell_state(struct app *a, enum pando_state state)
 		[PANDO_STATE_RECONNECTED] = "reconnected with the same session",
 		[PANDO_STATE_EXPIRED] = "session expired; its ephemeral nodes and watches are gone",
 	};
-	if (a->shell == NULL || a->shell->edit == NULL ||
-		(size_t)state >= sizeof news / sizeof news[0] || news[state] == NULL)
+	if (a->shell == NULL || a->shell->edit == NULL || (size_t)state >= countof(news) ||
+		news[state] == NULL)
 		return;
 	struct out *o = shell_news(a);
 	shell_above(a);

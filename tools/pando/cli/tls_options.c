@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -26,7 +27,7 @@ static struct tls_config *loaded;
 
 int tls_options_export(struct app *a, const struct call *c)
 {
-	for (size_t i = 0; i < sizeof exports / sizeof *exports; i++) {
+	for (size_t i = 0; i < countof(exports); i++) {
 		const struct opt *option = &cmd_globals[exports[i].row];
 		const char *value = c->global[exports[i].row];
 		if (value == NULL)
@@ -49,7 +50,7 @@ void tls_options_make_absolute(void)
 	char here[PATH_MAX], path[PATH_MAX];
 	if (getcwd(here, sizeof here) == NULL)
 		return;
-	for (size_t i = 0; i < sizeof exports / sizeof *exports; i++) {
+	for (size_t i = 0; i < countof(exports); i++) {
 		const char *kind = cmd_globals[exports[i].row].value ?: "";
 		const char *name = getenv(exports[i].variable) ?: "";
 		if (strcmp(kind, "FILE") == 0 && *name != 0 && *name != '/' &&

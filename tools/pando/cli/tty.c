@@ -3,13 +3,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "tools/pando/cli/app.h"
 
 static const int signals[] = { SIGTSTP, SIGCONT, SIGWINCH, SIGQUIT };
-enum { SIGNALS = sizeof signals / sizeof *signals };
+enum { SIGNALS = countof(signals) };
 
 static struct termios usual_modes, own_modes;
 static const char *enter_sequence, *leave_sequence;

@@ -1,5 +1,6 @@
 #include "tools/pando/cli/zkcli.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
@@ -121,7 +122,7 @@ static bool is_zkcli_command(const char *word)
 	static const char *const names[] = { "addWatch", "addauth", "create", "delete", "deleteall",
 		"delquota", "get", "getAcl", "getAllChildrenNumber", "getEphemerals", "listquota",
 		"ls", "ls2", "removewatches", "rmr", "set", "setAcl", "setquota", "stat", "sync" };
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+	for (size_t i = 0; i < countof(names); i++) {
 		if (strcmp(word, names[i]) == 0)
 			return true;
 	}
@@ -146,7 +147,7 @@ bool prompt_is_operator(struct rt_slice word)
 	static const char *const operators[] = { "&&", "||", "|", "|&", "&", ";", ";;", "<", "<<",
 		"<<<", ">", ">>", ">|", ">&", "&>", "&>>", "1>", "1>>", "2>", "2>>", "2>&1", "1>&2",
 		">&2" };
-	for (size_t i = 0; i < sizeof operators / sizeof operators[0]; i++) {
+	for (size_t i = 0; i < countof(operators); i++) {
 		if (rt_slice_is(word, operators[i]))
 			return true;
 	}

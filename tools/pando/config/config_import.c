@@ -1,5 +1,6 @@
 #include "tools/pando/config/config_import.h"
 
+#include <stdcountof.h>
 #include <strings.h>
 
 #include "schema/runtime/rt_auto.h"
@@ -16,7 +17,7 @@ static bool format_called(const char *name, enum config_format *ret)
 		enum config_format format;
 	} formats[] = { { "properties", CONFIG_PROPERTIES }, { "json", CONFIG_JSON },
 		{ "yaml", CONFIG_YAML }, { "yml", CONFIG_YAML }, { "env", CONFIG_ENV } };
-	for (size_t i = 0; i < sizeof formats / sizeof *formats; i++)
+	for (size_t i = 0; i < countof(formats); i++)
 		if (strcasecmp(name, formats[i].name) == 0) {
 			*ret = formats[i].format;
 			return true;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -77,7 +78,7 @@ static int write_text(
 		rt_slice_str(lines),
 		rt_slice_of(old.bytes + at + line.len, old.len - at - line.len) };
 	int rc = 0;
-	for (size_t i = 0; rc == 0 && i < sizeof parts / sizeof parts[0]; i++)
+	for (size_t i = 0; rc == 0 && i < countof(parts); i++)
 		rc = atomic_file_write(file, parts[i]);
 	return rc;
 }

@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -26,7 +27,7 @@ static const struct {
 	enum config_format format;
 } kinds[] = { { ".yaml", CONFIG_YAML }, { ".yml", CONFIG_YAML },
 	{ ".properties", CONFIG_PROPERTIES } };
-enum { KINDS = sizeof kinds / sizeof kinds[0] };
+enum { KINDS = countof(kinds) };
 
 struct reading {
 	struct app *app;

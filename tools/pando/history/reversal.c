@@ -1,6 +1,7 @@
 #include "tools/pando/history/reversal.h"
 
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #include "schema/runtime/rt_array.h"
@@ -147,7 +148,7 @@ static void reverse_quota(struct rt_buf *out, const struct pando_change *change)
 	char number[24];
 	if (change->before == NULL)
 		put(out, "quota delete", target, NULL);
-	for (size_t i = 0; change->before != NULL && i < sizeof limits / sizeof *limits; i++) {
+	for (size_t i = 0; change->before != NULL && i < countof(limits); i++) {
 		long long old = limit_of(change->before, limits[i][0]);
 		(void)snprintf(number, sizeof number, "%lld", old);
 		if (old == limit_of(change->after, limits[i][0]))

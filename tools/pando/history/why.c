@@ -1,4 +1,6 @@
 /* why: who created, changed or deleted a node, and how a session ended. */
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/layout.h"
 #include "tools/pando/history/cmd_history.h"
@@ -106,7 +108,7 @@ static void timeline_json(struct out *o, const struct timeline *s)
 	js_put_bool(o, "exists", s->now.state.count > 0);
 	if (s->moved_to != NULL)
 		js_put_str(o, s->is_move_exact ? "movedTo" : "movedInto", s->moved_to);
-	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+	for (size_t i = 0; i < countof(parts); i++) {
 		js_key(o, parts[i].key);
 		change_json(o, parts[i].change, 0);
 	}

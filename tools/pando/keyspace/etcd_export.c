@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <unistd.h>
 
 #include "common/text/base64.h"
@@ -151,7 +152,7 @@ static bool has_known_members(json_t *pair)
 	static const char *const known[] = { "key", "value", "lease", "version", "create_revision",
 		"mod_revision" };
 	size_t count = 0;
-	for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+	for (size_t i = 0; i < countof(known); i++)
 		count += json_object_get(pair, known[i]) != NULL;
 	return json_is_object(pair) && count == json_object_size(pair);
 }

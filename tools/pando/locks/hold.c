@@ -1,5 +1,6 @@
 #include "tools/pando/locks/hold.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <strings.h>
 
@@ -63,7 +64,7 @@ static const struct {
 	int number;
 } forwardable[] = { { "HUP", SIGHUP }, { "QUIT", SIGQUIT }, { "USR1", SIGUSR1 },
 	{ "USR2", SIGUSR2 }, { "ALRM", SIGALRM }, { "WINCH", SIGWINCH } };
-enum { FORWARDABLE = sizeof forwardable / sizeof *forwardable };
+enum { FORWARDABLE = countof(forwardable) };
 
 static bool add_signal(sigset_t *set, const char *name, size_t len)
 {

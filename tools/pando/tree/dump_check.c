@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +29,7 @@ static const struct key {
 	{ "flags", TYPE(JSON_STRING), "a string of digits" },
 	{ "stat", TYPE(JSON_OBJECT) | TYPE(JSON_NULL), "an object" },
 };
-enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
+enum { KEY_COUNT = countof(keys) };
 
 static const struct key *find_key(const char *name)
 {

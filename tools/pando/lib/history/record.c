@@ -1,5 +1,7 @@
 #include "tools/pando/lib/history/record.h"
 
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/ask_auto.h"
@@ -105,7 +107,7 @@ static bool writes_in_bulk(const char *verb)
 {
 	static const char *const verbs[] = { "delete", "mv", "multi", "acl set", "load", "import",
 		"keyspace import", "keyspace close" };
-	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++)
+	for (size_t i = 0; i < countof(verbs); i++)
 		if (strcmp(verb, verbs[i]) == 0)
 			return true;
 	return false;

@@ -5,6 +5,8 @@
  * tree whatever a later run's options say. */
 #include "tools/pando/lib/plan/plan_int.h"
 
+#include <stdcountof.h>
+
 /* The wait for old lock holders can take five minutes, and starts again when a member joins. */
 enum { RECOVERY_S = 1200 };
 
@@ -503,7 +505,7 @@ static void rejoin_hosts(const struct restore *r, const struct survey *s)
 			h->name);
 		is_agreed = true;
 	}
-	for (size_t i = 0; i < sizeof rounds / sizeof rounds[0]; i++)
+	for (size_t i = 0; i < countof(rounds); i++)
 		FOR_HOSTS (h, r->f)
 			if (must_rejoin(r, s, h))
 				plan_add(r->p, rounds[i], h);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <ftw.h>
+#include <stdcountof.h>
 #include <strings.h>
 #include <sys/stat.h>
 
@@ -134,7 +135,7 @@ int fetched_add(struct fetched *f, const char *name)
 	for (int i = 0; i < f->count; i++)
 		if (strcasecmp(f->hosts[i].name, name) == 0)
 			return OK;
-	if (f->count == sizeof f->hosts / sizeof f->hosts[0] || name[0] == '-' || name[0] == '*')
+	if (f->count == countof(f->hosts) || name[0] == '-' || name[0] == '*')
 		return app_fail(f->dir->app, USAGE, "%s is not one host, or one too many", name);
 	struct fetched_host *host = &f->hosts[f->count++];
 	*host = (struct fetched_host){ .id = -1 };

@@ -1,6 +1,7 @@
 #include "tools/pando/lib/setup/own_settings.h"
 
 #include <fnmatch.h>
+#include <stdcountof.h>
 
 #include "tools/pando/lib/setup/host_conf.h"
 
@@ -85,7 +86,7 @@ static bool is_vital(const struct setup_dir *dir, const char *key)
 {
 	static const char *const patterns[] = { "clientPort", "secureClientPort", "*PortAddress",
 		"admin.serverAddress", "metricsProvider.httpHost", "quorumListenOnAllIPs", "ssl*" };
-	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+	for (size_t i = 0; i < countof(patterns); i++)
 		if (fnmatch(patterns[i], key, 0) == 0)
 			return true;
 	return is_address(key) && conf_text_get(rt_buf_view(&dir->conf.text), key).is_set;

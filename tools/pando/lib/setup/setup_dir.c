@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/random.h>
@@ -131,7 +132,7 @@ struct rt_slice setup_script(const char *name)
 	size_t i = 0;
 	while (strcmp(setup_scripts[i].name, name) != 0) {
 		i++;
-		ASSERT(i < sizeof setup_scripts / sizeof setup_scripts[0]);
+		ASSERT(i < countof(setup_scripts));
 	}
 	return rt_slice_of(setup_scripts[i].bytes, setup_scripts[i].size);
 }
@@ -333,7 +334,7 @@ bool setup_dir_may_share(const char *name)
 	static const char *const patterns[] = { "", ".*", "ca.key*", "admin.*", "server*",
 		"pando.conf", "install", "bootstrap", "restore", "ensemble.conf", "hosts",
 		"next-ca", SETUP_RETIRED, SETUP_TRUST };
-	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+	for (size_t i = 0; i < countof(patterns); i++)
 		if (fnmatch(patterns[i], name, 0) == 0)
 			return false;
 	return true;

@@ -5,6 +5,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/stat.h>
@@ -63,7 +64,7 @@ static int is_wanted(const struct dirent *entry)
 {
 	static const char *const others[] = { ".*", "install", "*~", "*.dpkg-*", "pando.conf.*",
 		"*.deb", "*.tar.gz", "ca.key*", "*[![:graph:]]*" };
-	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+	for (size_t i = 0; i < countof(others); i++)
 		if (fnmatch(others[i], entry->d_name, 0) == 0)
 			return false;
 	return true;

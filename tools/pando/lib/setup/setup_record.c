@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -67,7 +68,7 @@ static int recover_members(struct setup_dir *dir)
 static int is_installed(const struct dirent *entry)
 {
 	static const char *const others[] = { ".*", "install", "*.deb", "*.tar.gz" };
-	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+	for (size_t i = 0; i < countof(others); i++)
 		if (fnmatch(others[i], entry->d_name, 0) == 0)
 			return false;
 	return true;

@@ -1,5 +1,7 @@
 #include "tools/pando/lib/setup/setup_secure.h"
 
+#include <stdcountof.h>
+
 #include "common/files/durable.h"
 #include "common/text/host_port.h"
 #include "schema/runtime/rt_auto.h"
@@ -34,7 +36,7 @@ static int check_shared(const struct setup_dir *dir)
 	static const char *const keys[] = { "sslQuorum", "portUnification",
 		"client.portUnification" };
 	for (int i = 0; i < dir->conf.count; i++)
-		for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++)
+		for (size_t k = 0; k < countof(keys); k++)
 			if (strcmp(host_conf_get(dir, &dir->conf.hosts[i], keys[k]).text,
 				    shared(dir, keys[k]).text) != 0)
 				return app_fail(dir->app, FAILED,
@@ -47,7 +49,7 @@ static bool has_credentials(const struct setup_dir *dir, const char *prefix)
 {
 	static const char *const signs[] = { "certFile", "keyStore.location", "secretFile" };
 	char key[CONF_FIELD_BYTES];
-	for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+	for (size_t i = 0; i < countof(signs); i++) {
 		(void)snprintf(key, sizeof key, "%s%s", prefix, signs[i]);
 		if (host_conf_any_sets(dir, key))
 			return true;
@@ -88,7 +90,7 @@ static int give_certificates(struct setup_dir *dir, const char *prefix)
 	for (int i = 0; i < dir->conf.count; i++)
 		if (check_present_files(dir, &dir->conf.hosts[i]) != OK)
 			return FAILED;
-	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+	for (size_t i = 0; i < countof(files); i++) {
 		(void)snprintf(key, sizeof key, "%s%s", prefix, files[i][0]);
 		conf_text_set(&dir->conf.text, key, files[i][1]);
 	}

@@ -1,5 +1,7 @@
 #include "tools/pando/lib/setup/setup_trust.h"
 
+#include <stdcountof.h>
+
 #include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
 
@@ -11,7 +13,7 @@ static const struct {
 	{ "ssl.quorum.caFile", "ssl.quorum.crlFile" },
 	{ "ssl.quorum.trustStore.location", "ssl.quorum.crlFile" },
 };
-enum { STORES = sizeof stores / sizeof stores[0] };
+enum { STORES = countof(stores) };
 
 bool setup_trust_is_in(struct rt_slice settings)
 {
