@@ -228,8 +228,8 @@ foreach name : ['act.sh', 'bootstrap.sh', 'fetch.sh', 'install_all.sh', 'install
     depend_files: setup_script_parts,
     command: [python, files('pando/setup/link_script.py'), '@INPUT@', '@OUTPUT@'])
 endforeach
-pando_sources += custom_target('setup_scripts', input: setup_scripts, output: 'setup_scripts.h',
-  command: [python, files('../daemon/front/v1/embed.py'), 'setup_scripts', '@INPUT@', '@OUTPUT@'])
+setup_scripts_lib = static_library('pando_setup_scripts', 'pando/lib/setup/setup_scripts.c', setup_scripts,
+  c_args: '--embed-dir=' + meson.current_build_dir(), dependencies: rt_dep)
 libraries_dep = recipes_dep
 if get_option('static')
   # For link_with and a custom target, meson adds an rpath, and glibc crashes at the start of a static PIE that has one.
@@ -238,6 +238,7 @@ endif
 pando_exe = executable('pando', pando_sources,
   # The SASL mechanism needs only this of the client's core. The rest would duplicate libpando's functions.
   objects: client_core_lib.extract_objects('core/cl_mem.c'),
+  link_with: setup_scripts_lib,
   include_directories: root_inc,
   dependencies: [config_file_dep, static_dep,
     audit_verify_dep, plan_dep,

@@ -125,7 +125,7 @@ LAYERS = {
     "daemon/history/history_thread.": (THREAD + ["daemon/net/auth/auth_digest.h"], ANY_SYSTEM),
     "daemon/admin/admin_monitor.": (THREAD + ["daemon/net/http/http_server.h", DISK], ANY_SYSTEM),
     "daemon/admin/admin_stream.": (FLOOR + ["daemon/net/http/http.h"], ANY_SYSTEM),
-    "daemon/front/page/": (FLOOR + ["daemon/net/http/http.h", "daemon/front/page/page_files.h"], PURE_HEADERS),
+    "daemon/front/page/": (FLOOR + ["daemon/net/http/http.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
     "libclient/core/": (FLOOR + ["pando/pando.h", "pando/history.h", WIRE, KEYS], PURE_HEADERS_AND_STDLIB),
@@ -137,7 +137,7 @@ LAYERS = {
     "tools/pando/cli/": (FRAME, ANY_SYSTEM),
     "tools/pando/lib/plan/": (RUNTIME, PURE_HEADERS),
     "tools/pando/lib/wire/": (FRAME + [WIRE, "libclient/loop/lp_sasl.h"], ANY_SYSTEM),
-    "tools/": (LIBRARY + ["tools/setup_scripts.h"], ANY_SYSTEM),
+    "tools/": (LIBRARY, ANY_SYSTEM),
 }
 
 # Who looks up a name may not hold up a server.

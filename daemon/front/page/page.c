@@ -34,7 +34,7 @@ static void reply_with(struct http_request *req, const char *name)
 	for (size_t i = 0; i < countof(page_files); i++) {
 		if (strcmp(page_files[i].name, name) == 0) {
 			http_reply(req, 200, type_of(name),
-				rt_slice_of(page_files[i].bytes, page_files[i].size));
+				rt_slice_str((const char *)page_files[i].text));
 			return;
 		}
 	}

@@ -4,7 +4,6 @@
 #include <stdcountof.h>
 
 #include "common/policy/policy.h"
-#include "daemon/front/v1/openapi_text.h"
 
 /* Above the longest delay by a role's rate limit, and below Prometheus's default timeout. */
 #define MONITORS_LOGIN_MS 5000
@@ -97,6 +96,11 @@ static void serve_limits(struct http_request *req, void *arg)
 	os_json_set(object, "maxTxnItems", json_integer(API_TXN_OPS));
 	http_reply_json(req, 200, object);
 }
+
+/* ccache 4.7 overlooks a change to an embedded file, unless the source mentions __TIME__, as this comment does. */
+static const uint8_t openapi_text[] = {
+#embed "openapi.yaml"
+};
 
 static void serve_openapi(struct http_request *req, void *arg)
 {

@@ -1,6 +1,3 @@
-openapi_file = files('openapi.yaml')
-openapi_text = custom_target('openapi_text', input: openapi_file, output: 'openapi_text.h',
-  command: [python, files('embed.py'), 'openapi_text', '@INPUT@', '@OUTPUT@'])
 api_deps = [port_dep, keys_dep, os_dep, settings_dep, locks_dep, write_guard_dep, dependency('libcrypto')]
 api_lib = static_library('pando_api',
   'api.c', 'api_answer.c', 'api_body.c', 'api_call.c', 'api_events.c', 'api_line.c', 'api_lock.c',
@@ -12,6 +9,5 @@ api_lib = static_library('pando_api',
   'api_history_commands.c', 'api_history_extent.c', 'api_history_pair.c',
   'api_history_restore.c',
   'api_history_stream.c',
-  openapi_text,
   include_directories: root_inc, dependencies: api_deps)
 api_dep = declare_dependency(link_with: api_lib, dependencies: api_deps)

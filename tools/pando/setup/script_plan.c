@@ -3,6 +3,7 @@
 #include "tools/pando/cli/lines.h"
 #include "tools/pando/lib/plan/plan.h"
 #include "tools/pando/lib/setup/setup_dir.h"
+#include "tools/pando/lib/setup/setup_scripts.h"
 #include "tools/pando/setup/script_commands.h"
 
 enum { FACTS_BYTES = 1 << 20 };

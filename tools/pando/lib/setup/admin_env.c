@@ -5,6 +5,7 @@
 
 #include "schema/runtime/rt_auto.h"
 #include "tools/pando/lib/setup/host_conf.h"
+#include "tools/pando/lib/setup/setup_scripts.h"
 
 enum { DEFAULT_PORT = 2181 };
 

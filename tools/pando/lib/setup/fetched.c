@@ -11,6 +11,7 @@
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/pando/lib/setup/host_conf.h"
+#include "tools/pando/lib/setup/setup_scripts.h"
 #include "tools/pando/lib/setup/setup_shell.h"
 
 #define FOLDER ".pull"

@@ -25,8 +25,8 @@
 #include "tools/pando/lib/setup/setup_certs.h"
 #include "tools/pando/lib/setup/setup_record.h"
 #include "tools/pando/lib/setup/setup_revoked.h"
+#include "tools/pando/lib/setup/setup_scripts.h"
 #include "tools/pando/lib/setup/setup_trust.h"
-#include "tools/setup_scripts.h"
 
 #define UNFINISHED ".unfinished"
 
@@ -125,16 +125,6 @@ static int write_file(struct setup_dir *dir, const struct setup_host *host, cons
 	struct rt_slice bytes)
 {
 	return setup_dir_put(dir, host, name, bytes, 0600);
-}
-
-struct rt_slice setup_script(const char *name)
-{
-	size_t i = 0;
-	while (strcmp(setup_scripts[i].name, name) != 0) {
-		i++;
-		ASSERT(i < countof(setup_scripts));
-	}
-	return rt_slice_of(setup_scripts[i].bytes, setup_scripts[i].size);
 }
 
 /* An administrator may have a script of that name from before pando setup wrote any. */

@@ -59,9 +59,6 @@ bool setup_dir_names(const struct setup_dir *dir, const char *name);
 int setup_dir_keep(struct setup_dir *dir, const struct setup_host *host, const char *name);
 int setup_dir_retire(struct setup_dir *dir, const struct setup_host *host, const char *name);
 
-/* A file of scripts/, which must exist. Static. */
-struct rt_slice setup_script(const char *name);
-
 /* Creates or replaces such a file atomically and durably, unless it has these bytes already. */
 int setup_dir_put(struct setup_dir *dir, const struct setup_host *host, const char *name,
 	struct rt_slice bytes, mode_t mode);
