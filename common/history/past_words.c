@@ -1,11 +1,11 @@
 /* Changes, causes and gaps in words. */
+#include <stdcountof.h>
+
 #include "common/history/past.h"
 #include "schema/wire_gen.h"
 
 #define NAME_OF(names, value)                                                                      \
-	((size_t)(value) < sizeof(names) / sizeof *(names) && (names)[value] != NULL               \
-			? (names)[value]                                                           \
-			: "unknown")
+	((size_t)(value) < countof(names) && (names)[value] != NULL ? (names)[value] : "unknown")
 
 int64_t past_lease_owner(int64_t czxid)
 {

@@ -12,7 +12,7 @@ struct counter {
 	uint32_t groups; /* that an address has begun */
 	bool is_address;
 	uint32_t len;
-	uint8_t key[];
+	uint8_t key[] __attribute__((counted_by(len)));
 };
 
 void audit_aggregate_init(

@@ -24,7 +24,8 @@ struct conn_login {
 	enum login_kind kind;
 	uint64_t map_hash; /* of its account */
 	uint32_t len;
-	uint8_t key[]; /* the hash of an account's password or token; otherwise a digest id */
+	/* The hash of an account's password or token; otherwise a digest id. */
+	uint8_t key[] __attribute__((counted_by(len)));
 };
 
 /* Records a login; false if it is known already. DISK_SESSION_LOGINS and the identities bound their number. */

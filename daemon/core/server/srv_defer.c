@@ -50,7 +50,7 @@ struct deferred_read {
 	int64_t since_ms;
 	uint32_t input_us;
 	uint32_t body_bytes;
-	uint8_t body[];
+	uint8_t body[] __attribute__((counted_by(body_bytes)));
 };
 
 static struct deferred_read *read_of(const struct rt_list *link)

@@ -19,7 +19,7 @@ static bool present[NAMES];
 
 static uint32_t below(uint32_t n) { return (uint32_t)rt_rand_below(&rnd, n); }
 
-#define PICK(array) ((array)[below(sizeof(array) / sizeof *(array))])
+#define PICK(array) ((array)[below(countof(array))])
 
 /* --- the model */
 

@@ -1,6 +1,7 @@
 /* The doctor's checks of how the servers are doing. pando-server(1) states the thresholds. */
 #include "tools/pando/admin/doctor.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #include "tools/pando/lib/cons.h"
@@ -317,8 +318,7 @@ void check_budgets(struct doctor *d)
 	const struct budget *fullest = NULL;
 	double most = 0;
 	for (int i = 0; i < d->health.n; i++) {
-		for (const struct budget *b = budgets; b < budgets + sizeof budgets / sizeof *b;
-			b++) {
+		for (const struct budget *b = budgets; b < budgets + countof(budgets); b++) {
 			double used, limit;
 			if (!doctor_metric(d, i, b->used, &used) ||
 				!doctor_metric(d, i, b->limit, &limit) || limit <= 0)

@@ -1,5 +1,7 @@
 /* undo: reverses the writes that an id stands for, or all since some point. Given only paths, it first finds the id,
  * and goes on by itself only where the mistake is plain. */
+#include <stdcountof.h>
+
 #include "tools/pando/cli/confirm.h"
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/changesets.h"
@@ -185,7 +187,7 @@ static int list_candidates(struct undo *u)
 {
 	const struct past_listing *l = &u->search.listing;
 	int r = l->count > 1 ? changesets_complete(u->run.app, &u->search) : OK;
-	ASSERT(l->count <= sizeof u->listed / sizeof(struct past_changeset *));
+	ASSERT(l->count <= countof(u->listed));
 	for (int recorded = 1; recorded >= 0; recorded--)
 		for (size_t i = 0; i < l->count; i++)
 			if ((l->lines[i].verb != NULL) == recorded)

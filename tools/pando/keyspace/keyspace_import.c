@@ -30,7 +30,7 @@ struct import {
 struct sent_value {
 	bool replaces;
 	size_t len;
-	uint8_t bytes[];
+	uint8_t bytes[] __attribute__((counted_by(len)));
 };
 
 static int send_key(struct put_one *o)

@@ -64,7 +64,8 @@ struct key_read {
 	struct rt_buf skip_key;            /* the last that the scan has skipped to */
 
 	uint32_t body_bytes;
-	uint8_t body[]; /* a copy, since the connection's input moves */
+	/* A copy, since the connection's input moves. */
+	uint8_t body[] __attribute__((counted_by(body_bytes)));
 };
 
 static void drop_collector(struct key_read *read)
