@@ -4,8 +4,8 @@
 
 #include "tools/pando/cli/app.h"
 
-int admin_add(struct app *a, const struct call *c);
-int admin_remove(struct app *a, const struct call *c);
-int admin_list(struct app *a, const struct call *c);
+[[nodiscard]] int admin_add(struct app *a, const struct call *c);
+[[nodiscard]] int admin_remove(struct app *a, const struct call *c);
+[[nodiscard]] int admin_list(struct app *a, const struct call *c);
 
 #endif

@@ -7,7 +7,8 @@
 
 /* Waits up to wait_ms until there are none, and sets *ret to the ids of those that are left, for path_list_done. OK, or
  * a status after a message. Without a wait, a server that cannot list them only gets a warning. */
-int old_password_await(struct app *a, const char *account, int64_t wait_ms, struct path_list *ret);
+[[nodiscard]] int old_password_await(
+	struct app *a, const char *account, int64_t wait_ms, struct path_list *ret);
 /* Prints those sessions as ended. */
 void old_password_show_ended(struct app *a, const struct path_list *sessions);
 

@@ -6,7 +6,7 @@
 
 /* Searches ACLs and roles for digest identities that have an existing account's name and are not mapped, other than
  * that of its new password. Warns of each with the remedy, and sets *ret_count. OK, or a status after a message. */
-int own_digests_warn(struct app *a, const struct accounts *all, const char *name,
+[[nodiscard]] int own_digests_warn(struct app *a, const struct accounts *all, const char *name,
 	struct rt_slice password, size_t *ret_count);
 
 #endif

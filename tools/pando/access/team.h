@@ -12,14 +12,14 @@ struct team {
 };
 
 /* Checks, without writing anything, that the role can be added. A NULL prefix is /NAME. team_done either way. */
-int team_plan(struct app *a, const char *name, const char *prefix, struct team *ret);
+[[nodiscard]] int team_plan(struct app *a, const char *name, const char *prefix, struct team *ret);
 /* Adds the role for the account with that identity, and creates the znode. */
-int team_establish(struct app *a, struct team *team, const char *identity);
+[[nodiscard]] int team_establish(struct app *a, struct team *team, const char *identity);
 void team_done(struct team *team);
 
 /* The commands. To them, a team is an account that is bound to the role of its own name. */
-int team_list(struct app *a, const struct call *c);
-int team_delete(struct app *a, const struct call *c);
+[[nodiscard]] int team_list(struct app *a, const struct call *c);
+[[nodiscard]] int team_delete(struct app *a, const struct call *c);
 
 /* Creates the missing keyspaces of the servers' ports, as their first write would, because no team may do that under
  * enforced roles. A failure is only reported. */

@@ -62,6 +62,6 @@ void check_setup(struct doctor *d);
 
 extern const struct opt doctor_opts[];
 /* The command. */
-int doctor(struct app *a, const struct call *c);
+[[nodiscard]] int doctor(struct app *a, const struct call *c);
 
 #endif

@@ -5,6 +5,6 @@
 #include "tools/pando/cli/app.h"
 
 /* Ends the session with the id in `text`, and says when it expires. An exit status. */
-int end_session(struct app *a, const char *text, bool now);
+[[nodiscard]] int end_session(struct app *a, const char *text, bool now);
 
 #endif

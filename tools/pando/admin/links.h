@@ -28,6 +28,6 @@ struct faulty_links {
 /* Finds the links that are down or lose packets. Those of a member that has not answered are left out. */
 struct faulty_links links_find_faulty(const struct health *h);
 /* As health_ask, but while all else is well, it waits for connecting links to come up or to count as down. */
-int links_ask_settled(struct app *a, struct health *ret);
+[[nodiscard]] int links_ask_settled(struct app *a, struct health *ret);
 
 #endif

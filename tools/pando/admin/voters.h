@@ -10,7 +10,7 @@
 void voters_correct_roles(struct app *a, struct rt_slice members, struct rt_buf *out);
 
 /* Like links_ask_settled, but also asks the voters that -s leaves out, at the addresses in their server lines. */
-int voters_ask_all(struct app *a, struct health *ret);
+[[nodiscard]] int voters_ask_all(struct app *a, struct health *ret);
 /* Warns, and returns true, if the leader or another voter is not among these servers. Only the leader knows who is in
  * sync, and only each member knows its links. */
 bool voters_warn_of_unseen(struct app *a, const struct health *h);

@@ -8,8 +8,9 @@
 bool confirm_is_possible(const struct app *a);
 
 /* OK if the answer is yes; otherwise a status after a message. The session lives meanwhile. */
-int confirm(struct app *a, const char *question);
+[[nodiscard]] int confirm(struct app *a, const char *question);
 /* Likewise for a number from 1 to `count`. Sets *ret_index, which counts from 0. */
-int confirm_choice(struct app *a, const char *question, size_t count, size_t *ret_index);
+[[nodiscard]] int confirm_choice(
+	struct app *a, const char *question, size_t count, size_t *ret_index);
 
 #endif

@@ -12,7 +12,7 @@ void cwd_set(struct app *a, const char *path);
 char *cwd_resolve(const char *cwd, const char *path);
 
 /* The commands cd and pwd. */
-int cwd_change(struct app *a, const struct call *c);
-int cwd_print(struct app *a, const struct call *c);
+[[nodiscard]] int cwd_change(struct app *a, const struct call *c);
+[[nodiscard]] int cwd_print(struct app *a, const struct call *c);
 
 #endif

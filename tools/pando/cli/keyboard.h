@@ -30,7 +30,7 @@ void keyboard_discard(struct keyboard *k);
 
 /* Waits for a character, between tty_enter and tty_leave, while the clients work. Returns OK, INTERRUPTED, or FAILED at
  * the end of the input. The character is KEYBOARD_PASTE until all of a paste has been taken. */
-int keyboard_read(struct keyboard *k, wchar_t *ret);
+[[nodiscard]] int keyboard_read(struct keyboard *k, wchar_t *ret);
 
 bool keyboard_has_pasted(const struct keyboard *k);
 

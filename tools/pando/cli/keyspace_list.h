@@ -29,7 +29,7 @@ bool link_has_keyspaces(struct link *l);
 
 /* Reads the list into l->keyspaces, where it stays until the command ends. Not for a callback. OK, or a status after a
  * message if the wait ended. */
-int keyspaces_load(struct app *a, struct link *l);
+[[nodiscard]] int keyspaces_load(struct app *a, struct link *l);
 
 /* After keyspaces_load: whether a chroot or a role hides the list. */
 bool keyspaces_are_hidden(const struct link *l);

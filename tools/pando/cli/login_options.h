@@ -23,23 +23,25 @@ char **login_options_hide_passwords(int argc, char **argv);
 void login_options_done(void);
 
 /* Takes the options that were given. OK, or USAGE after a message. */
-int login_options_take(struct app *a, const struct call *c);
+[[nodiscard]] int login_options_take(struct app *a, const struct call *c);
 
 /* The login that the global options describe. */
 struct login *login_options(void);
 
 /* Sets up a new client's login, and *auth if that comes from a file. The client reads regular files again for each
  * connection; a pipe is read at the first call only. OK, or a status after a message. Main thread only. */
-int login_apply(struct app *a, struct login *login, const char **auth, struct pando *client);
+[[nodiscard]] int login_apply(
+	struct app *a, struct login *login, const char **auth, struct pando *client);
 /* Reads the file that this row's option or variable names, unless *secret has been read already. OK, or
  * USAGE after a message. */
-int login_read(struct app *a, const struct login *login, int row, struct secret *secret);
+[[nodiscard]] int login_read(
+	struct app *a, const struct login *login, int row, struct secret *secret);
 /* Wipes the login's secrets. */
 void login_done(struct login *login);
 
 /* Whether the client has stopped because its first login failed. */
 bool login_failed(const struct login *login, struct pando *client);
 /* Prints why the login failed. Returns NOT_ALLOWED. */
-int login_options_explain(struct app *a, struct pando *client);
+[[nodiscard]] int login_options_explain(struct app *a, struct pando *client);
 
 #endif

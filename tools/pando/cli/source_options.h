@@ -16,11 +16,12 @@ struct source {
 
 /* Opens a->other. If the call has any of these options, the link uses them and no other credentials. OK, or a status
  * after a message. source_close must follow in either case, and *ret must last until then. */
-int source_open(struct app *a, const struct call *c, const char *servers, struct source *ret);
+[[nodiscard]] int source_open(
+	struct app *a, const struct call *c, const char *servers, struct source *ret);
 /* Closes a->other, and wipes what was read. */
 void source_close(struct app *a, struct source *source);
 
 /* Sets up a new client's TLS and login. OK, or a status after a message. */
-int source_apply(struct app *a, struct source *source, struct pando *client);
+[[nodiscard]] int source_apply(struct app *a, struct source *source, struct pando *client);
 
 #endif

@@ -8,17 +8,17 @@
 struct tls_config;
 
 /* Moves the TLS options that were given into the environment. OK, or USAGE after a message. */
-int tls_options_export(struct app *a, const struct call *c);
+[[nodiscard]] int tls_options_export(struct app *a, const struct call *c);
 
 /* Makes the file names in those variables absolute, for a program that may change its directory. */
 void tls_options_make_absolute(void);
 
 /* The settings, loaded at the first call and kept until exit; *ret is NULL without TLS. OK, or USAGE after a
  * message. Main thread only. */
-int tls_options_load(struct app *a, struct tls_config **ret);
+[[nodiscard]] int tls_options_load(struct app *a, struct tls_config **ret);
 
 /* Says why every server failed the handshake with a client for which pando_tls_rejected holds. Returns NOT_ALLOWED. */
-int tls_options_rejected(struct app *a, struct pando *client);
+[[nodiscard]] int tls_options_rejected(struct app *a, struct pando *client);
 
 /* What to check when no server responds, given pando_trouble's text. */
 const char *tls_options_advice(const char *trouble);

@@ -9,7 +9,7 @@
 
 /* Encrypts those values in place, for each of these applied edits that has set a secret. A rollback still brings them
  * back. OK, or a status after a message. */
-int clear_copies_encrypt(struct app *a, const struct keyring *ring, const char *root,
+[[nodiscard]] int clear_copies_encrypt(struct app *a, const struct keyring *ring, const char *root,
 	const struct pando_settings_edit *edits, size_t count);
 
 #endif

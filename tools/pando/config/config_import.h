@@ -18,8 +18,8 @@ struct config_import {
 
 /* Reads the file and prints its warnings. A format or layer that is NULL follows from the file's
  * name. OK, or a status after a message; *ret needs config_import_done in any case. */
-int config_import_read(struct app *a, const char *path, const char *format, const char *layer,
-	struct config_import *ret);
+[[nodiscard]] int config_import_read(struct app *a, const char *path, const char *format,
+	const char *layer, struct config_import *ret);
 /* Fills in the edits, which also remove what is left of lists that the file replaces, or with
  * `replace` all other keys. Returns an enum pando_result. */
 int config_import_plan(const struct app *a, struct pando *client, const char *root, bool replace,
@@ -31,7 +31,7 @@ void config_import_done(struct config_import *import);
 /* ---- Also for other commands ---- */
 
 /* Reads a file as config_file_parse does, and prints its warnings. OK, or a status after a message. */
-int config_import_parse(struct app *a, const char *path, enum config_format format,
+[[nodiscard]] int config_import_parse(struct app *a, const char *path, enum config_format format,
 	const char *layer, struct config_file *ret);
 /* Adds the keys of a stored layer, if it exists. Returns an enum pando_result. */
 int config_read_layer(const struct app *a, struct pando *client, const char *root, const char *name,

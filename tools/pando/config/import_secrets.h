@@ -17,7 +17,7 @@ struct import_secrets {
 
 /* Encrypts Spring's values again, for their layers under that root. With a ring, it also warns of values that it will
  * not decrypt there. *ret_ring gets that ring, for ring_close. OK, or a status after a message. */
-int import_secrets_convert(struct app *a, const struct import_secrets *options,
+[[nodiscard]] int import_secrets_convert(struct app *a, const struct import_secrets *options,
 	struct config_layer *layers, size_t count, struct keyring *ret_ring);
 
 /* Encrypting a text twice gives different results, which would look like a change. So a secret in `values` gets its

@@ -24,7 +24,7 @@ struct key_usage {
 };
 
 /* Counts into a zeroed *ret, as of now. OK, or a status after a message. */
-int key_usage_count(
+[[nodiscard]] int key_usage_count(
 	struct app *a, const char *top, const struct keyring *ring, struct key_usage *ret);
 /* Prints a line for each key, or the member "keys" of an open JSON object. */
 void key_usage_show(struct out *o, const struct key_usage *usage, const struct keyring *ring);

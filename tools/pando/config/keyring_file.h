@@ -16,15 +16,16 @@ struct keyring_file {
 
 /* Locks and reads the file, which with `may_miss` need not exist. OK, or a status after a message; *ret needs
  * keyring_file_close in any case. */
-int keyring_file_open(struct app *a, const char *path, bool may_miss, struct keyring_file *ret);
+[[nodiscard]] int keyring_file_open(
+	struct app *a, const char *path, bool may_miss, struct keyring_file *ret);
 /* Replaces a line by other lines; with a `line` of length 0, appends them. f->ring stays as it was read. OK, or a
  * status after a message. */
-int keyring_file_replace(
+[[nodiscard]] int keyring_file_replace(
 	struct app *a, const struct keyring_file *f, struct keyring_line line, const char *lines);
 /* Adds a key of the ring to the ring of its retired keys, PATH.retired, which only its owner may read. Sets *ret_path
  * to that file's name, for free. OK, or a status after a message. */
-int keyring_file_retire(struct app *a, const struct keyring_file *f, const struct keyring_key *key,
-	char **ret_path);
+[[nodiscard]] int keyring_file_retire(struct app *a, const struct keyring_file *f,
+	const struct keyring_key *key, char **ret_path);
 /* Unlocks the file, and overwrites the keys in memory. */
 void keyring_file_close(struct keyring_file *f);
 

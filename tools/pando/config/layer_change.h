@@ -20,6 +20,7 @@ struct layer_change {
 };
 
 /* OK, whatever change->result is; or a status after a message, if the rule refuses it. */
-int layer_change_run(struct app *a, struct pando *client, struct layer_change *change);
+[[nodiscard]] int layer_change_run(
+	struct app *a, struct pando *client, struct layer_change *change);
 
 #endif

@@ -8,7 +8,7 @@
 #include "tools/pando/cli/app.h"
 
 /* OK, or USAGE after a message if no program would read the layer or a key. */
-int layer_check_edits(
+[[nodiscard]] int layer_check_edits(
 	struct app *a, const struct pando_settings_edit *edits, size_t count, bool is_spring_root);
 
 /* Before keys are removed: how many of them the layer lacks, with the first in *ret_key. 0 if it cannot be read. */

@@ -20,6 +20,6 @@ struct reencryption {
 };
 
 /* OK if it has gone through the subtree, or a status after a message. */
-int reencrypt(struct app *a, struct reencryption *job);
+[[nodiscard]] int reencrypt(struct app *a, struct reencryption *job);
 
 #endif

@@ -18,7 +18,7 @@ struct rollback {
 /* For pando_settings_rollback_some. It ends a rollback of several applications with PANDO_BAD_VERSION. */
 pando_settings_choice_fn rollback_choose;
 /* Explains that, and returns a status. */
-int rollback_fail_several(struct app *a, const struct rollback *r);
+[[nodiscard]] int rollback_fail_several(struct app *a, const struct rollback *r);
 /* Prints the layers and the number of the change. */
 void rollback_print(struct app *a, const struct rollback *r, int64_t number);
 void rollback_done(struct rollback *r);

@@ -18,7 +18,7 @@ struct spring_import {
 
 /* Writes the layers that differ, empties those whose files are gone, and prints what it has done. It adds to the
  * repository. OK, or a status after a message. */
-int spring_import_store(
+[[nodiscard]] int spring_import_store(
 	struct app *a, const struct spring_import *import, struct spring_repository *repository);
 
 /* False also if the root cannot be read. */

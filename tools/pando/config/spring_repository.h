@@ -23,7 +23,7 @@ char *spring_label_of(const char *branch);
 
 /* Reads the files at the top of the directory and in its search paths, and prints the warnings and errors of all.
  * label is from spring_label_of; it and search_paths may be NULL. OK, or a status after a message. */
-int spring_repository_read(struct app *a, const char *directory, const char *label,
+[[nodiscard]] int spring_repository_read(struct app *a, const char *directory, const char *label,
 	const char *search_paths, struct spring_repository *out);
 /* Adds a directory, whose path ends at a comma or NUL, to a SPRING_DIRECTORIES note, in sorted order and only once. */
 void spring_note_directory(struct pairs *notes, const char *key, const char *folder);

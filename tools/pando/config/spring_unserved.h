@@ -7,9 +7,9 @@
 #include "tools/pando/cli/app.h"
 
 /* Checks that an optional import in the file at `path` finds nothing in the repository at `top`. */
-int spring_check_import(
+[[nodiscard]] int spring_check_import(
 	struct app *a, const char *top, const char *path, const struct config_location *location);
 /* Checks that a regular file does not hold Java properties as XML. */
-int spring_check_skipped(struct app *a, const char *path);
+[[nodiscard]] int spring_check_skipped(struct app *a, const char *path);
 
 #endif

@@ -16,9 +16,9 @@ struct area {
 };
 
 /* Adds paths, which may have wildcards. */
-int area_add(struct app *a, struct area *area, char *const *paths, int count);
+[[nodiscard]] int area_add(struct app *a, struct area *area, char *const *paths, int count);
 /* Adds the whole tree, or the subtrees to which roles confine the caller. */
-int area_add_all(struct app *a, struct area *area);
+[[nodiscard]] int area_add_all(struct app *a, struct area *area);
 /* For the option `selects` of a restore or an extent. */
 bool area_selects(const void *area, const char *path);
 void area_done(struct area *area);
@@ -35,14 +35,14 @@ struct changeset_search {
 
 	struct past_listing listing; /* the caller sets its options, and calls past_listing_done */
 };
-int changesets_find(struct app *a, struct changeset_search *search);
+[[nodiscard]] int changesets_find(struct app *a, struct changeset_search *search);
 /* Makes each line of the result say all that its id stands for, also outside the area. */
-int changesets_complete(struct app *a, struct changeset_search *search);
+[[nodiscard]] int changesets_complete(struct app *a, struct changeset_search *search);
 
 /* What an id stands for, wherever the caller may look; with an area, only its changes there are selected, and a gap
  * outside it is no error. past_extent_done either way. */
-int changesets_resolve(struct app *a, struct past_id id, int64_t base, const struct area *area,
-	struct past_extent *ret);
+[[nodiscard]] int changesets_resolve(struct app *a, struct past_id id, int64_t base,
+	const struct area *area, struct past_extent *ret);
 
 /* Prints the changeset's time, description and author, as the rest of a line. */
 void changeset_show(struct out *o, const struct past_changeset *changeset);

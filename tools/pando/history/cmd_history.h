@@ -13,11 +13,11 @@ enum {
 	OPT_SKIP_CONFLICTS
 };
 
-int why_command(struct app *a, const struct call *c);
-int changesets_list(struct app *a, const struct call *c);
-int purge_command(struct app *a, const struct call *c);
-int undo_command(struct app *a, const struct call *c);
-int restore_command(struct app *a, const struct call *c);
+[[nodiscard]] int why_command(struct app *a, const struct call *c);
+[[nodiscard]] int changesets_list(struct app *a, const struct call *c);
+[[nodiscard]] int purge_command(struct app *a, const struct call *c);
+[[nodiscard]] int undo_command(struct app *a, const struct call *c);
+[[nodiscard]] int restore_command(struct app *a, const struct call *c);
 
 /* For the deletion of a node by a recorded mv: where it went, for rt_free. *ret_is_exact is false if that is only the
  * subtree that holds it. NULL for any other change, and if the caller cannot see the destination. */
@@ -35,7 +35,7 @@ struct lock_history {
 	bool incomplete; /* the caller may not read every contender */
 };
 /* Loads the contenders as of `zxid`, when the node had child_count children. Always call lock_history_done. */
-int lock_history_load(
+[[nodiscard]] int lock_history_load(
 	struct app *a, const char *path, int64_t zxid, int child_count, struct lock_history *ret);
 /* Prints the current contenders, and at most `limit` tenures that have ended. In JSON that is the key "tenures". */
 void lock_history_show(struct app *a, const struct lock_history *lock, int64_t limit);

@@ -5,11 +5,11 @@
 #include "tools/pando/history/restore_run.h"
 
 /* Reads --by. Without it, *ret stays as it is. */
-int restore_read_author(struct app *a, const struct call *c, struct past_who *ret);
+[[nodiscard]] int restore_read_author(struct app *a, const struct call *c, struct past_who *ret);
 /* Refuses the servers' own nodes. */
-int restore_check_path(struct app *a, const char *path);
+[[nodiscard]] int restore_check_path(struct app *a, const char *path);
 /* Fails if the history lacked something that the plan needed. */
-int restore_check_known(struct app *a, const struct past_plan *plan);
+[[nodiscard]] int restore_check_known(struct app *a, const struct past_plan *plan);
 
 /* Prints the plan as the JSON keys "conflicts" and "steps", or as up to `limit` steps of each action. */
 void restore_show_steps(

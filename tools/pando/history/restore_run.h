@@ -28,10 +28,11 @@ enum { STEPS_ASKED = 20 };
 
 /* Completes the options from the call and the connection. OK, or a status after a message; restore_run_done either
  * way. */
-int restore_run(struct restore_run *run, const struct call *c, struct past_restore_options options);
+[[nodiscard]] int restore_run(
+	struct restore_run *run, const struct call *c, struct past_restore_options options);
 /* For a review: warns if the plan is not atomic or too large for the history,
  * and in a dry run of what would stop a real one. */
-int restore_run_warn(struct restore_run *run);
+[[nodiscard]] int restore_run_warn(struct restore_run *run);
 void restore_run_done(struct restore_run *run);
 
 #endif

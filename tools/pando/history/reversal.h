@@ -8,6 +8,6 @@
 bool reversal_concerns(const struct area *area, const struct pando_change *change);
 
 /* Refuses an extent that has changed /zookeeper, and prints what to do instead. Returns the status. */
-int reversal_refuse(struct app *a, const struct past_extent *extent);
+[[nodiscard]] int reversal_refuse(struct app *a, const struct past_extent *extent);
 
 #endif

@@ -19,6 +19,7 @@ struct etcd_export_visitor {
 
 /* Reads a file that lines_open has opened, from where it stands. Also fails, after the last pair, if the export says
  * that it is incomplete. OK, or a status after a message. */
-int etcd_export_read(struct app *a, struct lines *file, const struct etcd_export_visitor *visitor);
+[[nodiscard]] int etcd_export_read(
+	struct app *a, struct lines *file, const struct etcd_export_visitor *visitor);
 
 #endif

@@ -6,6 +6,6 @@
 
 enum { OPT_KEEP_LEASED = OPT_LONG, OPT_MIN_REVISION, OPT_IMPORT_NEXT };
 
-int keyspace_import(struct app *a, const struct call *c);
+[[nodiscard]] int keyspace_import(struct app *a, const struct call *c);
 
 #endif

@@ -5,6 +5,6 @@
 #include "tools/pando/cli/app.h"
 
 /* Reads one command line (c: zeros, or what call_globals left there) and runs it; an exit status. */
-int app_run(struct app *a, struct call *c, char *const *words, int n);
+[[nodiscard]] int app_run(struct app *a, struct call *c, char *const *words, int n);
 
 #endif

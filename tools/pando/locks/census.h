@@ -10,7 +10,7 @@
 const char *contender_name(const char *data);
 
 /* Sums up the lock_view of a path. OK, or a status after a message. */
-int census_read_queue(struct app *a, const char *path, struct lock_summary *ret);
+[[nodiscard]] int census_read_queue(struct app *a, const char *path, struct lock_summary *ret);
 
 enum { CENSUS_WINDOW = 500 };
 
@@ -23,12 +23,12 @@ struct census_reader {
 };
 
 /* Sums up the next lock, after keyspaces_load. OK, or a status after a message. */
-int census_next(struct app *a, struct census_reader *x, struct lock_summary *ret);
+[[nodiscard]] int census_next(struct app *a, struct census_reader *x, struct lock_summary *ret);
 /* Passes over the next lock, which must be less than CENSUS_WINDOW after the last one that was read. */
 void census_skip(struct census_reader *x);
 void census_reader_done(struct census_reader *x);
 
 /* The command locks. */
-int census_run(struct app *a, const struct call *c);
+[[nodiscard]] int census_run(struct app *a, const struct call *c);
 
 #endif

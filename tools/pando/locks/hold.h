@@ -32,6 +32,7 @@ typedef struct pando_grant *hold_grant_fn(
 	struct app *a, const struct call *c, const struct pando_grant_options *options);
 
 /* Returns the exit status. `is_election`: the command is a service, whatever the options. */
-int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant, bool is_election);
+[[nodiscard]] int hold_run(
+	struct app *a, const struct call *c, hold_grant_fn *new_grant, bool is_election);
 
 #endif

@@ -4,7 +4,7 @@
 
 #include "tools/pando/cli/app.h"
 
-int holders_run(struct app *a, const struct call *c);
-int revoke_run(struct app *a, const struct call *c);
+[[nodiscard]] int holders_run(struct app *a, const struct call *c);
+[[nodiscard]] int revoke_run(struct app *a, const struct call *c);
 
 #endif

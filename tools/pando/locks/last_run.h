@@ -40,19 +40,19 @@ struct run_record {
 struct ask *last_run_ask(struct app *a, const char *lock_path);
 /* OK, also if there is no record, or a status after a message. With may_be_hidden, a record that the caller has no
  * permission to read gives OK too, and sets is_hidden. `k` is NULL or from last_run_ask, and is freed. */
-int last_run_read(struct app *a, const char *lock_path, struct ask *k, bool may_be_hidden,
-	struct run_record *ret);
+[[nodiscard]] int last_run_read(struct app *a, const char *lock_path, struct ask *k,
+	bool may_be_hidden, struct run_record *ret);
 
 /* Notes the time of the firing. Call it before waiting for the lock. */
 void last_run_fire(struct last_run *run);
 
 /* With the lock held: records the job's start, or sets *ret_skipped if this firing has had its run. OK, or a status
  * after a message. */
-int last_run_begin(struct last_run *run, struct pando_grant *lock, bool *ret_skipped);
+[[nodiscard]] int last_run_begin(struct last_run *run, struct pando_grant *lock, bool *ret_skipped);
 
 /* For a quiet firing that found the lock held: prints why it is lost, unless the holder runs this same firing. OK, or a
  * status after a message. */
-int last_run_explain_holder(const struct last_run *run);
+[[nodiscard]] int last_run_explain_holder(const struct last_run *run);
 
 /* Records the job's exit status, or warns that it could not. */
 void last_run_end(struct last_run *run, struct pando_grant *lock, int status);

@@ -5,6 +5,6 @@
 #include "tools/pando/cli/app.h"
 
 /* Prints the metrics of all the call's paths, or nothing if one cannot be read. Returns the exit status. */
-int lock_metrics_run(struct app *a, const struct call *c);
+[[nodiscard]] int lock_metrics_run(struct app *a, const struct call *c);
 
 #endif

@@ -21,10 +21,10 @@ struct lock_view {
 };
 
 /* Fills *ret in any case, for lock_view_done, until which `path` must last. OK, or a status after a message. */
-int lock_view_read(struct app *a, const char *path, struct lock_view *ret);
+[[nodiscard]] int lock_view_read(struct app *a, const char *path, struct lock_view *ret);
 /* The same in two steps, so that many locks can be read at once. */
 void lock_view_begin(struct app *a, const char *path, struct lock_view *ret);
-int lock_view_wait(struct app *a, const char *path, struct lock_view *view);
+[[nodiscard]] int lock_view_wait(struct app *a, const char *path, struct lock_view *view);
 void lock_view_done(struct lock_view *view);
 
 /* Adds the key "guess" to a JSON object, unless there is none. */

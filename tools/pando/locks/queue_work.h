@@ -17,6 +17,6 @@ struct queue_worker {
 
 /* Prints the item or runs the command on it, and then completes, requeues or returns it. Frees it in any case. OK if
  * the worker may go on, or else a status after a message. */
-int queue_work(struct queue_worker *w, struct pando_item *item);
+[[nodiscard]] int queue_work(struct queue_worker *w, struct pando_item *item);
 
 #endif

@@ -22,10 +22,10 @@ int pipeline_find(struct app *a, const struct call *globals, const struct words 
 void pipeline_suggest(struct app *a, const struct call *globals, const struct words *w, int first);
 
 /* Starts `text`, which begins with | or >, and sends a->out there. OK, or FAILED after a message. */
-int pipeline_start(struct app *a, struct pipeline *p, const char *text);
+[[nodiscard]] int pipeline_start(struct app *a, struct pipeline *p, const char *text);
 
 /* After a successful start: delivers the rest of the output, gives a->out back to the terminal, and waits for the
  * program. The session stays alive meanwhile. Returns the command's `status`, or else the program's. */
-int pipeline_finish(struct app *a, struct pipeline *p, int status);
+[[nodiscard]] int pipeline_finish(struct app *a, struct pipeline *p, int status);
 
 #endif

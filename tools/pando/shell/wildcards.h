@@ -7,6 +7,7 @@
 
 /* app_run, with the matches in place of each such path. A command that takes a single path runs once for each, and the
  * result is then the last status that is not OK. */
-int wildcards_run(struct app *a, const struct call *globals, char *const *words, int n);
+[[nodiscard]] int wildcards_run(
+	struct app *a, const struct call *globals, char *const *words, int n);
 
 #endif

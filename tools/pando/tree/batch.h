@@ -39,12 +39,12 @@ struct step *batch_add(struct batch *b, int line, const char *verb, const char *
 /* Gives it a copy of these data, which may be NULL. */
 void step_keep_data(struct step *step, const void *data, size_t len);
 /* Reports its refusal, and returns the status. */
-int step_refuse(struct app *a, const struct step *step);
+[[nodiscard]] int step_refuse(struct app *a, const struct step *step);
 void batch_done(struct batch *b);
 
 /* Says nothing of the server's refusal, which *ret then has. OK, or a status after a message. *ret begins as NULL, and
  * is for ask_free. */
-int batch_run(struct app *a, struct batch *b, struct ask **ret);
+[[nodiscard]] int batch_run(struct app *a, struct batch *b, struct ask **ret);
 /* The steps of the branch that ran: one for each part of the reply. */
 const struct step *batch_branch(const struct batch *b, const struct pando_reply *reply);
 /* The operation that has failed, with its result; or NULL. */

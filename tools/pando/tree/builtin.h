@@ -19,7 +19,8 @@ void builtins_keep(struct builtins *b, const struct item *item);
 
 /* Compares them with the main link's tree. With `replace` it overwrites data and ACLs that differ; without, it warns
  * about each and sets *ret_differ. Returns OK, or a status after a message. */
-int builtins_apply(struct app *a, const struct builtins *b, bool replace, bool *ret_differ);
+[[nodiscard]] int builtins_apply(
+	struct app *a, const struct builtins *b, bool replace, bool *ret_differ);
 
 void builtins_done(struct builtins *b);
 

@@ -13,7 +13,8 @@ struct condition {
 };
 
 /* Reads a line whose first word is `if`. OK and condition_done, or a status after a message. */
-int condition_read(struct app *a, const struct words *w, int line, struct condition *ret);
+[[nodiscard]] int condition_read(
+	struct app *a, const struct words *w, int line, struct condition *ret);
 /* Adds it to a multi. */
 void condition_add(const struct condition *c, struct pando_multi *multi);
 void condition_done(struct condition *c);

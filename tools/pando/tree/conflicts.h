@@ -22,8 +22,8 @@ struct conflicts {
 void conflicts_begin(
 	struct conflicts *c, struct app *a, enum transfer_policy policy, bool is_plaintext);
 /* Starts to compare an item. OK, or a status after a message. */
-int conflicts_see(struct conflicts *c, const struct item *item);
+[[nodiscard]] int conflicts_see(struct conflicts *c, const struct item *item);
 /* Waits for the answers if `status` is OK, and cleans up. OK if the copy may begin, or a status after a message. */
-int conflicts_end(struct conflicts *c, int status);
+[[nodiscard]] int conflicts_end(struct conflicts *c, int status);
 
 #endif

@@ -5,7 +5,7 @@
 #include "tools/pando/cli/app.h"
 
 extern const struct opt cp_opts[], mv_opts[];
-int cp_run(struct app *a, const struct call *c);
-int mv_run(struct app *a, const struct call *c);
+[[nodiscard]] int cp_run(struct app *a, const struct call *c);
+[[nodiscard]] int mv_run(struct app *a, const struct call *c);
 
 #endif

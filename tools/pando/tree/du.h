@@ -7,6 +7,6 @@
 extern const struct opt du_opts[];
 
 /* The command. */
-int du_run(struct app *a, const struct call *c);
+[[nodiscard]] int du_run(struct app *a, const struct call *c);
 
 #endif

@@ -4,6 +4,6 @@
 
 #include "tools/pando/cli/app.h"
 
-int edit_run(struct app *a, const struct call *c);
+[[nodiscard]] int edit_run(struct app *a, const struct call *c);
 
 #endif

@@ -6,6 +6,6 @@
 
 extern const struct opt find_opts[];
 
-int find_run(struct app *a, const struct call *c);
+[[nodiscard]] int find_run(struct app *a, const struct call *c);
 
 #endif

@@ -6,7 +6,7 @@
 
 /* Copies the subtree from the other link to the main one until a signal or an error that waiting cannot cure. The
  * last three are --delete, and the options' values or NULL. Returns the exit status, after a message. */
-int follow(struct app *a, const char *path, bool deletes_all, const char *interval,
+[[nodiscard]] int follow(struct app *a, const char *path, bool deletes_all, const char *interval,
 	const char *rescan);
 
 #endif

@@ -30,9 +30,9 @@ void mirror_mark(struct mirror *m, const char *path, bool parent);
 
 /* Walks both trees and marks what differs. Writes nothing. Returns OK, or a status after a message: USAGE if one tree
  * lies inside the other. */
-int mirror_scan(struct mirror *m);
+[[nodiscard]] int mirror_scan(struct mirror *m);
 
 /* Copies or deletes the paths that are dirty now. Returns OK, or a status after a message; a scan is needed then. */
-int mirror_apply(struct mirror *m);
+[[nodiscard]] int mirror_apply(struct mirror *m);
 
 #endif

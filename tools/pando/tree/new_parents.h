@@ -12,10 +12,12 @@ struct new_parents {
 };
 
 /* Creates the missing ancestors of the subtree's top node. OK, or a status after a message. */
-int new_parents_create(struct app *a, const struct item *top, struct new_parents *ret);
+[[nodiscard]] int new_parents_create(
+	struct app *a, const struct item *top, struct new_parents *ret);
 /* Call it after the subtree has been written, or has failed with `status`. Gives each the ACL that it has in `source`,
  * which may be NULL, or else warns if it is more open than the top node. Frees *parents. Returns `status`, or else its
  * own. */
-int new_parents_close(struct app *a, struct new_parents *parents, struct link *source, int status);
+[[nodiscard]] int new_parents_close(
+	struct app *a, struct new_parents *parents, struct link *source, int status);
 
 #endif

@@ -6,6 +6,6 @@
 
 /* Sets *ret to a node at or below the path that has a quota, for rt_free; or to NULL if the caller can see none. OK, or
  * a status after a message. */
-int quota_find_within(struct app *a, const char *path, char **ret);
+[[nodiscard]] int quota_find_within(struct app *a, const char *path, char **ret);
 
 #endif

@@ -32,7 +32,7 @@ void rewind_free(struct rewind *r); /* NULL is fine */
 /* Turns live nodes, which have all been read before this call, into those of the zxid. They are in the order of a
  * walk, and follow those of the last call; with is_last none follow them. A node about which the history knows nothing
  * stays as it is. OK, or a status after a message. */
-int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last);
+[[nodiscard]] int rewind_apply(struct rewind *r, struct held_nodes *inout, bool is_last);
 /* A node that has changed and could not be turned back, or NULL. */
 const char *rewind_lost_path(const struct rewind *r);
 

@@ -12,7 +12,7 @@ struct snapshot;
 /* Borrows the path. Call it after keyspaces_load. */
 struct snapshot *snapshot_new(struct app *a, const char *path);
 /* Like walk_next with WALK_WHOLE, but only `path`, `stat`, the data, the ACL, the class and the flags are set. */
-int snapshot_next(struct snapshot *s, const struct walk_node **ret);
+[[nodiscard]] int snapshot_next(struct snapshot *s, const struct walk_node **ret);
 /* After the last node: a node whose value or lasting children have changed during the reading, or NULL. It lives as
  * long as the snapshot. */
 const char *snapshot_changed_path(const struct snapshot *s);

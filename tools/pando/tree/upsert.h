@@ -5,6 +5,6 @@
 #include "tools/pando/cli/app.h"
 
 extern const struct opt upsert_opts[];
-int upsert_run(struct app *a, const struct call *c);
+[[nodiscard]] int upsert_run(struct app *a, const struct call *c);
 
 #endif

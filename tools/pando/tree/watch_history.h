@@ -7,6 +7,6 @@
 enum { OPT_COALESCE = OPT_HISTORY_NEXT };
 
 /* watch --from; ends after `count` changes. */
-int watch_history(struct app *a, const struct call *c, int64_t count);
+[[nodiscard]] int watch_history(struct app *a, const struct call *c, int64_t count);
 
 #endif

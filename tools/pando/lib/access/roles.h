@@ -6,17 +6,18 @@
 #include "tools/pando/lib/access/super_node.h"
 
 /* Reads the current policy. OK, or a status after a message; policy_draft_done either way. */
-int roles_read(struct app *a, struct policy_draft *ret);
+[[nodiscard]] int roles_read(struct app *a, struct policy_draft *ret);
 
 /* Edits mode and rules. OK, or a status after a message, and nothing is written. */
 typedef int roles_edit_fn(struct app *a, struct policy_draft *r, const void *arg);
 /* Reads, edits and writes the policy, again if somebody else has changed it meanwhile. After OK, *ret (ret may be
  * NULL) is what was written, for policy_free. */
-int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct policy **ret);
+[[nodiscard]] int roles_change(
+	struct app *a, roles_edit_fn *edit, const void *arg, struct policy **ret);
 
 /* Checks an identity that is looked for among the bindings, where digest:USER and digest:USER:x stand for that user
  * with any hash. OK, or USAGE after a message, which never repeats the argument: it may be a password. */
-int roles_check_pattern(struct app *a, const char *pattern);
+[[nodiscard]] int roles_check_pattern(struct app *a, const char *pattern);
 bool roles_binding_is(const struct policy_rule *rule, const char *pattern);
 
 /* Prints a binding's identity without its hash, as text or as a JSON string. */
@@ -26,8 +27,8 @@ void roles_show_identity(struct out *o, const struct policy_rule *binding);
 void roles_show_target(struct out *o, const struct policy_rule *grant);
 
 /* access test; see cmd_access_test.c. */
-int access_test(struct app *a, const struct call *c);
+[[nodiscard]] int access_test(struct app *a, const struct call *c);
 /* access close; see cmd_access_close.c. */
-int access_close(struct app *a, const struct call *c);
+[[nodiscard]] int access_close(struct app *a, const struct call *c);
 
 #endif

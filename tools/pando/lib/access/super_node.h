@@ -23,12 +23,14 @@ struct super_node {
 };
 
 /* Reads the node's current state. *ret needs super_node_done either way. */
-int super_node_read(struct app *a, const struct super_node_kind *kind, struct super_node *ret);
+[[nodiscard]] int super_node_read(
+	struct app *a, const struct super_node_kind *kind, struct super_node *ret);
 void super_node_done(struct super_node *node);
 /* Says that this program cannot parse the node's text. */
-int super_node_unparsable(struct app *a, const struct super_node *node, struct policy_error error);
+[[nodiscard]] int super_node_unparsable(
+	struct app *a, const struct super_node *node, struct policy_error error);
 /* Writes the text, unless the node has it already. *ret_raced: somebody else was first, and nothing was written. */
-int super_node_write(
+[[nodiscard]] int super_node_write(
 	struct app *a, const struct super_node *old, struct rt_slice text, bool *ret_raced);
 
 /* Whether this command is logged in as the super user; unless `name` is NULL, with a password for that name. */

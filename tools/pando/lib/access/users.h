@@ -6,13 +6,13 @@
 #include "tools/pando/lib/access/super_node.h"
 
 /* OK, or a status after a message; accounts_draft_done either way. They are empty where the servers have none. */
-int users_read(struct app *a, struct accounts_draft *ret);
+[[nodiscard]] int users_read(struct app *a, struct accounts_draft *ret);
 
 /* OK, or a status after a message, and nothing is written. */
 typedef int users_edit_fn(struct app *a, struct accounts_draft *u, void *arg);
 /* Reads, edits and writes the accounts, again if somebody else has changed them meanwhile. */
-int users_change(struct app *a, users_edit_fn *edit, void *arg);
-int users_set_mode(struct app *a, bool required);
+[[nodiscard]] int users_change(struct app *a, users_edit_fn *edit, void *arg);
+[[nodiscard]] int users_set_mode(struct app *a, bool required);
 
 /* An account's SCHEME:ID. Initialises *ret, which holds the text. */
 const char *users_identity(const struct account_entry *account, struct rt_buf *ret);

@@ -16,16 +16,16 @@ struct history_clock {
 	int64_t zxid, time_ms;
 	bool accepts_older; /* set by the caller: a time before the history begins stands for zxid 1 */
 };
-int history_clock(struct app *a, struct history_clock *ret);
+[[nodiscard]] int history_clock(struct app *a, struct history_clock *ret);
 
 /* The zxid that an option's value stands for; NULL is now. */
-int history_point(struct app *a, const struct history_clock *clock, const char *option,
-	const char *text, int64_t *ret);
+[[nodiscard]] int history_point(struct app *a, const struct history_clock *clock,
+	const char *option, const char *text, int64_t *ret);
 /* Calls history_clock and then history_point. */
-int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret);
+[[nodiscard]] int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret);
 
 /* What the connected member's history covers, for pando_history_free. */
-int history_status(struct app *a, struct pando_history **ret);
+[[nodiscard]] int history_status(struct app *a, struct pando_history **ret);
 
 /* Answers that are kept together, up to a bound on their size. Starts zeroed. */
 struct history_pages {
@@ -56,7 +56,8 @@ struct history_scan {
 	struct pando_history *page; /* the latest; after the end its `stop` says why */
 	size_t at;
 };
-int history_next(struct app *a, struct history_scan *scan, const struct pando_change **ret);
+[[nodiscard]] int history_next(
+	struct app *a, struct history_scan *scan, const struct pando_change **ret);
 /* After a scan: warns of hidden changes, and of a gap that ended it if older changes would have mattered. */
 void history_scan_warn(struct app *a, const struct history_scan *scan, bool older_matter);
 void history_scan_done(struct history_scan *scan);
@@ -73,7 +74,8 @@ struct history_state {
 	struct history_pages pages;
 };
 /* Call history_state_done even after a failure. */
-int history_state(struct app *a, struct pando_history_query query, struct history_state *ret);
+[[nodiscard]] int history_state(
+	struct app *a, struct pando_history_query query, struct history_state *ret);
 void history_state_done(struct history_state *s);
 /* Two states of a subtree with data and ACLs, for comparing them. Call history_state_done on both even after a failure.
  * Of a large subtree they may have only the paths that past_touched.h describes. */
@@ -81,10 +83,11 @@ struct history_pair {
 	struct history_state from, to;
 	bool is_partial;
 };
-int history_pair(struct app *a, const char *path, int64_t from_zxid, int64_t to_zxid,
+[[nodiscard]] int history_pair(struct app *a, const char *path, int64_t from_zxid, int64_t to_zxid,
 	struct history_pair *ret);
 /* One page of a state's nodes, after query.previous, for pando_history_free. *ret is NULL if the path did not exist. */
-int history_nodes_page(struct app *a, struct pando_history_query query, struct pando_history **ret);
+[[nodiscard]] int history_nodes_page(
+	struct app *a, struct pando_history_query query, struct pando_history **ret);
 
 enum { HISTORY_PREFETCH_MAX = 5000 };
 /* Asks now for the first page of a later history_state or history_scan with the same query, so that many of them share
@@ -96,6 +99,6 @@ void history_prefetch_done(struct app *a);
 bool history_prefetch_is_answered(const struct app *a);
 
 /* Reports a node that the history marks as unknown. `consequence` is empty, or begins with a comma. */
-int history_fail_unknown(struct app *a, const char *path, const char *consequence);
+[[nodiscard]] int history_fail_unknown(struct app *a, const char *path, const char *consequence);
 
 #endif

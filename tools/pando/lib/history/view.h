@@ -10,11 +10,12 @@
 /* As walk_new, walk_next and walk_free. */
 struct view *view_new(
 	struct app *a, const struct call *c, const char *path, unsigned what, unsigned deepest);
-int view_next(struct view *v, const struct walk_node **ret);
+[[nodiscard]] int view_next(struct view *v, const struct walk_node **ret);
 void view_free(struct view *v);
 
 /* For a call with --at: fills k as the reply to a get, or to a listing of children, would have. OK, or a status after
  * a message. */
-int view_ask(struct app *a, const struct call *c, const char *path, bool children, struct ask *k);
+[[nodiscard]] int view_ask(
+	struct app *a, const struct call *c, const char *path, bool children, struct ask *k);
 
 #endif

@@ -44,14 +44,15 @@ struct run_guard {
  * may be NULL. Returns its exit status, 128 + N if signal N killed it, or a status after a message if it was not
  * started. Ctrl-C is left to the program. Any other signal that would kill pando stops the program, so callers check
  * app_told_to_end before they go on. */
-int run_program(struct app *a, char *const *argv, const char *const *env, size_t count,
-	struct run_guard *guard);
+[[nodiscard]] int run_program(struct app *a, char *const *argv, const char *const *env,
+	size_t count, struct run_guard *guard);
 
 /* OK, or FAILED after a message if a guarded job's processes could not be found. */
-int run_check_proc(struct app *a);
+[[nodiscard]] int run_check_proc(struct app *a);
 
 /* The same without a guard, for a program that is of no use unless pando can log in. When servers refuse that, it gets
  * SIGTERM, and the result is NOT_ALLOWED. `withdraw` is called before the program is stopped for a signal. */
-int run_service(struct app *a, char *const *argv, void (*withdraw)(void *arg), void *arg);
+[[nodiscard]] int run_service(
+	struct app *a, char *const *argv, void (*withdraw)(void *arg), void *arg);
 
 #endif

@@ -50,17 +50,17 @@ struct lock_summary {
 };
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */
-int key_holders(struct app *a, const char *path);
+[[nodiscard]] int key_holders(struct app *a, const char *path);
 /* Begins to read the lock at exactly this path, in a keyspace that has been loaded. */
 struct walk *key_lock_begin(struct app *a, const char *path);
 /* Completes that, and frees the walk. OK, or a status after a message. */
-int key_lock_summary(struct app *a, const char *path, struct walk *w, struct leases *leases,
-	struct lock_summary *ret);
+[[nodiscard]] int key_lock_summary(struct app *a, const char *path, struct walk *w,
+	struct leases *leases, struct lock_summary *ret);
 /* Asks early since when a locked key is held, which its summary needs. The caller calls history_prefetch_done. */
 void key_lock_prefetch(struct app *a, const char *path, const struct pando_stat *stat);
 /* Warns if the path is a Consul lock that is in its lock delay. OK, or a status after a message. */
-int key_warn_of_delay(struct app *a, const char *path);
+[[nodiscard]] int key_warn_of_delay(struct app *a, const char *path);
 /* The command revoke, which in a keyspace fails and names the remedy. Elsewhere it does nothing. */
-int key_revoke(struct app *a, const char *path);
+[[nodiscard]] int key_revoke(struct app *a, const char *path);
 
 #endif

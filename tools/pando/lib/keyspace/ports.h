@@ -13,6 +13,6 @@ struct keyspace port_keyspace(
 bool port_is_open(const struct four *servers, int count, enum pando_dialect dialect);
 /* Before a put below /etcd or /consul: creates that keyspace if a port needs it, since an ordinary node would take its
  * place. OK, or a status after a message. */
-int port_prepare_put(struct app *a, const char *path);
+[[nodiscard]] int port_prepare_put(struct app *a, const char *path);
 
 #endif

@@ -15,14 +15,15 @@ char *spelling_of_new(const struct link *l, const char *path, bool is_key, bool 
 /* The rest ask a server, by default on the main link, and return OK or a status after a message. */
 
 /* Whether there is such a node, or with `with_past` a recorded change at or below it. */
-int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret);
+[[nodiscard]] int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret);
 /* Always sets *ret, for rt_free, to the spelling that exists, or else to the first. `flags` are a command's. */
-int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret);
+[[nodiscard]] int spelling_find(
+	struct app *a, struct link *l, const char *path, unsigned flags, char **ret);
 /* Likewise with CMD_KEY, but a path that matches no key means a new one. or_directory: unless it is a directory. */
-int spelling_find_key(struct app *a, const char *path, bool or_directory, char **ret);
+[[nodiscard]] int spelling_find_key(struct app *a, const char *path, bool or_directory, char **ret);
 /* For commands to which a missing node is no error: tells a person at a terminal that the path matches none. */
-int spelling_warn_if_missing(struct app *a, const char *path);
+[[nodiscard]] int spelling_warn_if_missing(struct app *a, const char *path);
 /* Applies spelling_find to the call's paths, if its command has CMD_KEY or CMD_SUBTREE. */
-int spelling_resolve(struct app *a, struct call *c);
+[[nodiscard]] int spelling_resolve(struct app *a, struct call *c);
 
 #endif

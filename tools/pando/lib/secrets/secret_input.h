@@ -7,6 +7,7 @@
 
 /* `file` is a name, or - or NULL for standard input. If that is a terminal, it asks twice for the secret of `what`.
  * OK, or a status after a message; *ret needs clear_text_done in any case. */
-int secret_input(struct app *a, const char *file, const char *what, struct clear_text *ret);
+[[nodiscard]] int secret_input(
+	struct app *a, const char *file, const char *what, struct clear_text *ret);
 
 #endif

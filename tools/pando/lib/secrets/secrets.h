@@ -17,7 +17,8 @@ enum ring_need {
 	RING_TO_ENCRYPT,
 };
 /* Reads the ring in `file`, which may be NULL. *ret needs ring_close in any case. */
-int ring_open(struct app *a, const char *file, enum ring_need need, struct keyring *ret);
+[[nodiscard]] int ring_open(
+	struct app *a, const char *file, enum ring_need need, struct keyring *ret);
 /* Overwrites the keys, and what the command has printed with them. */
 void ring_close(struct app *a, struct keyring *ring);
 
@@ -26,11 +27,11 @@ char *full_path(const char *chroot, const char *path);
 
 /* Reads a secret from `file` (- is standard input; NULL is that too, or a prompt if it is a terminal), and encrypts it
  * for that place. A property loses one final line ending. *ret_text is for free(). */
-int secret_ask(struct app *a, const struct keyring *ring, const char *file,
+[[nodiscard]] int secret_ask(struct app *a, const struct keyring *ring, const char *file,
 	struct cipher_place place, char **ret_text);
 
 /* Sets *ret to a node's clear text if its data is a secret; otherwise ret->p is NULL. */
-int secret_of_node(struct app *a, const struct keyring *ring, const char *path,
+[[nodiscard]] int secret_of_node(struct app *a, const struct keyring *ring, const char *path,
 	const struct pando_reply *node, struct clear_text *ret);
 
 /* As out_shown, with a label in place of each encrypted value. */

@@ -19,6 +19,6 @@ bool admin_env_uses_tls(const struct setup_dir *dir);
 void admin_env_servers(const struct setup_dir *dir, struct rt_buf *out);
 
 /* Returns an exit status, after a message unless it is OK. */
-int admin_env_write(struct setup_dir *dir);
+[[nodiscard]] int admin_env_write(struct setup_dir *dir);
 
 #endif

@@ -12,12 +12,12 @@ struct crl_file {
 };
 
 /* A file that does not exist is empty. Call crl_file_done even after a failure. */
-int crl_file_init(struct app *a, struct crl_file *file, const char *path);
+[[nodiscard]] int crl_file_init(struct app *a, struct crl_file *file, const char *path);
 void crl_file_done(struct crl_file *file);
 
 /* Adds the CRLs of another file, if it exists, unless they say nothing new, and drops those that they supersede. Of a
  * trust store, it takes only pando's. */
-int crl_file_merge(struct crl_file *file, const char *path, bool is_trust_store);
+[[nodiscard]] int crl_file_merge(struct crl_file *file, const char *path, bool is_trust_store);
 
 /* Whether it has a CRL that pando has made. */
 bool crl_file_has_own(const struct crl_file *file);
@@ -34,10 +34,10 @@ bool crl_file_lists(const struct crl_file *file, X509 *cert);
 
 /* Replaces the CA's CRLs by one that never expires, and that also revokes the certificate and its key. With NULL, it
  * only makes sure that the CA has a CRL. */
-int crl_file_revoke(struct crl_file *file, const struct cert_ca *ca, X509 *cert);
+[[nodiscard]] int crl_file_revoke(struct crl_file *file, const struct cert_ca *ca, X509 *cert);
 
 /* Appends the CRLs as PEM: all, or only those that pando has made. */
-int crl_file_print(const struct crl_file *file, bool all, struct rt_buf *out);
+[[nodiscard]] int crl_file_print(const struct crl_file *file, bool all, struct rt_buf *out);
 
 /* Appends a PEM trust store without the CRLs that pando has made. */
 void crl_file_strip(struct rt_slice trust_store, struct rt_buf *out);

@@ -31,7 +31,7 @@ struct ensemble_conf {
 struct rt_slice ensemble_conf_template(void);
 
 /* Copies and parses the text of the file `path`. Call ensemble_conf_done even after a failure. */
-int ensemble_conf_init(
+[[nodiscard]] int ensemble_conf_init(
 	struct app *a, struct ensemble_conf *conf, const char *path, struct rt_slice text);
 void ensemble_conf_done(struct ensemble_conf *conf);
 
@@ -45,7 +45,7 @@ struct conf_value ensemble_conf_line(
 
 /* Appends server lines for those of these comma-separated hosts that have none. They get the ports and the client
  * addresses that follow from the other lines; if none do, that is a failure. */
-int ensemble_conf_add_hosts(
+[[nodiscard]] int ensemble_conf_add_hosts(
 	struct app *a, struct ensemble_conf *conf, const char *list, bool observer);
 /* Appends the keys of that port, unless it has an address already. */
 void ensemble_conf_add_api(struct ensemble_conf *conf, enum setup_api api);

@@ -25,11 +25,11 @@ struct fetched {
 };
 
 /* Call fetched_done even after a failure. It removes the copies. */
-int fetched_init(struct fetched *f, struct setup_dir *dir);
+[[nodiscard]] int fetched_init(struct fetched *f, struct setup_dir *dir);
 void fetched_done(struct fetched *f);
 
 /* Fetches a host's files, unless that has been tried. A host that cannot be read is not a failure. */
-int fetched_add(struct fetched *f, const char *name);
+[[nodiscard]] int fetched_add(struct fetched *f, const char *name);
 
 struct setup_path fetched_path(
 	const struct fetched *f, const struct fetched_host *host, const char *name);
@@ -41,9 +41,9 @@ const struct fetched_host *fetched_member(const struct fetched *f, const struct 
 
 /* Appends the text of ensemble.conf: that of the newest host if it is managed, and otherwise what all hosts set,
  * if most have the same value. Some host must be up. */
-int fetched_settings(const struct fetched *f, struct rt_buf *out);
+[[nodiscard]] int fetched_settings(const struct fetched *f, struct rt_buf *out);
 
 /* Appends the running ensemble's server lines, or nothing if they cannot be read. Needs admin.env. */
-int fetched_running_members(const struct fetched *f, struct rt_buf *out);
+[[nodiscard]] int fetched_running_members(const struct fetched *f, struct rt_buf *out);
 
 #endif

@@ -17,13 +17,16 @@ bool host_conf_split(struct rt_slice text, struct rt_slice *ret_shared, struct r
 bool host_conf_is_identity(const char *key);
 
 /* Appends the host's own settings. Returns an exit status, after a message unless it is OK, as do the next three. */
-int host_conf_own(const struct setup_dir *dir, const struct setup_host *host, struct rt_buf *out);
+[[nodiscard]] int host_conf_own(
+	const struct setup_dir *dir, const struct setup_host *host, struct rt_buf *out);
 /* Writes the file with these own settings. */
-int host_conf_put(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own);
+[[nodiscard]] int host_conf_put(
+	struct setup_dir *dir, const struct setup_host *host, struct rt_slice own);
 /* Writes only those, for a host that has no install script yet. The directory stays fit to be installed. */
-int host_conf_draft(struct setup_dir *dir, const struct setup_host *host, struct rt_slice own);
+[[nodiscard]] int host_conf_draft(
+	struct setup_dir *dir, const struct setup_host *host, struct rt_slice own);
 /* Makes the file agree with dir->conf. */
-int host_conf_update(struct setup_dir *dir, const struct setup_host *host);
+[[nodiscard]] int host_conf_update(struct setup_dir *dir, const struct setup_host *host);
 
 /* Whether the file stays as it was found. */
 bool host_conf_is_as_found(const struct setup_dir *dir, const struct setup_host *host);

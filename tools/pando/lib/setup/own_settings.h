@@ -6,10 +6,10 @@
 #include "tools/pando/lib/setup/setup_dir.h"
 
 /* Names the hosts that an edit of ensemble.conf does not reach, and fails if it reaches none. */
-int own_settings_check_edits(const struct setup_dir *dir);
+[[nodiscard]] int own_settings_check_edits(const struct setup_dir *dir);
 
 /* Gives each new host the ports, addresses and TLS files that all others have as settings of their own. Fails if the
  * value does not follow from theirs, and leaves a pando.conf for the administrator to complete. */
-int own_settings_complete(struct setup_dir *dir);
+[[nodiscard]] int own_settings_complete(struct setup_dir *dir);
 
 #endif

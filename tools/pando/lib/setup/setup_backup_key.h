@@ -7,6 +7,6 @@
 /* Replaces backup.key, and keeps the old key as backup-N.key, also in each host's directory, where it tells the install
  * script that the host's key may be overwritten. An ensemble without a key gets its first, and periodic backups. Call
  * setup_dir_write next, which hands out the new key. Returns an exit status, after a message unless it is OK. */
-int setup_backup_key_replace(struct setup_dir *dir);
+[[nodiscard]] int setup_backup_key_replace(struct setup_dir *dir);
 
 #endif

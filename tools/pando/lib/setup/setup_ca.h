@@ -6,13 +6,13 @@
 #include "tools/pando/lib/setup/setup_dir.h"
 
 /* Adds a new CA to ca.crt, and makes it the one that signs. */
-int setup_ca_add(struct setup_dir *dir);
+[[nodiscard]] int setup_ca_add(struct setup_dir *dir);
 
 /* Leaves only that CA in ca.crt. Refuses while a host or the super user has a certificate from another. */
-int setup_ca_drop_old(struct setup_dir *dir);
+[[nodiscard]] int setup_ca_drop_old(struct setup_dir *dir);
 
 /* After ca.crt has been replaced: retires ca.key and the super user's files if they belong to none of its CAs.
  * A retired key that does belong to one comes back. */
-int setup_ca_retire_foreign(struct setup_dir *dir);
+[[nodiscard]] int setup_ca_retire_foreign(struct setup_dir *dir);
 
 #endif

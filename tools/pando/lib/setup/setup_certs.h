@@ -18,7 +18,8 @@ struct setup_cert {
 typedef int setup_cert_visitor(void *arg, const struct setup_cert *cert);
 
 /* Visits each host's certificate, and each NAME.crt at the top. Returns the first status that is not OK, if any. */
-int setup_certs_each(const struct setup_dir *dir, setup_cert_visitor *visit, void *arg);
+[[nodiscard]] int setup_certs_each(
+	const struct setup_dir *dir, setup_cert_visitor *visit, void *arg);
 
 /* What to do when such a certificate expires. Static. */
 const char *setup_cert_remedy(enum setup_cert_kind kind);
@@ -34,16 +35,16 @@ struct setup_cert_advice setup_cert_advise(const struct setup_cert *cert);
 
 /* Appends the names that a host's certificate needs: its own, and those that it serves clients at. Returns an exit
  * status, after a message unless it is OK, as does the next. */
-int setup_certs_names(
+[[nodiscard]] int setup_certs_names(
 	const struct setup_dir *dir, const struct setup_host *host, struct cert_hosts *names);
 
 /* Without the CA's key: fails if hosts lack certificates, and says which to supply. */
-int setup_certs_require(const struct setup_dir *dir);
+[[nodiscard]] int setup_certs_require(const struct setup_dir *dir);
 
 /* Renews the certificates that a CA in ca.crt has issued. Returns an exit status, after a message unless it is OK. */
-int setup_certs_renew(struct setup_dir *dir);
+[[nodiscard]] int setup_certs_renew(struct setup_dir *dir);
 
 /* Names the certificates that have expired or soon will. FAILED if that is fatal. */
-int setup_certs_check(const struct setup_dir *dir);
+[[nodiscard]] int setup_certs_check(const struct setup_dir *dir);
 
 #endif

@@ -30,13 +30,14 @@ struct setup_dir {
 
 /* Locks the directory and reads its settings, or takes those of a new ensemble. Creates nothing. `path` must outlive
  * dir. Call setup_dir_done even after a failure. */
-int setup_dir_init(struct app *a, struct setup_dir *dir, const char *path, int64_t lifetime_s);
+[[nodiscard]] int setup_dir_init(
+	struct app *a, struct setup_dir *dir, const char *path, int64_t lifetime_s);
 /* The same without the lock, for a caller that writes nothing. */
-int setup_dir_read(struct app *a, struct setup_dir *dir, const char *path);
+[[nodiscard]] int setup_dir_read(struct app *a, struct setup_dir *dir, const char *path);
 void setup_dir_done(struct setup_dir *dir);
 
 /* Replaces dir->conf with these settings, which must not point into it. Writes nothing. */
-int setup_dir_set_conf(struct setup_dir *dir, struct rt_slice text);
+[[nodiscard]] int setup_dir_set_conf(struct setup_dir *dir, struct rt_slice text);
 
 struct setup_path {
 	char text[PATH_MAX];
@@ -51,22 +52,25 @@ bool setup_dir_has(const struct setup_dir *dir, const struct setup_host *host, c
 bool setup_dir_holds(const struct setup_dir *dir, const struct setup_host *host, const char *name,
 	struct rt_slice bytes);
 /* Reads a file. Call tls_file_done even after a failure. */
-int setup_dir_load(const struct setup_dir *dir, const char *path, struct tls_file *ret);
+[[nodiscard]] int setup_dir_load(
+	const struct setup_dir *dir, const char *path, struct tls_file *ret);
 /* Whether a shared setting has /etc/pando/NAME for its value. */
 bool setup_dir_names(const struct setup_dir *dir, const char *name);
 
 /* Copies such a file, if it exists, to retired/HASH-[HOST-]NAME. setup_dir_retire then removes it. */
-int setup_dir_keep(struct setup_dir *dir, const struct setup_host *host, const char *name);
-int setup_dir_retire(struct setup_dir *dir, const struct setup_host *host, const char *name);
+[[nodiscard]] int setup_dir_keep(
+	struct setup_dir *dir, const struct setup_host *host, const char *name);
+[[nodiscard]] int setup_dir_retire(
+	struct setup_dir *dir, const struct setup_host *host, const char *name);
 
 /* Creates or replaces such a file atomically and durably, unless it has these bytes already. */
-int setup_dir_put(struct setup_dir *dir, const struct setup_host *host, const char *name,
-	struct rt_slice bytes, mode_t mode);
+[[nodiscard]] int setup_dir_put(struct setup_dir *dir, const struct setup_host *host,
+	const char *name, struct rt_slice bytes, mode_t mode);
 
 /* Create and lock the directory, create that of a host, and write a new random key at the top. */
-int setup_dir_create(struct setup_dir *dir);
-int setup_dir_create_host(const struct setup_dir *dir, const struct setup_host *host);
-int setup_dir_create_key(struct setup_dir *dir, const char *name);
+[[nodiscard]] int setup_dir_create(struct setup_dir *dir);
+[[nodiscard]] int setup_dir_create_host(const struct setup_dir *dir, const struct setup_host *host);
+[[nodiscard]] int setup_dir_create_key(struct setup_dir *dir, const char *name);
 
 /* Whether a file may be copied to the hosts: not the administrator's keys, nor files that differ by host. */
 bool setup_dir_may_share(const char *name);
@@ -76,10 +80,10 @@ bool setup_dir_shares(const struct setup_dir *dir, const struct setup_host *host
 bool setup_dir_certifies_hosts(const struct setup_dir *dir);
 
 /* Checks the administrator's edits, and records what an earlier release has not. Call it before changing any file. */
-int setup_dir_prepare(struct setup_dir *dir);
+[[nodiscard]] int setup_dir_prepare(struct setup_dir *dir);
 /* Makes all files agree with dir->conf, and issues the certificates that are missing. */
-int setup_dir_write(struct setup_dir *dir);
+[[nodiscard]] int setup_dir_write(struct setup_dir *dir);
 /* Declares the files complete (D4), also if an earlier command left them half-written. */
-int setup_dir_commit(const struct setup_dir *dir);
+[[nodiscard]] int setup_dir_commit(const struct setup_dir *dir);
 
 #endif

@@ -11,6 +11,6 @@
 /* Fetches from these hosts, or without any from those of the directory, and then from all other members. Writes the
  * directory as setup_dir_write does. Returns an exit status, after a message unless it is OK; FAILED if it has had to
  * do without a member. */
-int setup_pull(struct setup_dir *dir, const struct cert_hosts *names);
+[[nodiscard]] int setup_pull(struct setup_dir *dir, const struct cert_hosts *names);
 
 #endif

@@ -10,13 +10,13 @@
 #define SETUP_MEMBERS_APPLIED ".members.applied"
 
 /* Before the hosts' files are rewritten: in a directory of an earlier release, they are the only record. */
-int setup_record_before(struct setup_dir *dir);
+[[nodiscard]] int setup_record_before(struct setup_dir *dir);
 /* After they have been written, and after any later change to them. */
-int setup_record_after(struct setup_dir *dir);
+[[nodiscard]] int setup_record_after(struct setup_dir *dir);
 
 /* Records that the host, at the revision with that digest or at none (0), had this file under that name. */
-int setup_record_fetched(struct setup_dir *dir, const struct setup_host *host, uint64_t revision,
-	const char *path, const char *name);
+[[nodiscard]] int setup_record_fetched(struct setup_dir *dir, const struct setup_host *host,
+	uint64_t revision, const char *path, const char *name);
 
 /* Whether DIR/install has edited server lines to apply. */
 bool setup_record_has_edits(const struct setup_dir *dir);

@@ -10,15 +10,15 @@
 #include "tools/pando/lib/setup/setup_dir.h"
 
 /* Reads crl.pem, and whatever the hosts' trust stores know besides. Call crl_file_done even after a failure. */
-int setup_revoked_load(const struct setup_dir *dir, struct crl_file *ret);
+[[nodiscard]] int setup_revoked_load(const struct setup_dir *dir, struct crl_file *ret);
 
 /* Saves the list if it has changed. */
-int setup_revoked_save(struct setup_dir *dir, const struct crl_file *list);
+[[nodiscard]] int setup_revoked_save(struct setup_dir *dir, const struct crl_file *list);
 
 /* Saves it too, and retires the certificates and keys that it revokes. */
-int setup_revoked_apply(struct setup_dir *dir, struct crl_file *list);
+[[nodiscard]] int setup_revoked_apply(struct setup_dir *dir, struct crl_file *list);
 
 /* pando cert revoke. */
-int cert_revoke(struct app *a, const struct call *c);
+[[nodiscard]] int cert_revoke(struct app *a, const struct call *c);
 
 #endif

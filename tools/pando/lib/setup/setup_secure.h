@@ -9,9 +9,9 @@
 
 /* Makes the members authenticate each other, and accept TLS from clients besides plain connections. It writes the
  * directory and runs its install script, once for each step. */
-int setup_secure(struct setup_dir *dir);
+[[nodiscard]] int setup_secure(struct setup_dir *dir);
 
 /* Changes the settings so that all ports need TLS. Call setup_dir_write next. */
-int setup_secure_close(struct setup_dir *dir);
+[[nodiscard]] int setup_secure_close(struct setup_dir *dir);
 
 #endif

@@ -13,16 +13,16 @@
 
 /* If the directory has revoked a certificate or could do so, changes each setting that has ca.crt for a trust store to
  * SETUP_TRUST. An ensemble that is as it was adopted changes only for a revocation. */
-int setup_trust_move_settings(struct setup_dir *dir, const struct crl_file *revoked);
+[[nodiscard]] int setup_trust_move_settings(struct setup_dir *dir, const struct crl_file *revoked);
 
 /* Writes the host's ca.crt, and its SETUP_TRUST if it uses one. */
-int setup_trust_write(
+[[nodiscard]] int setup_trust_write(
 	struct setup_dir *dir, const struct setup_host *host, const struct crl_file *revoked);
 
 /* Whether these settings have SETUP_TRUST for a trust store. */
 bool setup_trust_is_in(struct rt_slice settings);
 
 /* Fails if a port of some member would read no file that carries the revocations. */
-int setup_trust_check_revocable(const struct setup_dir *dir);
+[[nodiscard]] int setup_trust_check_revocable(const struct setup_dir *dir);
 
 #endif

@@ -34,7 +34,8 @@ struct bulk_outcome {
 
 /* Runs and frees a transaction that does `count` units. OK even if it was refused, or a status after a message if the
  * command has to stop. Sets *ret either way. */
-int bulk_commit(struct bulk *b, struct pando_multi *m, uint64_t count, struct bulk_outcome *ret);
+[[nodiscard]] int bulk_commit(
+	struct bulk *b, struct pando_multi *m, uint64_t count, struct bulk_outcome *ret);
 /* Whether a smaller transaction may succeed. */
 static inline bool bulk_is_oversized(int result)
 {
@@ -42,7 +43,7 @@ static inline bool bulk_is_oversized(int result)
 }
 
 /* Awaits the replies of a pipeline, given the status with which sending has ended. Returns that, or a new failure. */
-int bulk_drain(struct bulk *b, struct put *p, int status);
+[[nodiscard]] int bulk_drain(struct bulk *b, struct put *p, int status);
 
 /* Returns `status`. Unless that is OK or nothing was written, prints the counts and the advice on how to continue. */
 __attribute__((format(printf, 3, 4))) int bulk_end(

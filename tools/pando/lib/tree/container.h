@@ -9,7 +9,7 @@
 #include "tools/pando/cli/app.h"
 
 /* *ret is false for a node that is missing or may not be read. */
-int container_test(struct app *a, const char *path, bool *ret);
+[[nodiscard]] int container_test(struct app *a, const char *path, bool *ret);
 
 /* Makes the set of this path that was added last leave a persistent node. */
 void container_amend(struct pando_multi *m, const char *path);
@@ -17,9 +17,9 @@ void container_amend(struct pando_multi *m, const char *path);
 	" is a container, which is deleted with its data and ACL once it is empty; making it persistent needs "
 #define CONTAINER_PERMISSIONS "the read, write and admin permissions on it"
 /* Reports why the server has refused a multi with that. */
-int container_refused(struct app *a, int result, const char *path);
+[[nodiscard]] int container_refused(struct app *a, int result, const char *path);
 
 /* Makes a container persistent by writing its data again. */
-int container_persist(struct app *a, const char *path);
+[[nodiscard]] int container_persist(struct app *a, const char *path);
 
 #endif

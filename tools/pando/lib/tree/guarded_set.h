@@ -16,7 +16,7 @@ void set_sync(struct app *a);
 /* Reads a node that is to be set. Many such requests may be on their way; each is for set_decide. */
 struct ask *set_read_target(struct app *a, const char *path);
 /* Waits for that read, frees it, and sets *ret. */
-int set_decide(struct app *a, struct ask *target, struct write_guard *guard,
+[[nodiscard]] int set_decide(struct app *a, struct ask *target, struct write_guard *guard,
 	const struct guarded_set *set, struct set_verdict *ret);
 /* The verdict on a single set of a node that has been read already. */
 struct set_verdict set_verdict_on(
@@ -25,10 +25,10 @@ struct set_verdict set_verdict_on(
 /* Why a plain value is refused at a path or in a layer, and what to do; for rt_free. `property` may be "". */
 char *exposure_text(const char *place, const char *property);
 /* Reports that. */
-int exposure_fail(struct app *a, const char *place, const char *property);
+[[nodiscard]] int exposure_fail(struct app *a, const char *place, const char *property);
 
 /* Sets one node. Says nothing if it is missing, but sets *ret_is_missing. Sets *ret_stat otherwise. */
-int set_guarded(struct app *a, const struct guarded_set *set, bool *ret_is_missing,
+[[nodiscard]] int set_guarded(struct app *a, const struct guarded_set *set, bool *ret_is_missing,
 	struct pando_stat *ret_stat);
 
 #endif

@@ -35,7 +35,7 @@ void losses_report(const struct losses *l, struct out *o);
 /* Prints only those lines, without the advice that follows them. Returns whether there are any. */
 bool losses_list(const struct losses *l, struct out *o);
 /* Warns if the main link's zxid is below the source's. Returns OK, or a status after a message. */
-int losses_check_fencing(const struct losses *l, struct app *a);
+[[nodiscard]] int losses_check_fencing(const struct losses *l, struct app *a);
 
 void losses_done(struct losses *l);
 

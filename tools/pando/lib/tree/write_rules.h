@@ -11,7 +11,7 @@
 /* Asks for the lease on which the node's exact class depends. NULL if there is none; otherwise for node_class_wait. */
 struct ask *node_class_begin(struct app *a, const struct walk_node *n);
 /* Sets *ret to that class, and frees `lease`. OK, or a status after a message. */
-int node_class_wait(
+[[nodiscard]] int node_class_wait(
 	struct app *a, const struct walk_node *n, struct ask *lease, enum node_class *ret);
 
 enum write_kind { WRITE_SET, WRITE_DELETE, WRITE_DELETE_SUBTREE };
@@ -20,17 +20,18 @@ struct holder_check {
 	size_t seen;   /* for guard_delete_limit; 0 if the user has accepted what is in the way */
 };
 /* Looks whether a lock or a running client is in the way of a write, and if so asks the user, if there is one. */
-int write_examine_holders(
+[[nodiscard]] int write_examine_holders(
 	struct app *a, const char *path, enum write_kind write, struct holder_check *ret);
 /* The same, and reports the refusal: OK if the write may go ahead. ret_seen may be NULL. */
-int write_check_holders(struct app *a, const char *path, enum write_kind write, size_t *ret_seen);
+[[nodiscard]] int write_check_holders(
+	struct app *a, const char *path, enum write_kind write, size_t *ret_seen);
 /* The same for one node of a subtree that is deleted node by node. It never asks. */
-int write_spare_lock(struct app *a, const char *top, const struct walk_node *n);
+[[nodiscard]] int write_spare_lock(struct app *a, const char *top, const struct walk_node *n);
 /* Reports that a delete has found children, and advises -r only if they are no lock that is in use. */
-int write_refuse_parent(struct app *a, const char *path);
+[[nodiscard]] int write_refuse_parent(struct app *a, const char *path);
 
 /* For a write of a subtree: warns if its path also spells a key, which is not part of it. */
-int write_warn_of_key(struct app *a, const char *path);
+[[nodiscard]] int write_warn_of_key(struct app *a, const char *path);
 
 /* What everybody may do where a copy enters a keyspace. Starts zeroed; rt_free frees `top`. */
 struct acl_ceiling {
@@ -40,9 +41,9 @@ struct acl_ceiling {
 
 /* Sets item->inherits_acl if its ACL gives everybody more than its place in a keyspace does, since later keys would
  * inherit that. A copy of a whole keyspace keeps its ACLs. Takes items parents first, after keyspaces_load. */
-int write_cap_acl(struct app *a, struct acl_ceiling *ceiling, struct item *item);
+[[nodiscard]] int write_cap_acl(struct app *a, struct acl_ceiling *ceiling, struct item *item);
 /* Fails where write_cap_acl would change an ACL, since an import makes both trees equal. `path` is in a->other, whose
  * keyspaces must be loaded too. */
-int write_check_imported_acls(struct app *a, const char *path);
+[[nodiscard]] int write_check_imported_acls(struct app *a, const char *path);
 
 #endif

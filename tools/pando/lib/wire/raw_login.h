@@ -13,7 +13,7 @@ struct raw_credentials {
 };
 
 /* Reads and checks them. OK, or a status after a message. Main thread only. */
-int raw_credentials_load(struct app *a, struct raw_credentials *ret);
+[[nodiscard]] int raw_credentials_load(struct app *a, struct raw_credentials *ret);
 
 /* All zero before the first step. */
 struct raw_login {
