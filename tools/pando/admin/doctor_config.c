@@ -11,7 +11,7 @@
 #include "tools/pando/admin/mismatch.h"
 
 enum { VALUE_BYTES = 256, LIST_BYTES = 4096 };
-enum { CERTIFICATE_WARN_DAYS = 30 };
+static constexpr int CERTIFICATE_WARN_DAYS = 30;
 
 #define SEE_SECURITY "; see docs/operate/security.md"
 

@@ -7,14 +7,23 @@
 #include "tools/pando/lib/cons.h"
 
 enum { SERVER_ID_MAX = 255 };
-enum { SYNC_WARN_MS = 20, SYNC_P99_WARN_MS = 250, SYNC_FAIL_MS = 200 };
-enum { RECENT_SYNCS_MIN = 10, SYNC_HANGS_MS = 5000, FLUSH_HANGS_MS = 15000 };
-enum { ROUND_TRIP_WARN_MS = 50, ROUND_TRIP_FAIL_MS = 500 };
-enum { SKEW_WARN_MS = 1000, SKEW_FAIL_MS = 60000 };
-enum { BUDGET_WARN_PERCENT = 80, BUDGET_FAIL_PERCENT = 95 };
+static constexpr int SYNC_WARN_MS = 20;
+static constexpr int SYNC_P99_WARN_MS = 250;
+static constexpr int SYNC_FAIL_MS = 200;
+static constexpr int RECENT_SYNCS_MIN = 10;
+static constexpr int SYNC_HANGS_MS = 5000;
+static constexpr int FLUSH_HANGS_MS = 15000;
+static constexpr int ROUND_TRIP_WARN_MS = 50;
+static constexpr int ROUND_TRIP_FAIL_MS = 500;
+static constexpr int SKEW_WARN_MS = 1000;
+static constexpr int SKEW_FAIL_MS = 60000;
+static constexpr int BUDGET_WARN_PERCENT = 80;
+static constexpr int BUDGET_FAIL_PERCENT = 95;
 enum { CLIENTS_NAMED = 10 };
-enum { BACKUP_LATE_HOURS = 2, BACKUP_WARN_HOURS = 24 + BACKUP_LATE_HOURS };
-enum { GAP_WARN_HOURS = 1, CORRUPTION_WARN_MINUTES = 5 };
+static constexpr int BACKUP_LATE_HOURS = 2;
+static constexpr int BACKUP_WARN_HOURS = 24 + BACKUP_LATE_HOURS;
+static constexpr int GAP_WARN_HOURS = 1;
+static constexpr int CORRUPTION_WARN_MINUTES = 5;
 
 static bool has_mntr(const struct doctor *d, int server)
 {

@@ -6,7 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/admin/links.h"
 
-enum { STALLED_WARN_MS = 10000 }; /* as in the alert PandoStalling */
+static constexpr int STALLED_WARN_MS = 10000; /* as in the alert PandoStalling */
 
 static bool stalls(const struct doctor *d, int server, double *ret_ms)
 {

@@ -8,7 +8,7 @@
 #define LINK_OBSERVER_NOTE "; one is an observer, so no quorum depends on it"
 
 /* For so long after its start, a member's links may be connecting instead of down. */
-enum { LINK_CONNECT_MS = 12000 };
+static constexpr int LINK_CONNECT_MS = 12000;
 
 struct faulty_link {
 	int a, b; /* server ids, the lower first */

@@ -37,7 +37,7 @@ static int look(struct app *a, struct look *ret)
 	int r = four_ask_figures(a, "mntr", NULL, &ret->mntr, &ret->n);
 	bool hides_roles = false;
 	for (int i = 0; i < ret->n; i++)
-		hides_roles |= four_number(&ret->mntr[i], "zk_pando_access_mode") == POLICY_ENFORCE;
+		hides_roles |= four_number(&ret->mntr[i], "zk_pando_access_mode") == (int)POLICY_ENFORCE;
 	if (r != OK)
 		return r;
 	/* A login for each refresh fills the audit log and waits for a quorum. Accounts alone are not worth that. */
