@@ -78,8 +78,8 @@ func connect(servers, caFile, certFile string) *zk.Conn {
 }
 
 func disconnected(err error) bool {
-	var network net.Error
-	return err == zk.ErrConnectionClosed || err == zk.ErrNoServer || errors.As(err, &network)
+	_, network := errors.AsType[net.Error](err)
+	return err == zk.ErrConnectionClosed || err == zk.ErrNoServer || network
 }
 
 // await returns when no contender is ahead of node. zk.Lock would do that, but hides the node that fencing needs.

@@ -54,16 +54,14 @@ func (l load) rate(step func(thread int)) float64 {
 	var steps atomic.Int64
 	var group sync.WaitGroup
 	start := time.Now()
-	for i := 0; i < l.threads; i++ {
-		group.Add(1)
-		go func(thread int) {
-			defer group.Done()
+	for thread := range l.threads {
+		group.Go(func() {
 			for more := true; more; more = time.Since(start) < l.duration {
 				time.Sleep(time.Duration(rand.Int63n(int64(l.pause) + 1)))
 				step(thread)
 				steps.Add(1)
 			}
-		}(i)
+		})
 	}
 	group.Wait()
 	return float64(steps.Load()) / time.Since(start).Seconds()
@@ -77,14 +75,12 @@ func (l load) connect() *clientv3.Client {
 func beside(threads int, step func(), foreground func() float64) float64 {
 	var over atomic.Bool
 	var group sync.WaitGroup
-	for i := 0; i < threads; i++ {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+	for range threads {
+		group.Go(func() {
 			for !over.Load() {
 				step()
 			}
-		}()
+		})
 	}
 	defer group.Wait()
 	defer over.Store(true)
@@ -110,11 +106,11 @@ func pipelineWatches(client *clientv3.Client) {
 	scope, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream := must(pb.NewWatchClient(client.ActiveConnection()).Watch(scope))
-	for i := 0; i < 64; i++ {
+	for i := range 64 {
 		create := pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key(i))}}
 		must(0, stream.Send(&pb.WatchRequest{RequestUnion: &create}))
 	}
-	for i := 0; i < 64; i++ {
+	for range 64 {
 		must(stream.Recv())
 	}
 }

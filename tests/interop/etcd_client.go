@@ -93,7 +93,7 @@ func transfer(c *clientv3.Client, n int) {
 	retry("transfer", func(ctx context.Context) error {
 		_, err := concurrency.NewSTM(c, func(stm concurrency.STM) error {
 			sum := 0
-			for i := 0; i < accounts; i++ {
+			for i := range accounts {
 				sum += number(stm.Get(fmt.Sprint("/account/", i)))
 			}
 			expect(sum == 0, "the accounts add up to %d", sum)
@@ -209,13 +209,9 @@ func main() {
 
 	var before, after sync.WaitGroup
 	killed := make(chan struct{})
-	for i := 0; i < workers; i++ {
+	for range workers {
 		before.Add(1)
-		after.Add(1)
-		go func() {
-			work(&before, killed)
-			after.Done()
-		}()
+		after.Go(func() { work(&before, killed) })
 	}
 	before.Wait()
 	fmt.Println("running")

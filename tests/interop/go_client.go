@@ -14,7 +14,7 @@ import (
 
 const patience = 30 * time.Second
 
-func check(what string, good bool, details ...interface{}) {
+func check(what string, good bool, details ...any) {
 	if good {
 		fmt.Println("ok", what)
 	} else {
