@@ -25,7 +25,7 @@ class Pulsar(application.Application):
                     **{"managedLedgerDefault" + key: 1 for key in ("EnsembleSize", "WriteQuorum", "AckQuorum")}}
         broker = self.serve(self.java("org.apache.pulsar.PulsarBrokerStarter", "-c",
                                       self.file("broker%d.conf" % number, settings)))
-        application.await_line(broker, "messaging service is ready")
+        application.await_line(broker, "Messaging service is ready")
         return broker
 
     def start(self):

@@ -41,10 +41,10 @@ def _maven(work, packages):
     exclusions = "<exclusions>%s</exclusions>" % "".join(
         "<exclusion><groupId>%s</groupId><artifactId>*</artifactId></exclusion>" % p[1:]
         for p in packages if p.startswith("-"))
-    packages = [p for p in packages if not p.startswith("-")]
+    boms = [p for p in packages if "-bom:" in p or "-dependencies:" in p]
     (work / "pom.xml").write_text(POM % (
-        "".join(dependency(p, "<type>pom</type><scope>import</scope>") for p in packages if "-dependencies:" in p),
-        "".join(dependency(p, exclusions) for p in packages if "-dependencies:" not in p)))
+        "".join(dependency(p, "<type>pom</type><scope>import</scope>") for p in boms),
+        "".join(dependency(p, exclusions) for p in packages if p not in boms and not p.startswith("-"))))
     _run(work, "mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", "-DincludeScope=runtime",
          "-DoutputDirectory=out", MAVEN_OPTS=os.environ.get("MAVEN_OPTS", "") + " -XX:TieredStopAtLevel=1")
 
