@@ -64,7 +64,12 @@ def _cargo(work, packages):
     _run(work, "cargo", "init", "--vcs=none", "--name", pathlib.Path(source).stem)
     (work / "src/main.rs").write_text((TABLE.parent / source).read_text())
     _run(work, "cargo", "add", *crates)
-    _run(work, "cargo", "install", "--debug", "--path=.", "--root=.")
+    # zookeeper 0.8 leaves the type of two replies open, which Rust 1.100 no longer takes for ().
+    _run(work, "cargo", "vendor")
+    library = work / "vendor/zookeeper/src/zookeeper.rs"
+    library.write_text(library.read_text().replace("  try!(self.request(", "  let () = try!(self.request("))
+    _run(work, "cargo", "add", "--path=vendor/zookeeper")
+    _run(work, "cargo", "install", "--quiet", "--debug", "--path=.", "--root=.", RUSTFLAGS="--cap-lints=allow -Cdebuginfo=0")
     (work / "bin").rename(work / "out")
 
 
