@@ -17,6 +17,9 @@ first_of_version() {
 # install, so clang then stands in for it.
 GCC=$(first_of_version 16 gcc gcc-16) || true
 CLANG=$(first_of_version 22 clang-22 clang) || CLANG=clang-22
+# The version in the names of Debian's libgcc and libstdc++ packages, which clang links with.
+DEBIAN_GCC=$(dpkg-query -W -f '${source:Package}' libgcc-s1 2>/dev/null) || true
+DEBIAN_GCC=${DEBIAN_GCC##*gcc-}
 
 # What Debian 12 and 13 call what a build needs, and what the tests need beside it.
 COMPILER_PACKAGES=(libc6-dev binutils)
@@ -28,8 +31,8 @@ BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 MANUAL_PACKAGES=(python3-sphinx python3-myst-parser furo)
 PACKAGING_PACKAGES=(build-essential debhelper "${MANUAL_PACKAGES[@]}")
 CLANG_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22 lld-22)
-INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser cmake musl-tools gcc-aarch64-linux-gnu
-	libc6-dev-arm64-cross qemu-user systemd-container dbus libnss-systemd)
+INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser clang-22 musl-dev binutils-aarch64-linux-gnu
+	libc6-dev-arm64-cross "libgcc-$DEBIAN_GCC-dev-arm64-cross" qemu-user systemd-container dbus libnss-systemd)
 LINT_PACKAGES=(clang-format-22 clang-tidy-22 flake8 mypy shellcheck)
 TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
 	e2fsprogs xfsprogs git locales xz-utils

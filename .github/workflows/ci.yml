@@ -24,10 +24,7 @@ jobs:
           # The linters and the tests compare with the last release, and build it.
           fetch-depth: 0
       - run: git config --system safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
+      - uses: ./.github/actions/toolchain
       - run: bash .ci/run
 
   package:
@@ -43,6 +40,7 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --system safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchain
       - run: tools/test --release packages
       - uses: actions/upload-artifact@v4
         with:

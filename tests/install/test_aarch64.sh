@@ -3,11 +3,11 @@
 # when the CPU has them.
 # shellcheck source=tests/install/lib.sh
 . "$(dirname "$0")/lib.sh"
-need aarch64-linux-gnu-gcc qemu-aarch64
+need clang-22 aarch64-linux-gnu-ld qemu-aarch64
 make_work_dir
 
-aarch64-linux-gnu-gcc -O2 -Wall -Wextra -Wconversion -Werror -static -Wl,--wrap=getauxval -I"$1" -o "$work/check" \
-	"$1/tests/install/crc32c_check.c" "$1/schema/runtime/rt_crc32c.c"
+clang-22 --target=aarch64-linux-gnu -std=gnu23 -O2 -Wall -Wextra -Wconversion -Werror -static -Wl,--wrap=getauxval \
+	-I"$1" -o "$work/check" "$1/tests/install/crc32c_check.c" "$1/schema/runtime/rt_crc32c.c"
 
 # Prints which implementations ran, from the emulator's log. The portable one always does, as the reference.
 implementations() {

@@ -7,6 +7,9 @@
 
 if [[ $1 != --inside ]]; then
 	need cmake git ip meson pkg-config unshare
+	# The machine's cc may be too old for pando's source.
+	CC=$(bash -c '. "$0/tools/lib.sh" && compiler gcc' "$1")
+	export CC
 	isolated "$0" --inside "$(realpath "$1")" "$(realpath "$2")"
 	exit
 fi
@@ -32,7 +35,7 @@ check_program() {
 
 # with_cmake PREFIX SUFFIX shared|static [FIRST_LINES]
 with_cmake() {
-	printf 'cmake_minimum_required(VERSION 3.10)\nproject(service C)\n%s\n' "${4:-}" >CMakeLists.txt
+	printf 'cmake_minimum_required(VERSION 4.4)\nproject(service C)\n%s\n' "${4:-}" >CMakeLists.txt
 	block cmake | sed "s/pando::recipes/&$2/" >>CMakeLists.txt
 	rm -rf by-cmake
 	quietly cmake -G Ninja -B by-cmake "-DCMAKE_PREFIX_PATH=$1"

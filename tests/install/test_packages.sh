@@ -121,6 +121,11 @@ for package in "${packages[@]}"; do cp "$shipped/${package}_"*.deb "$work"; done
 expect "each package and the manual have a checksum" "$((${#packages[@]} + 1))" \
 	"$(env -C "$shipped" sha256sum --check SHA256SUMS | grep -v -e -dbgsym_ -e -linux- | grep -c OK$)"
 lintian --fail-on error "$shipped"/*.changes || fail "lintian reports errors"
+for package in "${packages[@]}"; do dpkg-deb --extract "$work/${package}_"*.deb "$work/all"; done
+dynamic=$(readelf --dynamic "$work"/all/usr/{bin/pando,sbin/pandod,libexec/pando/sim,lib/*/libpando*.so.0})
+expect "nothing needs a library of the compiler's" "" \
+	"$(grep -E 'NEEDED.*\[lib(gcc|stdc|atomic|ssp|clang|unwind)' <<<"$dynamic")"
+expect "or searches outside /usr/lib" "" "$(grep -E '\(R(UN)?PATH\)' <<<"$dynamic" | grep -v '\[/usr/lib/[^:]*\]')"
 # The command's package can be installed without the others, so its links must stay within it.
 dpkg-deb --extract "$work"/pando_*.deb "$work/command"
 check_guides "$work/command/usr/share/doc/pando"

@@ -15,8 +15,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(
 
 import pandotest
 
-COMPILERS = ["musl-gcc", "aarch64-linux-gnu-gcc"]
-# What the other compilers borrow from this system. The rest of /usr/include is glibc's.
+# clang's name for each platform, and the headers of its C library.
+PLATFORMS = {"x86_64-linux-musl": "/usr/include/x86_64-linux-musl",
+             "aarch64-linux-gnu": "/usr/aarch64-linux-gnu/include"}
+# What the other platforms borrow from this system. The rest of /usr/include is glibc's.
 THIRD_PARTY = ["event2", "openssl", "sqlite3.h", "jansson.h", "jansson_config.h", "histedit.h", "editline", "yaml.h",
                "sasl", "gssapi", "krb5", "krb5.h", "et", "com_err.h", "zstd.h", "zlib.h", "zconf.h", "snappy-c.h",
                "nghttp2", "protobuf-c", "linux", "asm", "asm-generic"]
@@ -42,7 +44,7 @@ def sources_by_flags(build, targets):
         words = shlex.split(command)
         if words[-2:-1] == ["-c"] and words[-1] not in seen:
             seen.add(words[-1])
-            flags = tuple(w for w in words if w.startswith(("-I", "-D", "-W", "-std=")))
+            flags = tuple(w for w in words if w.startswith(("-I", "-D", "-W", "-std=", "--embed-dir=")))
             groups.setdefault(flags, []).append(words[-1])
     return groups
 
@@ -59,12 +61,13 @@ def link_third_party_headers(include):
                     os.symlink(target, link)
 
 
-def compile_errors(build, groups, compiler, include):
+def compile_errors(build, groups, platform, include):
+    compiler = ["clang-22", "--target=" + platform, "-nostdlibinc", "-isystem", PLATFORMS[platform]]
     for flags, files in groups.items():
-        done = subprocess.run([compiler, "-fsyntax-only", *flags, "-Werror", "-idirafter", include, *files],
+        done = subprocess.run([*compiler, "-fsyntax-only", *flags, "-Werror", "-idirafter", include, *files],
                               cwd=build, capture_output=True, text=True, check=False)
         if done.returncode != 0:
-            yield "%s:\n%s" % (compiler, done.stderr)
+            yield "%s:\n%s" % (platform, done.stderr)
 
 
 def new_glibc_symbols(target):
@@ -75,17 +78,16 @@ def new_glibc_symbols(target):
 
 
 def main(build):
-    for compiler in COMPILERS:
-        if shutil.which(compiler) is None:
-            pandotest.skip(compiler + " is not installed")
+    if shutil.which("clang-22") is None or not all(map(os.path.isdir, PLATFORMS.values())):
+        pandotest.skip("clang-22, musl-dev or libc6-dev-arm64-cross is not installed")
     targets = installed_targets(build)
     groups = sources_by_flags(build, targets)
     assert any(file.endswith("rt_crc32c.c") for files in groups.values() for file in files), "no sources found"
     problems = [problem for target in targets for problem in new_glibc_symbols(target)]
     with tempfile.TemporaryDirectory(prefix="pando-include-") as include:
         link_third_party_headers(include)
-        for compiler in COMPILERS:
-            problems += compile_errors(build, groups, compiler, include)
+        for platform in PLATFORMS:
+            problems += compile_errors(build, groups, platform, include)
     for problem in problems:
         print(problem)
     print("%d files, %d problems" % (sum(map(len, groups.values())), len(problems)))

@@ -36,8 +36,10 @@ def build(version):
                 unpack(COMMITS[version], home)
             except (FileNotFoundError, subprocess.CalledProcessError):
                 return None
-            subprocess.run("rm -rf build && meson setup build -Dtests=false -Ddebug=false >/dev/null && "
-                           "ninja -C build --quiet daemon/pandod", shell=True, cwd=home, stdout=sys.stderr, check=True)
+            # The release's own set_up chooses a compiler that it accepts.
+            subprocess.run(["bash", "-c", ". tools/lib.sh && rm -rf build && "
+                            "set_up build -Dtests=false -Ddebug=false >/dev/null && "
+                            "ninja -C build --quiet daemon/pandod"], cwd=home, stdout=sys.stderr, check=True)
     return str(program)
 
 

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# The static archives of tools/package, which sources this after tools/lib.sh.
+# The static archives of tools/package, which sources this after tools/lib.sh. clang builds them all, since one
+# clang compiles for every architecture.
 
 declare -A ARCHIVE_CPUS=([amd64]=x86_64 [arm64]=aarch64)
 # What is linked in, besides the compiler's own libraries. The last three are libedit's.
@@ -22,19 +23,19 @@ fetch_sysroot() {
 	done
 }
 
-# cross_file SYSROOT CPU: for meson. -B keeps a cross compiler from taking its own, older C library.
+# cross_file SYSROOT CPU: for meson. Left to itself, clang would take start files and libraries from the host's GCC.
 cross_file() {
 	local sysroot=$1 cpu=$2 triplet=$2-linux-gnu cache=
+	local runtime=$sysroot/usr/lib/gcc/$triplet/$DEBIAN_GCC
 	! command -v ccache >/dev/null || cache="'ccache', "
 	cat <<END
 [binaries]
-c = [$cache'$triplet-gcc', '--sysroot=$sysroot', '-B$sysroot/usr/lib/$triplet']
+c = [$cache'$CLANG', '--target=$triplet', '--sysroot=$sysroot', '--gcc-install-dir=$runtime']
 ar = '$triplet-ar'
 strip = '$triplet-strip'
 pkgconfig = 'pkg-config'
 [built-in options]
-c_link_args = ['-static-pie', '-L$sysroot/usr/lib/$triplet',
-  '-L$sysroot/usr/lib/gcc/$triplet/$("$triplet-gcc" -dumpversion)']
+c_link_args = ['-static-pie', '-L$sysroot/usr/lib/$triplet', '-L$runtime']
 [properties]
 needs_exe_wrapper = true
 sys_root = '$sysroot'
@@ -52,7 +53,7 @@ link_statically() {
 	cross_file "$1/sysroot" "$2" >"$1/cross.ini"
 	# Unpacked files keep their old dates, so ninja would not notice a newer library.
 	rm -rf "$1/build"
-	# b_pie would override -static-pie; Debian's compilers make position-independent code anyway.
+	# b_pie would override -static-pie; clang makes position-independent code anyway.
 	meson setup "$1/build" --cross-file "$1/cross.ini" --sysconfdir=/etc -Ddebug=false -Db_pie=false -Dstatic=true \
 		-Dprefer_static=true -Dtests=false -Dsasl=disabled -Detcd=enabled
 	ninja -C "$1/build" daemon/pandod tools/pando man/pando.1
@@ -76,8 +77,8 @@ archive_name() { printf 'pando-%s-linux-%s' "$@"; }
 # need_archive_tools ARCH
 need_archive_tools() {
 	[[ -n $1 && -n ${ARCHIVE_CPUS[$1]:-} ]] || die "$1: unknown architecture; use amd64 or arm64"
-	need_packages gcc libc6-dev meson ninja-build pkgconf python3 protobuf-c-compiler
-	[[ $1 == "$(dpkg --print-architecture)" ]] || need_packages "gcc-${ARCHIVE_CPUS[$1]/_/-}-linux-gnu"
+	need_packages clang-22 libc6-dev meson ninja-build pkgconf python3 protobuf-c-compiler \
+		"binutils-${ARCHIVE_CPUS[$1]/_/-}-linux-gnu"
 }
 
 # make_archive OUT VERSION ARCH EPOCH: writes the archive in the directory OUT, with its files dated EPOCH.
@@ -85,7 +86,7 @@ make_archive() {
 	local out=$1 version=$2 arch=$3 epoch=$4 cpu=${ARCHIVE_CPUS[$3]} dir name section
 	dir=$(realpath "$out")/static-$arch name=$(archive_name "$version" "$arch")
 	local top=$dir/$name docs=$dir/$name/share/doc/pando strip=(--strip "--strip-program=$cpu-linux-gnu-strip")
-	local packages=("${ARCHIVE_LIBRARIES[@]}" "libstdc++-$("$cpu-linux-gnu-gcc" -dumpversion)-dev")
+	local packages=("${ARCHIVE_LIBRARIES[@]}" "libstdc++-$DEBIAN_GCC-dev")
 	fetch_sysroot "$dir" "$arch" "${packages[@]}"
 	link_statically "$dir" "$cpu"
 	rm -rf "$top"
