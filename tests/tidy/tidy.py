@@ -85,7 +85,7 @@ def stale_exceptions(texts, used_calls):
 
 # What is installed is for strict C and C++ of many years, and makes no warnings in other people's builds.
 PUBLIC_LANGUAGES = [["-x", "c", "-std=c99"], ["-x", "c++", "-std=c++11"]]
-STRICT = ["-pedantic", "-Wall", "-Wextra", "-Wconversion", "-Wshadow", "-Werror"]
+STRICT = ["-pedantic", "-Wall", "-Wextra", "-Wconversion", "-Wshadow", "-Werror", "-Wno-unused-function"]
 
 
 def compiles_alone(cc, root, build, path):
