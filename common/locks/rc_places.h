@@ -25,6 +25,7 @@ static inline bool rc_is_for_election(const char *name, size_t len)
 	static const char latch[] = "latch-";
 	const size_t latch_len = sizeof latch - 1;
 	return (len > latch_len && memcmp(name + len - latch_len, latch, latch_len) == 0) ||
+	       /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): a name is never NULL */
 	       memmem(name, len, RC_ELECTION_INFIX, sizeof RC_ELECTION_INFIX - 1) != NULL;
 }
 /* Whether a contender of this family may take the lock beside one of ours that came first. */

@@ -19,9 +19,11 @@ static inline void own_subtree_consider(
 	if (scheme.len != sizeof POLICY_SUBTREE - 1 ||
 		memcmp(scheme.p, POLICY_SUBTREE, scheme.len) != 0)
 		return;
+	/* NOLINTBEGIN(clang-analyzer-core.NonNullParamChecker): both are paths */
 	own->covers_refused |= id.len <= own->refused.len &&
 			       memcmp(id.p, own->refused.p, id.len) == 0 &&
 			       (id.len == own->refused.len || own->refused.p[id.len] == '/');
+	/* NOLINTEND(clang-analyzer-core.NonNullParamChecker) */
 	if (own->shortest.len == 0 || id.len < own->shortest.len)
 		own->shortest = id;
 }

@@ -223,6 +223,7 @@ static void answer_alike(
 	struct shared_reply *reply = render(m, &m->query, report, captured, complete);
 	for (struct http_request *req; (req = take_request(&alike)) != NULL;)
 		shared_reply_send(reply, req);
+	/* NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): the loop has emptied `alike` */
 	shared_reply_release(reply);
 }
 

@@ -134,7 +134,7 @@ int backup_command_run(
 	}
 	AUTO(rt_buf_done) struct rt_buf tail = { .max = TAIL_BYTES + PIPE_BYTES };
 	enum outcome outcome = await_exit(command, pid, fds[0], &tail);
-	int rc = describe(outcome, kill_and_reap(pid), rt_slice_of(tail.p, tail.len), ret_err);
+	int rc = describe(outcome, kill_and_reap(pid), rt_buf_view(&tail), ret_err);
 	close(fds[0]);
 	return rc;
 }

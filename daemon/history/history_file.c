@@ -442,8 +442,10 @@ static bool sync_path(const struct history_options *options, const char *path)
 		return true;
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	bool is_synced = fd >= 0 && fsync(fd) == 0;
+	int error = is_synced ? 0 : errno;
 	if (fd >= 0)
 		close(fd);
+	errno = error;
 	return is_synced;
 }
 

@@ -54,6 +54,7 @@ static bool same_directory(const char *a, const char *b)
 static char *files_of(const char *dir)
 {
 	char *path = folder_join(dir, ZK_SUBDIRECTORY);
+	errno = 0; /* a plain file of that name sets none */
 	if (!is_directory(path) && errno != EACCES)
 		path[strlen(dir)] = '\0';
 	return path;

@@ -33,8 +33,8 @@ void rig_read_file(const struct rig *r, const char *suffix, struct rt_buf *out)
 	FILE *f = fopen(file_name(r, suffix), "rb");
 	if (f == NULL)
 		return;
-	for (size_t n; (n = fread(block, 1, sizeof block, f)) > 0;)
-		rt_buf_put(out, block, n);
+	while (!feof(f) && !ferror(f))
+		rt_buf_put(out, block, fread(block, 1, sizeof block, f));
 	(void)fclose(f);
 }
 

@@ -60,7 +60,7 @@ TEST(test_the_cpu_quota_is_the_tightest_of_all_cgroups, .to = countof(machines))
 		put_file(root, machines[_i].files[i][0], machines[_i].files[i][1]);
 	uint64_t cpus = os_cgroup_cpus(root);
 	snprintf(command, sizeof command, "rm -r %s", root);
-	ck_assert_int_eq(system(command), 0);
+	ck_assert_int_eq(system(command), 0); /* NOLINT(bugprone-command-processor) */
 	ck_assert_uint_eq(cpus, machines[_i].cpus);
 }
 
@@ -88,7 +88,7 @@ TEST(test_the_nearest_cgroup_counts_the_sockets, .to = countof(socket_counters))
 		put_file(root, socket_counters[_i].files[i][0], socket_counters[_i].files[i][1]);
 	int fd = os_cgroup_open_socket_counter(root);
 	snprintf(command, sizeof command, "rm -r %s", root);
-	ck_assert_int_eq(system(command), 0);
+	ck_assert_int_eq(system(command), 0); /* NOLINT(bugprone-command-processor) */
 	for (int reads = 0; reads < 2; reads++)
 		ck_assert_uint_eq(os_cgroup_socket_bytes(fd), socket_counters[_i].bytes);
 	ck_assert(fd < 0 || close(fd) == 0);
@@ -111,7 +111,7 @@ TEST(test_the_memory_limit_is_the_tightest_of_all_cgroups)
 		root, "sys/fs/cgroup/memory/memory.stat", "rss 1\nhierarchical_memory_limit 500\n");
 	ck_assert_uint_eq(os_cgroup_memory(root), 500);
 	snprintf(command, sizeof command, "rm -r %s", root);
-	ck_assert_int_eq(system(command), 0);
+	ck_assert_int_eq(system(command), 0); /* NOLINT(bugprone-command-processor) */
 }
 
 /* The kernel doubles it, which gives the size that a tuned tcp_rmem often has. */

@@ -243,6 +243,7 @@ static int read_all(struct listing *l, struct pando_watch *watch, struct rt_buf 
 	if (r == OK && k->reply->names_count > 0) {
 		rt_buf_put(names, (const void *)k->reply->names,
 			k->reply->names_count * sizeof(char *));
+		/* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): `names` has no limit, so it has grown */
 		qsort(names->p, k->reply->names_count, sizeof(char *), compare_names);
 	}
 	return r;

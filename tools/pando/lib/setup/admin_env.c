@@ -82,6 +82,7 @@ static bool has_only_moved(const struct setup_dir *dir, struct rt_slice text, si
 	AUTO(tls_file_done) struct tls_file old = { 0 };
 	struct tls_error error;
 	return text.len > head + tail && tls_file_read(path.text, path.text, &old, &error) &&
+	       /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): a text with a length has bytes */
 	       old.len > head + tail && memcmp(old.bytes, text.p, head) == 0 &&
 	       memcmp(old.bytes + old.len - tail, text.p + text.len - tail, tail) == 0;
 }
