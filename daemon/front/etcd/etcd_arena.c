@@ -66,6 +66,6 @@ char *arena_text(struct arena *arena, struct rt_slice text)
 void *arena_message(struct arena *arena, const ProtobufCMessageDescriptor *type)
 {
 	void *message = arena_alloc(arena, type->sizeof_message);
-	type->message_init(message);
+	protobuf_c_message_init(type, message);
 	return message;
 }
