@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -14,6 +13,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/files/dirname.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_auto.h"
 #include "schema/runtime/rt_buf.h"

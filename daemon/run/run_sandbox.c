@@ -1,13 +1,13 @@
 #include "daemon/run/run_sandbox.h"
 
 #include <errno.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "common/files/dirname.h"
 #include "daemon/os/os_service.h"
 #include "schema/errors_gen.h"
 

@@ -64,8 +64,9 @@ def link_third_party_headers(include):
 def compile_errors(build, groups, platform, include):
     compiler = ["clang-22", "--target=" + platform, "-nostdlibinc", "-isystem", PLATFORMS[platform]]
     for flags, files in groups.items():
-        done = subprocess.run([*compiler, "-fsyntax-only", *flags, "-Werror", "-idirafter", include, *files],
-                              cwd=build, capture_output=True, text=True, check=False)
+        # musl's IN6_IS_ADDR macros cast const away.
+        done = subprocess.run([*compiler, "-fsyntax-only", *flags, "-Wno-cast-qual", "-Werror", "-idirafter", include,
+                               *files], cwd=build, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             yield "%s:\n%s" % (platform, done.stderr)
 

@@ -2,13 +2,13 @@
 #include "tools/pando/admin/doctor.h"
 
 #include <fnmatch.h>
-#include <libgen.h>
 #include <stdcountof.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
 
 #include "common/backup/backup.h"
+#include "common/files/dirname.h"
 #include "common/files/revisions.h"
 #include "common/pki/tls_files.h"
 #include "common/text/properties.h"

@@ -2,13 +2,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <unistd.h>
 
 #include "common/files/atomic_file.h"
+#include "common/files/dirname.h"
 #include "common/pki/secret.h"
 #include "schema/runtime/rt_text.h"
 #include "tools/config_file/config_file.h"

@@ -59,7 +59,8 @@ static bool parse_record(const char *text, size_t len, struct run_record *record
 static struct run_record own_record(const struct last_run *run)
 {
 	struct run_record own = { 0 };
-	snprintf(own.program, sizeof own.program, "%s", basename(run->command[0]));
+	const char *slash = strrchr(run->command[0], '/');
+	snprintf(own.program, sizeof own.program, "%s", slash ? slash + 1 : run->command[0]);
 	uint32_t crc = 0;
 	for (char *const *word = run->command; *word != NULL; word++)
 		crc = rt_crc32c(crc, *word, strlen(*word) + 1);
